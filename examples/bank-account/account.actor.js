@@ -1,4 +1,4 @@
-// An account whose state is its events: nobody is told a balance that a crash could take back.
+// An event-sourced account. It replies only once the event is durable, so a crash cannot undo a reported balance.
 import { defineJournaledActor } from 'walrus-log'
 
 /**
@@ -11,7 +11,7 @@ import { defineJournaledActor } from 'walrus-log'
  * }} Account
  */
 
-/** Transfers that an account remembers, so that one that is sent again is there once. */
+/** How many transfer ids an account remembers, to ignore duplicates. */
 const REMEMBERED = 1000
 
 /** @type {import('walrus-log').JournaledOptions<Account, AccountState, AccountEvent, undefined>} */

@@ -1,4 +1,4 @@
-// Moves money between accounts in a process that is killed again and again.
+// Moves money between accounts in a process that is killed repeatedly.
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
@@ -15,7 +15,7 @@ const AT_ONCE = 16
 const OPENING_CENTS = 100_000
 const NAMES = ['alice', 'bob', 'carol']
 
-// A directory that is named keeps the log.
+// Pass a directory to keep the log after the run.
 const { positionals } = parseArgs({ allowPositionals: true })
 const [directory = join(tmpdir(), `walrus-bank-account-${process.pid}`)] = positionals
 const teller = fileURLToPath(new URL('./teller.js', import.meta.url))
@@ -33,18 +33,18 @@ const outcomes = new Map()
 let sentAgain = 0
 let kills = 0
 
-/** Runs a teller until it has done all, or as many more as it is given before it is killed. Returns the balances. */
+/** Runs a teller until all transfers are done, and returns the balances. Kills it early after `killAfter` replies. */
 async function run(/** @type {number} */ killAfter) {
   const child = fork(teller, [directory], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
   const exited = once(child, 'exit')
   await once(child, 'message')
-  // What was not answered may be done, half done, or not begun: all of it is sent again.
+  // An unanswered transfer may be complete, half done or not started, so all of them are resent.
   const left = transfers.filter(({ id }) => !outcomes.has(id))
   const isOpened = () => NAMES.every((name) => outcomes.has(`opening-${name}`))
   const inFlight = new Set()
   let done = 0
   const send = () => {
-    // Answers of one that was killed may still come.
+    // Replies can still arrive after the kill.
     while (!child.killed && inFlight.size < AT_ONCE && left.length > 0 && (left[0].from === null || isOpened())) {
       const transfer = left.shift()
       if (transfer === undefined) return
@@ -62,7 +62,7 @@ async function run(/** @type {number} */ killAfter) {
       outcomes.set(message.done, message.outcome)
       inFlight.delete(message.done)
       done++
-      // What it had answered before it was killed comes all the same; nobody is there to be told more.
+      // Replies sent before the kill are recorded, but the dead teller gets no more transfers.
       if (done > killAfter) return
       if (done === killAfter) {
         sentAgain += inFlight.size
@@ -88,7 +88,7 @@ try {
   const balances = await run(Number.POSITIVE_INFINITY)
   if (balances === undefined) throw new Error('the last teller was killed')
 
-  // The same in plain memory: whatever order they were done in, sums are the same.
+  // Computes the expected balances in memory. The order of the transfers does not affect the sums.
   const expected = new Map(NAMES.map((name) => [name, 0]))
   for (const { id, from, to, cents } of transfers) {
     if (outcomes.get(id) !== 'done') continue

@@ -1,4 +1,4 @@
-// A process that carries out the transfers it is told to, until it is killed. It says which are done.
+// A child process that executes its parent's transfers and reports each outcome, until it is killed.
 import { Walrus } from 'walrus-log'
 
 const [directory] = process.argv.slice(2)
@@ -21,7 +21,7 @@ process.on('message', async (/** @type {Transfer | 'balances'} */ message) => {
 process.send?.('open')
 
 /**
- * Each half has the transfer's id, so that to send one again is to do it once.
+ * The withdrawal and the deposit both carry the transfer's id, so resending a transfer is safe.
  *
  * @typedef {{ id: string, from: string | null, to: string, cents: number }} Transfer
  * @param {Transfer} transfer

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { copied } from '../support/copied.js'
 
-test('the demo prints the URL of its console, takes the fix, and removes its log on Ctrl-C', async () => {
+test('the demo prints the URL of its console, deploys the fix on Enter, and removes its log on Ctrl-C', async () => {
   const copy = copied(import.meta.url)
   const child = spawn(process.execPath, [join(copy, 'main.js')], { env: { ...process.env, TMPDIR: copy } })
   onTestFinished(() => void child.kill('SIGKILL'))

@@ -2,7 +2,7 @@
 import { Walrus } from 'walrus-log'
 
 /**
- * Resolves to the numbers of the flights, as soon as so many records are in the node's files.
+ * Resolves to the flight numbers once the node's files contain `count` records.
  *
  * @param {string} dataDir
  * @param {number} node

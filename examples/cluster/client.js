@@ -5,7 +5,7 @@ import { connect } from 'node:net'
 export class Client {
   #socket
   #received = Buffer.alloc(0)
-  /** Those who wait for answers, which come in the order of requests. @type {((answer?: string) => void)[]} */
+  /** Resolvers of the pending requests. Responses arrive in request order. @type {((answer?: string) => void)[]} */
   #waiting = []
 
   /** @param {number} port */
@@ -19,14 +19,14 @@ export class Client {
   constructor(socket) {
     this.#socket = socket
     socket.on('data', (chunk) => this.#read(chunk))
-    socket.on('error', () => {}) // 'close' comes behind it
+    socket.on('error', () => {}) // 'close' follows
     socket.on('close', () => {
       for (const answer of this.#waiting.splice(0)) answer()
     })
   }
 
   /**
-   * Resolves to the answer, or to undefined where the connection ended without one.
+   * Resolves to the response, or to undefined if the connection closes first.
    *
    * @param {string} request
    * @returns {Promise<string | undefined>}

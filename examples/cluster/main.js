@@ -1,4 +1,4 @@
-// Three nodes take flights in, while one of them is killed and comes back, and another one loses its disk and is replaced.
+// Writes flights to three nodes while one is killed and restarted, and another loses its disk and is replaced.
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
@@ -10,7 +10,7 @@ import { count, View } from './view.js'
 const { values: options } = parseArgs({
   options: {
     records: { type: 'string', default: '60000' },
-    json: { type: 'boolean', default: false }, // prints a summary for programs, and nothing else
+    json: { type: 'boolean', default: false }, // prints only a machine-readable summary
   },
 })
 const CLIENTS = 3
@@ -134,7 +134,7 @@ if (options.json) {
   )
 }
 
-/** Every flight is there, and each client's first ones in their order. @param {number[]} numbers @param {number} count */
+/** Checks that every flight is present, and that each client's flights first appear in order. @param {number[]} numbers @param {number} count */
 function verify(numbers, count) {
   const next = Array.from({ length: CLIENTS }, (_, client) => client)
   for (const number of numbers) {

@@ -1,4 +1,4 @@
-// Nodes of a cluster on this host: processes of `walrus serve`, each with a folder of its own.
+// Runs the nodes of a cluster on this host, as `walrus serve` processes with separate folders.
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -21,7 +21,7 @@ const command = path.join(
 
 export class Nodes {
   dataDir = mkdtempSync(path.join(tmpdir(), 'walrus-cluster-'))
-  /** Those that run, by their ids. @type {Map<number, Node>} */
+  /** The running nodes, by id. @type {Map<number, Node>} */
   running = new Map()
   #env
 
@@ -34,7 +34,7 @@ export class Nodes {
     })
   }
 
-  /** Starts a node, for the first time or again; resolves when it takes requests. @param {number} id */
+  /** Starts or restarts a node. Resolves once it accepts requests. @param {number} id */
   async start(id) {
     const [member] = this.running.values()
     const flags = ['--node-id', id, '--data-dir', this.dataDir, '--client-port', 0, '--raft-port', 0]
@@ -53,12 +53,12 @@ export class Nodes {
     throw new Error(`node ${id} did not start`)
   }
 
-  /** `kill -9`: the node cannot finish anything. @param {number} id */
+  /** `kill -9`: the node gets no chance to clean up. @param {number} id */
   kill(id) {
     return this.#end(id, 'SIGKILL')
   }
 
-  /** The node hands its leases over, and answers what it has accepted. @param {number} id */
+  /** Graceful shutdown: the node hands over its leases and finishes the requests in flight. @param {number} id */
   stop(id) {
     return this.#end(id, 'SIGTERM')
   }
@@ -78,7 +78,7 @@ export class Nodes {
     rmSync(path.join(this.dataDir, `node-${id}`), { recursive: true })
   }
 
-  /** Asks whichever node answers. @param {string} request */
+  /** Tries the nodes in turn until one responds. @param {string} request */
   async ask(request) {
     for (;;) {
       for (const { clientPort } of this.running.values()) {
@@ -91,7 +91,7 @@ export class Nodes {
     }
   }
 
-  /** What `walrus cluster …` prints. @param {string[]} question */
+  /** Runs `walrus cluster …` and returns its output. @param {string[]} question */
   async cluster(...question) {
     const [{ clientPort }] = /** @type {[Node]} */ ([...this.running.values()])
     const asked = [command, 'cluster', ...question, '--cluster', `127.0.0.1:${clientPort}`]

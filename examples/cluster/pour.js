@@ -1,13 +1,13 @@
-// One client: it puts its flights into the topic, in their order, whatever happens to the nodes.
+// A client that appends its flights in order, and retries at another node after a failure.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from './client.js'
 
-/** Requests under way at once. */
+/** Maximum number of requests in flight. */
 const WINDOW = 200
 
 /**
  * @param {import('./nodes.js').Nodes} nodes
- * @param {number} turn the client's number, so that each begins at another node
+ * @param {number} turn the client's number, so that each client starts at a different node
  * @param {string[]} entries
  * @param {(node: number) => void} onAcknowledged
  */
@@ -27,7 +27,7 @@ export async function pour(nodes, turn, entries, onAcknowledged) {
         onAcknowledged(id)
       }
     }
-    // Nobody knows whether entries without an answer are in the topic. They are sent again, and may be there twice.
+    // Unacknowledged entries may or may not be stored. They are resent, so they can appear twice.
     client?.close()
     await sleep(20)
   }

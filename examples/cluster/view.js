@@ -1,14 +1,14 @@
-// What is seen of the run: a picture that changes on a terminal, lines in a pipe, nothing beside the summary with --json.
+// Displays the run: a live table on a terminal, plain lines in a pipe, and nothing with --json.
 
 const REDRAW_MS = 250
 
 export class View {
   #startedAt = performance.now()
   #shownAt = 0
-  /** Flights that each node has acknowledged; now, and when they were shown last. @type {Map<number, number>} */
+  /** Flights acknowledged by each node, now and at the last redraw. @type {Map<number, number>} */
   #acknowledged = new Map()
   #shown = new Map()
-  /** The node that wrote under each lease. @type {number[]} */
+  /** The leader of each lease so far. @type {number[]} */
   #leaders = []
   /** @type {Map<number, string>} */
   #nodes = new Map()
@@ -73,7 +73,7 @@ export class View {
     this.#shown = new Map(this.#acknowledged)
   }
 
-  /** Draws again and again, until the function that it returns is called. */
+  /** Redraws periodically. Returns a function that stops the redrawing. */
   begin() {
     const timer = setInterval(() => this.draw(), REDRAW_MS)
     return () => clearInterval(timer)

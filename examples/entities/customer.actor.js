@@ -1,7 +1,7 @@
 import { defineJournaledActor } from 'walrus-log'
 
 /**
- * A customer counts its purchases, by the shop at which it made them.
+ * A customer counts its purchases per shop.
  *
  * @typedef {Record<string, number>} Purchases
  * @typedef {{ buy(shop: string): number, purchases(): Purchases, pid(): number }} Customer

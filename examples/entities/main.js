@@ -1,4 +1,4 @@
-// Starts three shops, kills one while all of them sell, and checks what the customers know afterwards.
+// Starts three shops, kills one while all are selling, and then checks the customers' purchase counts.
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -6,11 +6,11 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
-/** Each shop sells so much before the kill, and the two others as much again after it. */
+/** Sales per shop before the kill, and again per surviving shop after it. */
 const SALES = Number(process.argv[2] ?? 2_000)
 
 class Shop {
-  /** By customer: the counts that its answers have told, one for each sale. @type {number[][]} */
+  /** For each customer, the purchase count returned by each sale. @type {number[][]} */
   answers = []
   sales = 0
   longestMs = 0
@@ -46,7 +46,7 @@ class Shop {
   }
 }
 
-/** Has the shops take their next step. Resolves to what they say after it. @param {Shop[]} some */
+/** Advances the shops to their next step, and resolves to their reports. @param {Shop[]} some */
 function next(some) {
   for (const shop of some) shop.process.send('go on')
   return Promise.all(some.map((shop) => shop.news()))
@@ -78,7 +78,7 @@ for (const shop of shops) {
   for (const [customer, purchases] of after.purchases.entries()) {
     const answers = shop.answers[customer] ?? []
     const known = purchases[shop.name] ?? 0
-    // The dead shop may have made sales of which it never heard.
+    // The killed shop may have made sales whose replies it never received.
     if (shop === first) assert(known >= Math.max(0, ...answers) && new Set(answers).size === answers.length)
     else
       assert.deepEqual(

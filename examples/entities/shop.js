@@ -1,4 +1,4 @@
-// One of three equal processes: a node of the cluster, a share of the customers, and a shop at which all customers buy.
+// One of three identical processes. Each runs a cluster node, a third of the customers, and a shop that sells to all customers.
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Cluster } from 'walrus-log'
@@ -8,7 +8,7 @@ const TILLS = 20
 
 const [id = '1', dataDir = './data', member] = process.argv.slice(2)
 const shop = `shop ${id}`
-// Without main.js nobody would end it.
+// Exit with main.js, to avoid leaving an orphan.
 process.once('disconnect', () => process.exit(1))
 
 const walrus = await Cluster.join({
@@ -28,11 +28,11 @@ const customers = await walrus.entities(new URL('./customer.actor.js', import.me
   threads: 1,
 })
 const keys = Array.from({ length: CUSTOMERS }, (_, number) => `customer ${number}`)
-// The cluster takes some seconds to be sure that a process is dead.
+// The cluster needs a few seconds to detect a dead process.
 const ask = (/** @type {string} */ key) => customers.get(key).ask.with({ timeout: 120_000 })
 const whereAll = () => Promise.all(keys.map((key) => ask(key).pid()))
 
-// Partitions move until each process has one.
+// Wait until each process owns a partition.
 while (new Set(await whereAll()).size < 3) await sleep(200)
 await meet({ pids: await whereAll() })
 
@@ -44,7 +44,7 @@ await Promise.all(Array.from({ length: TILLS }, sell))
 await meet({ isClosed: true })
 await meet({ pids: await whereAll(), purchases: await Promise.all(keys.map((key) => ask(key).purchases())) })
 
-/** No ids, and no second tries: when a process dies, the entities send its customers' messages on by themselves. */
+/** Needs no ids or retries: if a process dies, the messages to its customers are resent automatically. */
 async function sell() {
   while (isOpen) {
     const customer = Math.floor(Math.random() * CUSTOMERS)
@@ -54,7 +54,7 @@ async function sell() {
   }
 }
 
-/** Tells main.js something, and waits until that has heard the other shops too. @param {object} news */
+/** Reports to main.js, and waits until the other shops have reported too. @param {object} news */
 async function meet(news) {
   process.send?.({ news })
   await once(process, 'message')

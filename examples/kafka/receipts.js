@@ -1,6 +1,6 @@
-// A service that knows only KafkaJS: it writes a receipt for each order.
+// A service that uses only KafkaJS. It writes a receipt for each order.
 
-/** Resolves to the function that stops it. @param {import('kafkajs').Kafka} kafka */
+/** Resolves to a function that stops the service. @param {import('kafkajs').Kafka} kafka */
 export async function startReceipts(kafka) {
   const producer = kafka.producer()
   const consumer = kafka.consumer({ groupId: 'receipts', maxWaitTimeInMs: 100 })

@@ -1,4 +1,4 @@
-// Keeps the players' points, and tells the page when the order at the top is another one, not more often than it can be read.
+// Keeps the players' scores, and sends the top ten to the page at most four times a second.
 import { defineActor } from 'walrus-log'
 
 /**
@@ -25,7 +25,7 @@ export default defineActor(
           place.games++
           players.set(value.player, place)
         }
-        // A page that is behind is told the next time.
+        // If the page's mailbox is full, this update is dropped and the next one replaces it.
         if (!timers.has('tell')) timers.once('tell', TELL_EVERY_MS, () => page.tell.show(top()))
       },
       top,

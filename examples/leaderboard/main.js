@@ -1,4 +1,4 @@
-// A leaderboard that is live: scores go into a topic, an actor follows it, a page in the browser shows it.
+// A live leaderboard: scores are appended to a topic, an actor subscribes to it, and a web page shows the result.
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,8 +7,8 @@ import { Walrus } from 'walrus-log'
 
 const { values: options } = parseArgs({
   options: {
-    port: { type: 'string', default: '0' }, // 0: any that is free
-    seconds: { type: 'string' }, // ends after so many, not by Ctrl-C
+    port: { type: 'string', default: '0' }, // 0 picks a free port
+    seconds: { type: 'string' }, // run time; the default is until Ctrl-C
   },
 })
 const PLAYERS = [
@@ -43,7 +43,7 @@ try {
     placement: 'shared',
     args: { page },
   })
-  // The board is in memory only: each start counts from the first score on, which a group of its own says.
+  // The board is only in memory, so each run uses a new group, which starts at the first score.
   const subscription = await walrus.subscribe(scores, board, { group: `board-${process.pid}` })
   console.log(`the leaderboard is at ${await page.ask.address()}`)
 

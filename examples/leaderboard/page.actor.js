@@ -1,4 +1,4 @@
-// A web server in an actor: it has a thread of its own, with sockets and all.
+// A web server inside an actor. The actor has its own thread, and can open sockets there.
 import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'

@@ -47,12 +47,12 @@ interface Box {
   right: number
   top: number
   bottom: number
-  /** From 0 to 255, of the text and of the page. */
+  /** Brightness of the text and of the page's background, from 0 to 255. */
   brightness: number
   background: number
 }
 
-/** The page's texts and bars, where they are seen. A bar has no text. */
+/** The bounding boxes of the page's texts and bars. A bar has no text. */
 const boxesOf = (view: Page): Promise<Box[]> =>
   view.locator('body :not(script, template)').evaluateAll((elements) =>
     elements.flatMap((element) => {
@@ -74,7 +74,7 @@ const boxesOf = (view: Page): Promise<Box[]> =>
     }),
   )
 
-const isOver = (one: Box, other: Box): boolean =>
+const overlaps = (one: Box, other: Box): boolean =>
   one.left < other.right && other.left < one.right && one.top < other.bottom && other.top < one.bottom
 
 describe.skipIf(!hasChromium)('in a browser (skipped without Chromium)', () => {
@@ -94,26 +94,29 @@ describe.skipIf(!hasChromium)('in a browser (skipped without Chromium)', () => {
     await system?.close()
   })
 
-  it.each(VIEWS)('nothing covers anything: $width pixels wide, $colorScheme', async ({ width, colorScheme }) => {
-    const view = await browser.newPage({ viewport: { width, height: 800 }, colorScheme })
-    await view.goto(await page.ask.address())
-    for (const [name, places] of Object.entries(BOARDS)) {
-      page.tell.show(places)
-      const players = places.map(({ player }) => player)
-      const textsShown = async () => (await boxesOf(view)).map(({ text }) => text)
-      await expect.poll(textsShown, { timeout: 60_000 }).toEqual(expect.arrayContaining(players.filter(Boolean)))
+  it.each(VIEWS)(
+    'no elements overlap at a width of $width pixels in the $colorScheme theme',
+    async ({ width, colorScheme }) => {
+      const view = await browser.newPage({ viewport: { width, height: 800 }, colorScheme })
+      await view.goto(await page.ask.address())
+      for (const [name, places] of Object.entries(BOARDS)) {
+        page.tell.show(places)
+        const players = places.map(({ player }) => player)
+        const textsShown = async () => (await boxesOf(view)).map(({ text }) => text)
+        await expect.poll(textsShown, { timeout: 60_000 }).toEqual(expect.arrayContaining(players.filter(Boolean)))
 
-      const boxes = await boxesOf(view)
-      const covered = boxes.flatMap((box, index) =>
-        boxes.slice(index + 1).flatMap((other) => (isOver(box, other) ? [`${box.text} and ${other.text}`] : [])),
-      )
-      expect(covered, name).toEqual([])
-      const cutOff = boxes.filter(({ left, right }) => left < 0 || right > width)
-      expect(cutOff, name).toEqual([])
-      const faint = boxes.filter(({ brightness, background }) => Math.abs(brightness - background) < 125)
-      expect(faint, name).toEqual([])
-      expect(boxes[0].background < 128).toBe(colorScheme === 'dark')
-    }
-    await view.close()
-  })
+        const boxes = await boxesOf(view)
+        const covered = boxes.flatMap((box, index) =>
+          boxes.slice(index + 1).flatMap((other) => (overlaps(box, other) ? [`${box.text} and ${other.text}`] : [])),
+        )
+        expect(covered, name).toEqual([])
+        const cutOff = boxes.filter(({ left, right }) => left < 0 || right > width)
+        expect(cutOff, name).toEqual([])
+        const faint = boxes.filter(({ brightness, background }) => Math.abs(brightness - background) < 125)
+        expect(faint, name).toEqual([])
+        expect(boxes[0].background < 128).toBe(colorScheme === 'dark')
+      }
+      await view.close()
+    },
+  )
 })

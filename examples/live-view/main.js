@@ -1,4 +1,4 @@
-// Shows actors at work in a terminal, and the log that they write.
+// Shows running actors, and the log that they write, in a terminal.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util'
 import { Walrus } from 'walrus-log'
 import { viewOf } from './view.js'
 
-// Ends after so many pictures, not by Ctrl-C.
+// --frames limits the number of refreshes. The default is to run until Ctrl-C.
 const { values: options } = parseArgs({ options: { frames: { type: 'string' } } })
 const FRAME_MS = 500
 

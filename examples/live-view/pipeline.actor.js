@@ -1,4 +1,4 @@
-// A pipeline, as a tree: its parts are its children. It keeps in the log what it gives them.
+// A pipeline whose stages are child actors. It also appends each work item to the log.
 import { defineActor } from 'walrus-log'
 
 /** @typedef {{ start(): void }} Pipeline */
@@ -35,7 +35,7 @@ export default defineActor(
       async start() {
         const producer = (await walrus.topic('work', { codec: 'json' })).producer()
         timers.every('tick', 20, () => {
-          // What has no room is left out: a slow part takes what it can.
+          // A message is dropped if the mailbox is full, so a slow stage does not hold up the others.
           for (let count = 0; count < PER_TICK; count++, n++) {
             producer.send(n)
             for (const part of parts) part.tell.work(n)

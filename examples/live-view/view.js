@@ -1,6 +1,6 @@
-// Text of an actor system, of two snapshots of it.
+// Renders an actor system as a table, with rates computed from two snapshots.
 
-/** Of the columns: together they fit into a terminal of 80. */
+/** The column widths add up to less than 80. */
 const NAME_WIDTH = 24
 const WIDTHS = [6, 11, 9, 12, 10, 7]
 
@@ -13,7 +13,7 @@ export function viewOf(now, before) {
   const earlier = new Map([...rowsOf(before.actors)].map(({ actor }) => [actor.path, actor]))
   const lines = [row('actor', 'thread', 'state', 'waiting', 'messages/s', 'restarts', 'busy')]
   for (const { actor, indent } of rowsOf(now.actors)) {
-    // One that was restarted in another thread counts anew.
+    // The counters restart at zero if an actor is restarted on another thread.
     const { handled, busyMs } = earlier.get(actor.path) ?? { handled: 0, busyMs: 0 }
     const rate = Math.max(actor.handled - handled, 0) / seconds
     const busy = Math.max(actor.busyMs - busyMs, 0) / 10 / seconds

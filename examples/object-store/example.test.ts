@@ -17,7 +17,7 @@ test('a service that is killed and loses its directory continues from the bucket
   expect(stdout).toMatch(/3\d orders and [1-9]\d* invoices: none lost, none doubled/)
 })
 
-test('it does not start without an endpoint', async () => {
+test('the example refuses to start without an endpoint', async () => {
   const { env } = await testStore()
   // No bucket is named, so nothing could be sent anywhere.
   await expect(run('s3://', { ...env, AWS_ENDPOINT_URL: '' })).rejects.toMatchObject({

@@ -14,7 +14,7 @@ export async function walrus(...words) {
   return (await promisify(execFile)(process.execPath, [command, ...words])).stdout.trimEnd()
 }
 
-/** Resolves when the node is ready. It ends with this process. @param {number} id @param {string} dataDir @param {string[]} flags */
+/** Resolves once the node is ready. The node is killed when this process exits. @param {number} id @param {string} dataDir @param {string[]} flags */
 export async function serve(id, dataDir, ...flags) {
   const own = ['--node-id', String(id), '--data-dir', dataDir, '--log-file', path.join(dataDir, `node-${id}.log`)]
   const words = [command, 'serve', ...own, '--client-port', '0', '--raft-port', '0', '--check-ms', '500', ...flags]

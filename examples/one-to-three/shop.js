@@ -1,10 +1,10 @@
-// The program. It is given a `Walrus`, and does not know whether that is a log of its own or a cluster.
+// The application. It works with any `Walrus`, whether that is a local log or a cluster.
 
 /** @param {number} order */
 const customerOf = (order) => `customer ${order % 7}`
 
 export class Shop {
-  /** Numbers of the orders that it has billed. @type {number[]} */
+  /** The numbers of the billed orders. @type {number[]} */
   billed = []
   #till
   #billing
@@ -27,13 +27,13 @@ export class Shop {
     return this.#till.lastSequence + 1
   }
 
-  /** Takes so many orders. @param {number} count */
+  /** Appends `count` orders. @param {number} count */
   async sell(count) {
     const orders = Array.from({ length: count }, (_, index) => this.taken + index)
     await Promise.all(orders.map((number) => this.#till.append({ number }, { key: customerOf(number) })))
   }
 
-  /** Bills so many, behind those that its group has billed. @param {number} count */
+  /** Bills the next `count` orders after the group's cursor. @param {number} count */
   async bill(count) {
     for (const end = this.billed.length + count; this.billed.length < end; ) {
       const orders = await this.#billing.read({ max: end - this.billed.length, wait: true })

@@ -10,7 +10,7 @@ const RECORDS_PER_THREAD = 100_000
 const threads = Math.max(2, availableParallelism())
 const total = threads * RECORDS_PER_THREAD
 
-// A directory that is named keeps the log.
+// Pass a directory to keep the log after the run.
 const { positionals } = parseArgs({ allowPositionals: true })
 const [directory = join(tmpdir(), `walrus-parallel-ingest-${process.pid}`)] = positionals
 const walrus = await Walrus.open(directory, { durability: 'disk' })
@@ -18,7 +18,7 @@ try {
   /** @type {import('walrus-log').Topic<{ sensor: number, number: number, celsius: number }>} */
   const readings = await walrus.topic('readings', { partitions: threads, codec: 'msgpack' })
 
-  /** How far each sensor has been read: a partition gives its records in the order they were sent. */
+  /** The next expected number of each sensor. A partition returns its records in the order in which they were sent. */
   /** @type {Map<number, number>} */
   const next = new Map()
   const follow = async () => {

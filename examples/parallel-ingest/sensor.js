@@ -1,4 +1,4 @@
-// One sending thread: it takes part in the log that the main thread opened.
+// A producer thread. It attaches to the log that the main thread opened.
 import { workerData } from 'node:worker_threads'
 import { Walrus } from 'walrus-log'
 

@@ -1,4 +1,4 @@
-// Runs in a thread of the pool. Batches are read and checked as the loop goes on; nothing is kept but the counts.
+// Runs on a thread of the pool. Batches are read and verified lazily, and only the counts stay in memory.
 
 /** @type {import('walrus-log').ScanMap<{ origin: string, delayMinutes: number }, Record<string, number>>} */
 export default function byOrigin(batches, { args }) {

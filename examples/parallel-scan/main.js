@@ -1,4 +1,4 @@
-// A function of the user's own over a whole topic, on several threads.
+// Runs a custom function over a whole topic, on several threads.
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { Walrus } from 'walrus-log'
 const FLIGHTS = 200_000
 const ORIGINS = ['ATL', 'DEN', 'ORD', 'SEA']
 
-// A directory that is named keeps the log.
+// Pass a directory to keep the log after the run.
 const { positionals } = parseArgs({ allowPositionals: true })
 const [directory = join(tmpdir(), `walrus-parallel-scan-${process.pid}`)] = positionals
 const walrus = await Walrus.open(directory, { durability: 'os' })

@@ -1,4 +1,4 @@
-// A customer's entity. It gets, stores and returns only ciphertexts, so it needs no key and can be replayed after an erasure.
+// A customer's entity. It receives, stores and returns only ciphertexts, so it needs no key and can be replayed after an erasure.
 import { defineJournaledActor } from 'walrus-log'
 
 const SURVEY_AFTER_MS = 30 * 86_400_000

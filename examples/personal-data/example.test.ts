@@ -31,7 +31,7 @@ test('the example sends no mail to the erased customer, and cannot read her in a
   expect(output).not.toContain('ada@')
 })
 
-test('no file, object or backup has plain text or the erased key, and a restore shows only the other customer', async () => {
+test('no file, object or backup contains plain text or the erased key, and a restore shows only the other customer', async () => {
   const { directory, store, ada, grace, adaKey, graceKey, contents } = await sellAndErase(copied(import.meta.url))
   for (const text of [...Object.values(ADA), ...Object.values(GRACE)]) expect(find(text, contents)).toEqual([])
   expect(find(adaKey, contents)).toEqual([])
@@ -49,7 +49,7 @@ test('no file, object or backup has plain text or the erased key, and a restore 
   }
 })
 
-test('without encryption, the same search finds the erased customer in every kind of place', async () => {
+test('without encryption, the same search finds the erased customer in every kind of storage', async () => {
   const example = copied(import.meta.url)
   writeFileSync(join(example, 'cipher.js'), NO_CIPHER)
   const found = find(ADA.email, (await sellAndErase(example)).contents)
@@ -69,12 +69,12 @@ test.each(['utf8', 'hex', 'base64', 'base64url'] as const)('the search finds %s 
   }
 })
 
-test('mails, scheduled records and reminders that outlive a key end without a retry or a new key', async () => {
+test('mails, scheduled records and reminders of an erased customer are dropped without a retry or a new key', async () => {
   const keys = temporaryDirectory()
   await withTestKit(async (kit) => {
     const shop = await openShop(kit.walrus, keys)
     const [ada, grace] = await registerBoth(shop)
-    // The entity stays, as after a restore.
+    // Erases only the key. The entity remains, as it would after a restore.
     new KeyStore(keys).erase(ada)
     await kit.advance(31 * DAY_MS)
 
@@ -123,7 +123,7 @@ async function registerBoth(shop: Shop): Promise<string[]> {
   return ids
 }
 
-/** Runs a copy of the shop with a store, takes a backup, erases Ada, and returns all that is stored afterwards. */
+/** Runs a copy of the shop with an object store, takes a backup, erases Ada, and returns everything that is still stored. */
 async function sellAndErase(example: string) {
   const { openShop }: typeof import('./shop.js') = await import(pathToFileURL(join(example, 'shop.js')).href)
   const directory = temporaryDirectory()
@@ -190,7 +190,7 @@ const SEGMENT_HEADER_BYTES = 64
 const HEADER = { bytes: 64, blockCountAt: 8, fileBytesAt: 24 }
 const BLOCK = { bytes: 16, rawBytesAt: 0, storedBytesAt: 4, isCompressedAt: 12 }
 
-/** The batches of each zstd segment in a file or object. Throws if a block is cut or damaged. */
+/** The batches of each zstd segment in a file or object. Throws if a block is truncated or corrupt. */
 function decompressed([name, bytes]: Content): Content[] {
   const contents: Content[] = []
   for (let at = bytes.indexOf(COMPRESSED); at !== -1; at = bytes.indexOf(COMPRESSED, at)) {
@@ -210,7 +210,7 @@ function decompressed([name, bytes]: Content): Content[] {
   return contents
 }
 
-/** The names of the contents that have the secret in their bytes or in their name: raw, or as hex or base64. */
+/** The names of the contents whose bytes or name contain the secret, either raw or as hex or base64. */
 function find(secret: string | Buffer, contents: Content[]): string[] {
   const raw = Buffer.from(secret)
   // Base64 encodes groups of three bytes, and the secret can begin anywhere in a group.

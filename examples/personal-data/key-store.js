@@ -18,7 +18,7 @@ export class KeyStore {
     this.#directory = directory
   }
 
-  /** Returns a new customer's id. Only this method makes keys, so an erased id never gets another one. */
+  /** Returns a new customer's id. Only this method creates keys, so an erased id never gets a new key. */
   create() {
     const id = randomUUID()
     this.#write(id, 'wx', randomBytes(KEY_BYTES))
@@ -61,7 +61,7 @@ export class KeyStore {
   }
 
   /**
-   * Syncs the file and its name: a power failure must neither lose a key nor bring one back.
+   * Syncs the file and its directory, so that a power failure neither loses a key nor restores an erased one.
    *
    * @param {string} id
    * @param {'w' | 'wx'} flag

@@ -8,13 +8,13 @@ import { Walrus } from 'walrus-log'
 import { outputOf } from '../support/copied.js'
 import walrusTransport from './walrus-transport.js'
 
-test('every line that an application logs by pino is in the log', async () => {
+test('every line that the application logs with pino is stored', async () => {
   const stdout = await outputOf(import.meta.url)
   expect(stdout).toMatch(/^20,002 lines are in the log, ([\d,]+) of them warnings/)
   expect(stdout).toMatch(/the slowest: \/basket\/\d+ took 250 ms/)
 })
 
-test('a record has the time of its line, in whichever form pino writes that', async () => {
+test("a record's timestamp is the time of its line, in each of pino's time formats", async () => {
   const directory = await mkdtemp(path.join(tmpdir(), 'pino-'))
   onTestFinished(() => rm(directory, { recursive: true, force: true }))
   await using walrus = await Walrus.open(directory)

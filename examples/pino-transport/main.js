@@ -1,4 +1,4 @@
-// An application that logs by pino, into the log; then it looks for what was worth a warning.
+// An application that logs to Walrus through pino, and then searches the log for warnings.
 import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -11,7 +11,7 @@ const REQUESTS = 20_000
 const WARN = 40
 const SLOW_MS = 240
 
-// A directory that is named keeps the log.
+// Pass a directory to keep the log after the run.
 const { positionals } = parseArgs({ allowPositionals: true })
 const [directory = join(tmpdir(), `walrus-pino-transport-${process.pid}`)] = positionals
 const walrus = await Walrus.open(directory, { durability: 'os' })
@@ -28,7 +28,7 @@ try {
     target: new URL('./walrus-transport.js', import.meta.url).href,
     options: { log: walrus.handle(), topic: lines.name },
   })
-  // It asks this thread for its place in the log; pino blocks this thread while it flushes, so that has to be over before.
+  // The transport needs this thread's event loop to attach to the log. pino blocks the loop while it flushes, so attach first.
   await once(transport, 'ready')
   const logger = pino({ name: 'shop' }, transport)
   logger.info('open for business')
@@ -37,11 +37,11 @@ try {
     const line = { url: `/basket/${request % 97}`, ms }
     if (ms > SLOW_MS) logger.warn(line, 'slow')
     else logger.info(line, 'served')
-    // As an application does: a turn of the event loop now and then.
+    // Yields to the event loop now and then, as a real application would.
     if (request % 500 === 0) await new Promise((resolve) => setImmediate(resolve))
   }
   logger.info('closed')
-  // Its thread keeps no process alive by itself: until all is written it is to.
+  // The transport's thread is unreferenced. Keep the process alive until it has written everything.
   const thread = /** @type {{ ref(): void }} */ (/** @type {unknown} */ (transport))
   thread.ref()
   transport.end()

@@ -1,11 +1,11 @@
-// A pino transport: runs in a thread of pino's, attached to the log of the application, and appends each line as a record.
+// A pino transport. It runs on pino's worker thread, attaches to the application's log, and appends each line as a record.
 
 import build from 'pino-abstract-transport'
 import { Walrus } from 'walrus-log'
 
 /**
  * @param {{ log: import('walrus-log').WalrusHandle, topic: string }} options
- * `log`: what `walrus.handle()` gave; `topic`: one with codec 'json'
+ * `log`: the result of `walrus.handle()`; `topic`: a topic with the codec 'json'
  */
 export default async function walrusTransport({ log, topic: name }) {
   const walrus = await Walrus.attach(log)
@@ -16,7 +16,7 @@ export default async function walrusTransport({ log, topic: name }) {
       for await (const line of lines) {
         // Lines of one logger and level stay in order, whatever the number of partitions.
         const key = `${line.name ?? ''}/${line.level}`
-        // pino writes it as a number, as text or not at all, as its option `timestamp` says.
+        // Depending on pino's `timestamp` option, the time is a number, a string or absent.
         const timestamp = line.time === undefined ? undefined : new Date(line.time)
         while (!producer.send(line, { key, timestamp })) {
           await producer.ready()
@@ -24,7 +24,7 @@ export default async function walrusTransport({ log, topic: name }) {
       }
     },
     {
-      // By now the application has ended its logger: what it has logged is acknowledged before that is over.
+      // Called when the application ends its logger. Waits until every line is acknowledged.
       async close() {
         await producer.flush()
         await walrus.close()

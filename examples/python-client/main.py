@@ -1,4 +1,4 @@
-"""Appends some words to a topic of a cluster, and prints all that the topic has."""
+"""Appends some words to a topic of a cluster, and prints all of the topic's records."""
 
 import json
 import os

@@ -9,11 +9,11 @@ import { copied } from '../support/copied.js'
 
 const hasPython = spawnSync('python3', ['-c', 'import msgpack, xxhash']).status === 0
 
-test.skipIf(!hasPython)('Python reads what Node has written, and Node what Python has', async () => {
+test.skipIf(!hasPython)("Python and Node read each other's records", async () => {
   const copy = copied(import.meta.url)
   await using node = await Cluster.join({ dataDir: join(copy, 'data'), raftPort: 0, clientPort: 0 })
   const greetings = await node.topic('greetings', { codec: 'utf8' })
-  // The opening of the name takes offset 0.
+  // Registering the producerId uses offset 0.
   await greetings.producer({ producerId: 'greeter' }).appendBatch(['grüß', 'dich'], { headers: { from: 'node' } })
   const main = [join(copy, 'main.py'), node.addresses.client, 'greetings', 'hello', 'world']
   const { stdout } = await promisify(execFile)('python3', main)
@@ -36,7 +36,7 @@ test.skipIf(!hasPython)('Python reads what Node has written, and Node what Pytho
   expect(read).toEqual(records)
 })
 
-test.skipIf(!hasPython)('Python gives a key the partition that Node does, and reads dates in headers', async () => {
+test.skipIf(!hasPython)('Python maps keys to the same partitions as Node, and decodes dates in headers', async () => {
   const copy = copied(import.meta.url)
   await using node = await Cluster.join({ dataDir: join(copy, 'data'), raftPort: 0, clientPort: 0 })
   const keyed = await node.topic('keyed', { codec: 'utf8', partitions: 3 })

@@ -1,4 +1,4 @@
-"""A small client of a Walrus cluster. docs/internals/protocol.md and docs/internals/format.md say what goes over the wire."""
+"""A small client of a Walrus cluster. docs/internals/protocol.md and docs/internals/format.md specify the wire format."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ PASSING = re.compile(r"ASK_TIMEOUT|NOT_CONNECTED|CLOSED|MAILBOX_FULL|ACTOR_STOPP
 
 NONE = 0xFFFFFFFF
 THINNED = 8
-# Of a batch: the stamp, length, magic and checksums; then what the checksum covers.
+# A batch's header: the stamp, length, magic and checksums, and then the fields that the checksum covers.
 STAMP = struct.Struct("<QQIII4sII")
 PROPERTIES = struct.Struct("<IIddQQIIQ")
 HEADER_BYTES = STAMP.size + PROPERTIES.size
@@ -44,7 +44,7 @@ class Record(NamedTuple):
 
 
 class Connection:
-    """To one node."""
+    """A connection to one node."""
 
     def __init__(self, address: tuple[str, int], tls: ssl.SSLContext | None, token: str | None):
         self._socket = socket.create_connection(address, ANSWER_SECONDS)
@@ -97,7 +97,7 @@ class Connection:
 
 
 class Cluster:
-    """`addresses`: of some nodes, as HOST:PORT. A call that has no answer after `timeout` seconds raises TimeoutError.
+    """`addresses` lists one or more nodes as HOST:PORT. A call without a response after `timeout` seconds raises TimeoutError.
 
     A secured cluster needs a `token`, and in `ca_file` the output of `walrus secret ca`. Without that file, the system's CAs are trusted.
     """
@@ -167,7 +167,7 @@ class Topic:
         self._sequences = [0] * config["partitions"]
 
     def append(self, value: bytes, key: bytes | None = None, headers: dict | None = None, partition: int | None = None) -> int | None:
-        """Returns the record's offset when a majority has it; None if a repeat was found to be there, and nobody knows where.
+        """Returns the record's offset once a majority has stored it, or None for a duplicate whose offset is unknown.
 
         Without `partition`, the key chooses it as in a Node producer, and a record without a key goes to partition 0.
         """
@@ -180,13 +180,13 @@ class Topic:
         return int(offset) if offset == int(offset) else None
 
     def read(self, partition: int = 0, start: int | None = None) -> Iterator[Record]:
-        """The records from an offset on, up to the last one that is acknowledged at the first pull."""
+        """Yields the records from an offset on, up to the last one that was acknowledged when the read began."""
         ends = self._call(partition, "ends", None)
         offset = ends["first"] if start is None else start
         while offset < ends["next"]:
             batches = self._call(partition, "read", offset, 1024 * 1024)
             if batches is None:
-                # A new leader knows it in a moment.
+                # A new leader needs a moment before it can serve reads.
                 time.sleep(0.05)
                 continue
             yield from (record for record in decode_batches(batches["bytes"]) if offset <= record.offset < ends["next"])
@@ -197,7 +197,7 @@ class Topic:
 
         def attempt() -> Any:
             where = self._where or cluster.call_any("whereIs", self.config["name"], self.config["createdMs"])
-            # If this attempt fails, the next one asks anew.
+            # If this attempt fails, the next one looks it up again.
             self._where = None
             leader = cluster.nodes.get(where["holders"][partition])
             if leader is None:
@@ -210,7 +210,7 @@ class Topic:
 
 
 def partition_of_key(key: bytes, partitions: int) -> int:
-    """By MurmurHash2 with the seed of Kafka's Java client."""
+    """Uses MurmurHash2 with the seed of Kafka's Java client."""
     factor, mask = 0x5BD1E995, 0xFFFFFFFF
     digest = 0x9747B28C ^ len(key)
     whole = len(key) - len(key) % 4

@@ -1,4 +1,4 @@
-// Keeps a table of orders in SQLite, exactly as the topic has them.
+// Keeps a SQLite table of orders in sync with the topic.
 import Database from 'libsql'
 
 /** @param {string} file */

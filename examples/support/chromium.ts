@@ -21,7 +21,7 @@ function findChromium(): string | undefined {
 
 const executablePath = findChromium()
 
-/** Tests of pages are skipped without one. */
+/** Browser tests are skipped without Chromium. */
 export const hasChromium = executablePath !== undefined
 
 export const launchChromium = (): Promise<Browser> => chromium.launch({ executablePath, args: ARGUMENTS })

@@ -13,10 +13,10 @@ function linkPackages(from: string, to: string): void {
 }
 
 /**
- * The example as people copy it, into a folder that has `walrus-log` installed and nothing else of this repository.
+ * Copies an example as a user would: into a folder that has `walrus-log` installed and nothing else from this repository.
  *
  * @param test the URL of a file in the example's folder
- * @returns the copy's folder, which is gone after the test
+ * @returns the copy's folder, which is deleted after the test
  */
 export function copied(test: string): string {
   const example = dirname(fileURLToPath(test))
@@ -29,7 +29,7 @@ export function copied(test: string): string {
   return copy
 }
 
-/** What a copy of the example prints. */
+/** Runs a copy of the example, and returns its standard output. */
 export async function outputOf(test: string, ...args: string[]): Promise<string> {
   const copy = copied(test)
   const { stdout } = await promisify(execFile)(process.execPath, [join(copy, 'main.js'), ...args], {

@@ -1,4 +1,4 @@
-// Looks for primes on all cores, by actors whose modules are TypeScript.
+// Counts primes on all cores, with actors written in TypeScript.
 import { availableParallelism } from 'node:os'
 import { ActorSystem } from 'walrus-log'
 
@@ -6,7 +6,7 @@ const LIMIT = 20_000_000
 const RANGE = 250_000
 const size = Math.max(2, availableParallelism())
 
-// No log is needed for actors alone.
+// Actors do not need a log.
 const system = await ActorSystem.start()
 try {
   const of = new URL('./primes.actor.ts', import.meta.url).href

@@ -2,14 +2,14 @@ import { threadId } from 'node:worker_threads'
 import { defineActor } from 'walrus-log'
 
 export interface Primes {
-  /** How many primes there are from one number up to before another. */
+  /** Counts the primes from `from` up to, but not including, `to`. */
   count(from: number, to: number): Found
 }
 
 export interface Found {
   primes: number
   largest: number
-  /** The thread that has looked. */
+  /** The thread that searched the range. */
   thread: number
 }
 

@@ -6,13 +6,13 @@ export interface Subscriber {
   url: string
 }
 
-/** Between the attempts, as multiples of the first pause. */
+/** The delays between attempts, as multiples of the first delay. */
 const PAUSES = [1, 4, 16, 64, 256]
 const ANSWER_MS_MAX = 10_000
 
 /**
- * Delivers all messages to one subscriber, in their order, until the signal aborts. The subscriber has a consumer group of its own, so that
- * it waits for no other one, and goes on after a restart with the first message that it has not got.
+ * Delivers all messages to one subscriber, in order, until the signal aborts. Each subscriber has its own consumer group, so it never waits
+ * for another subscriber, and resumes at its first undelivered message after a restart.
  */
 export async function deliverAll(
   { messages, deadLetters, attempts }: Topics,
@@ -34,7 +34,7 @@ export async function deliverAll(
   )
 }
 
-/** Why the subscriber did not take the message; undefined where it did. */
+/** Returns why the delivery failed, or undefined on success. */
 async function post(url: string, message: Message): Promise<string | undefined> {
   try {
     const response = await fetch(url, {

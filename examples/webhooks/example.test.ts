@@ -13,7 +13,7 @@ import type { Message } from './inbox.js'
 
 const WAIT = { timeout: 120_000, interval: 20 }
 
-/** Node 20 strips no types. */
+/** Node 20 cannot strip types. */
 const TYPES = Reflect.get(process.features, 'typescript') ? [] : ['--import', 'tsx']
 
 interface Service {
@@ -42,7 +42,7 @@ async function end({ process: child }: Service, signal: NodeJS.Signals): Promise
   return (await exited)[0]
 }
 
-/** A subscriber, which takes a request where `takes` says so. */
+/** Starts a subscriber that accepts a request if `takes` returns true. */
 async function subscribe(takes: (request: number) => boolean): Promise<{ url: string; ids: string[] }> {
   const ids: string[] = []
   let requests = 0
@@ -63,7 +63,7 @@ async function post({ address }: Service, message: Partial<Message>): Promise<{ 
   return { status: response.status, ...((await response.json()) as { id?: string }) }
 }
 
-it('each message comes to each subscriber, whatever fails, and also after kill -9', async () => {
+it('every message reaches every subscriber, despite failed deliveries and kill -9', async () => {
   const copy = copied(import.meta.url)
   const shop = await subscribe((request) => request % 3 !== 0)
   let isUp = false
@@ -80,7 +80,7 @@ it('each message comes to each subscriber, whatever fails, and also after kill -
   await vi.waitFor(() => expect(shop.ids.length).toBeGreaterThan(2), WAIT)
   await end(killed, 'SIGKILL')
 
-  // Whoever got no answer sends again what the service has already.
+  // A client that got no response resends messages that the service has already stored.
   const service = await start(copy, subscribers)
   await postAll(service, ids.slice(6))
   await vi.waitFor(() => expect(shop.ids).toEqual(ids), WAIT)
@@ -111,7 +111,7 @@ it('each message comes to each subscriber, whatever fails, and also after kill -
   expect(posted).toEqual(ids)
 })
 
-it.skipIf(!hasChromium)('the page follows deliveries, and shows as text what somebody has posted', async () => {
+it.skipIf(!hasChromium)('the page shows deliveries live, and renders posted markup as text', async () => {
   const shop = await subscribe(() => true)
   const service = await start(copied(import.meta.url), { shop: shop.url })
   const browser = await launchChromium()
@@ -124,6 +124,6 @@ it.skipIf(!hasChromium)('the page follows deliveries, and shows as text what som
   await row.waitFor()
   expect(await row.locator('.type').textContent()).toBe(type)
   expect(await page.locator('img').count()).toBe(0)
-  // An open page does not hold the service up.
+  // An open page does not block the shutdown.
   expect(await end(service, 'SIGTERM')).toBe(0)
 })

@@ -1,6 +1,6 @@
 import { defineJournaledActor } from 'walrus-log'
 
-/** What somebody has posted, and subscribers get. */
+/** A message that a client posts and the subscribers receive. */
 export interface Message {
   id: string
   type: string
@@ -8,11 +8,11 @@ export interface Message {
 }
 
 export interface Inbox {
-  /** Answers when the message is on the disk. */
+  /** Replies once the message is durable. */
   accept(message: Message): void
 }
 
-/** An entity for each id. Its one event is the message, so whoever got no answer may send the message again. */
+/** One entity per message id. Its only event is the message, so a client can safely resend after a lost response. */
 export const inbox = defineJournaledActor<Inbox, boolean, Message>({
   initial: false,
   apply: () => true,

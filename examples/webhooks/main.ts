@@ -1,4 +1,4 @@
-// Takes messages in by HTTP, and delivers them to subscribers.
+// Accepts messages over HTTP, and delivers them to subscribers.
 import { once } from 'node:events'
 import { Walrus } from 'walrus-log'
 import { deliverAll, type Subscriber } from './delivery.ts'
@@ -38,7 +38,7 @@ function numberOf(name: string, standard: number): number {
   return Number(text)
 }
 
-/** Written as `name=url`. */
+/** Parses `name=url`. */
 function subscriberOf(text: string): Subscriber {
   const [, name, url] = /^([^=]+)=(https?:\/\/.+)$/.exec(text) ?? []
   if (name === undefined || url === undefined) throw new Error(`SUBSCRIBERS: name=https://… is wanted, not ${text}`)

@@ -4,7 +4,7 @@ import { Readable } from 'node:stream'
 import { type FastifyInstance, fastify } from 'fastify'
 import type { Attempt, Topics } from './topics.ts'
 
-/** The page begins with so many attempts of the past. */
+/** How many past attempts the page shows when it opens. */
 const SHOWN = 50
 
 const message = {
@@ -18,10 +18,10 @@ const message = {
   },
 }
 
-/** `signal` ends the pages' streams, for which the server would wait at its end. */
+/** `signal` ends the pages' event streams, which would otherwise block the server's shutdown. */
 export async function createServer(topics: Topics, signal: AbortSignal): Promise<FastifyInstance> {
   const page = await readFile(new URL('./page.html', import.meta.url), 'utf8')
-  // What is wrong is refused, and not made right.
+  // Reject invalid input instead of coercing it.
   const server = fastify({ ajv: { customOptions: { coerceTypes: false, removeAdditional: false } } })
 
   server.post<{ Body: { id?: string; type: string; data: unknown } }>(
@@ -43,7 +43,7 @@ export async function createServer(topics: Topics, signal: AbortSignal): Promise
     const { partitions } = await topics.attempts.stats()
     const { first, next } = partitions[0]!
     const last = Number(headers['last-event-id'] ?? Number.NaN)
-    // A page that was cut off goes on where it was.
+    // A page that reconnects resumes after its last event.
     const from = last >= first && last < next ? last + 1 : Math.max(first, next - SHOWN)
     const events = eventsOf(
       topics.attempts.read({ from, follow: true, signal: AbortSignal.any([signal, gone.signal]) }),
@@ -54,7 +54,7 @@ export async function createServer(topics: Topics, signal: AbortSignal): Promise
   return server
 }
 
-/** Server-sent events: JSON has no line breaks, so nobody's text can end one. */
+/** Formats server-sent events. JSON contains no line breaks, so user input cannot end an event. */
 async function* eventsOf(batches: ReturnType<Topics['attempts']['read']>): AsyncGenerator<string> {
   yield 'retry: 1000\n\n'
   const eventOf = ({ offset, value }: { offset: number; value: Attempt }) =>

@@ -1,9 +1,9 @@
-// A subscriber to try the service with: it refuses every third request.
+// A sample subscriber that rejects every third request.
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
 
 const port = Number(process.argv[2] ?? 9000)
-/** A message may come again, for example when the service was killed before it had our answer. */
+/** A message can be redelivered, for example if the service was killed before it received our response. */
 const known = new Set<string>()
 let requests = 0
 

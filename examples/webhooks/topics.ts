@@ -24,11 +24,11 @@ const WEEK_MS = 7 * 24 * 3_600_000
 
 export async function openTopics(walrus: Walrus): Promise<Topics> {
   return {
-    // One partition, so that all messages have one order.
+    // One partition, so that the messages are totally ordered.
     inbox: await walrus.entities(inbox, { topic: 'messages', partitions: 1 }),
     messages: await walrus.topic<Message>('messages'),
     deadLetters: await walrus.topic<Message>('dead-letters', { codec: 'msgpack' }),
-    // Nobody waits for the disk here: these are for people to look at.
+    // Attempts are only displayed, so appends need not wait for a sync.
     attempts: await walrus.topic<Attempt>('attempts', { codec: 'json', durability: 'os', retention: { ms: WEEK_MS } }),
   }
 }

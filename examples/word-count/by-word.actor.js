@@ -1,4 +1,4 @@
-// A router: what has the same key goes to the same actor.
+// A router that sends messages with the same key to the same actor.
 import { defineRouter } from 'walrus-log'
 
 /** @type {import('walrus-log').ActorDefinition<import('./counter.actor.js').Counter, import('walrus-log').RouterArgs<import('./counter.actor.js').Counter>>} */

@@ -1,4 +1,4 @@
-// Counts those words that the router gives it: the same ones always.
+// Counts the words that the router assigns to it. A given word always goes to the same counter.
 import { defineActor } from 'walrus-log'
 
 /**

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { outputOf } from '../support/copied.js'
 
-test('words are counted as often as they are there', async () => {
+test('the word counts match those of the source text', async () => {
   const stdout = await outputOf(import.meta.url)
   const docs = new URL('../../docs/guide/', import.meta.url)
   const texts = readdirSync(docs)

@@ -11,12 +11,12 @@ const SPLITTERS = 3
 
 const actor = (/** @type {string} */ name) => new URL(`./${name}.actor.js`, import.meta.url)
 
-// A directory that is named keeps the log.
+// Pass a directory to keep the log after the run.
 const { positionals } = parseArgs({ allowPositionals: true })
 const [directory = join(tmpdir(), `walrus-word-count-${process.pid}`)] = positionals
 const walrus = await Walrus.open(directory, { durability: 'os' })
 try {
-  // The package has its documentation with it.
+  // The package includes its documentation.
   const docs = new URL('./docs/guide/', import.meta.resolve('walrus-log/package.json'))
   const files = (await readdir(docs)).filter((name) => name.endsWith('.md'))
   /** @type {import('walrus-log').Topic<string>} */

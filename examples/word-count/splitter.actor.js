@@ -1,4 +1,4 @@
-// Makes words of lines.
+// Splits lines into words.
 import { defineActor } from 'walrus-log'
 
 /**
@@ -6,7 +6,7 @@ import { defineActor } from 'walrus-log'
  * @typedef {{ onRecords(lines: readonly Line[]): Promise<void> }} Splitter
  */
 
-/** Parts that the words are cut into; words of one part are counted by one counter. */
+/** Words are hashed into this many buckets. Each bucket goes to one counter. */
 const SHARES = 16
 
 export default defineActor(

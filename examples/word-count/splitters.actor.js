@@ -1,4 +1,4 @@
-// A router: each message goes to the splitter that has the least to do.
+// A router that sends each message to the least loaded splitter.
 import { defineRouter } from 'walrus-log'
 
 /** @type {import('walrus-log').ActorDefinition<import('./splitter.actor.js').Splitter, import('walrus-log').RouterArgs<import('./splitter.actor.js').Splitter>>} */

@@ -1,4 +1,4 @@
-// What Bun cannot do is refused, and the log goes on.
+// Operations that Bun cannot support are rejected, and the log stays usable.
 
 import { Walrus } from 'walrus-log'
 

@@ -1,4 +1,4 @@
-/** An append, a group and an entity. Each gets a date, whose class differs between realms and under fake timers. */
+/** Exercises an append, a group and an entity. Each is passed a date, whose class differs between realms and under fake timers. */
 exports.exercise = async (walrus, counters) => {
   const jobs = await walrus.topic('jobs', { codec: 'msgpack', retention: { bytes: 2 ** 30 } })
   await jobs.producer().append({ at: new Date(7) })

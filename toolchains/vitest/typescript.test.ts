@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { Walrus } from 'walrus-log'
 import { exercise } from './exercise.cjs'
 
-test('an entity in TypeScript', async () => {
+test('an entity written in TypeScript runs', async () => {
   const walrus = await Walrus.open(mkdtempSync('data-'))
   const counters = await walrus.entities(new URL('./src/counter.ts', import.meta.url), { topic: 'counters' })
   expect(await exercise(walrus, counters)).toBe('handled 7, counted 7')

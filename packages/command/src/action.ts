@@ -1,4 +1,2 @@
-// How a subcommand hands its exit code to the command line.
-
-/** Runs what a subcommand does and keeps its exit code. */
+/** Runs a subcommand's handler and records its exit code. */
 export type CommandAction = (run: () => Promise<number>) => Promise<void>

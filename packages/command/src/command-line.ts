@@ -43,7 +43,7 @@ import { addTrim } from './records/trim.js'
 import { addGet, addMetrics, addPut, addRegister, addState, clusterOption, timeoutOption } from './text-protocol/ask.js'
 import { addRepl } from './text-protocol/repl.js'
 
-const OF_A_NODE = "run it on a node's host, with the node's --data-dir as --dir, and --namespace node-ID"
+const RUN_ON_NODE = "run it on a node's host, with the node's --data-dir as --dir, and --namespace node-ID"
 
 /** Runs a command line and returns its exit code. */
 export async function runCommandLine(argv: readonly string[], context = createContext()): Promise<number> {
@@ -93,7 +93,7 @@ export async function runCommandLine(argv: readonly string[], context = createCo
   ]) {
     addLogOptions(add(program, context, action))
   }
-  refuseCluster(addDirectoryOptions(addVerify(program, context, action), DIRECTORY_OR_URL), OF_A_NODE)
+  refuseCluster(addDirectoryOptions(addVerify(program, context, action), DIRECTORY_OR_URL), RUN_ON_NODE)
   addLogOptions(addBackup(program, context, action))
   addDirectoryOptions(addRestore(program, context, action))
   for (const add of [addRegister, addPut, addGet, addState, addMetrics, addRepl]) {
@@ -110,8 +110,8 @@ export async function runCommandLine(argv: readonly string[], context = createCo
   addToken(program, context, action)
   addDirectoryOptions(addAdopt(addCluster(program, context, action), context, action))
   addCredentialOptions(program, context.env)
-  nameHelp(program, 'walrus')
-  // Only now, because subcommands inherit the settings that their parent has when they are added.
+  addHelpHints(program, 'walrus')
+  // Set last, because subcommands inherit their parent's settings when they are added.
   program.configureHelp({ formatHelp: formatHelpTree })
   forgetEmptyVariables(program)
   try {
@@ -130,7 +130,7 @@ export async function runCommandLine(argv: readonly string[], context = createCo
   return exitCode
 }
 
-/** A variable that is set but empty stands for the default, as in the library; commander would take it for a value. */
+/** As in the library, an empty environment variable means the default. Commander would treat it as a value. */
 function forgetEmptyVariables(command: Command): void {
   for (const { envVar } of command.options) {
     if (envVar && process.env[envVar] === '') delete process.env[envVar]
@@ -138,10 +138,10 @@ function forgetEmptyVariables(command: Command): void {
   for (const part of command.commands) forgetEmptyVariables(part)
 }
 
-/** What says more about a wrong word is the help of the command that got the word. */
-function nameHelp(command: Command, words: string): void {
-  command.showHelpAfterError(`(${words} --help says more)`)
-  for (const part of command.commands) nameHelp(part, `${words} ${part.name()}`)
+/** Makes each usage error point to the help of the subcommand that raised it. */
+function addHelpHints(command: Command, words: string): void {
+  command.showHelpAfterError(`(see ${words} --help)`)
+  for (const part of command.commands) addHelpHints(part, `${words} ${part.name()}`)
 }
 
 function failed(
@@ -151,19 +151,19 @@ function failed(
   cluster: GivenCluster,
 ): number {
   if (error instanceof CommanderError) {
-    // Help and the version come as errors too, with code 0. commander has written what there is to say.
+    // Commander has already printed its message. It also throws for --help and --version, with exit code 0.
     return error.exitCode === 0 ? EXIT_OK : EXIT_USAGE
   }
-  // Ctrl-C, where a subcommand has no more to say of it.
+  // A Ctrl-C that the subcommand did not handle.
   if (error instanceof Error && error.name === 'AbortError') return EXIT_INTERRUPTED
   const message = error instanceof Error ? messageOf(error) : String(error)
   const text = isVerbose && error instanceof Error ? (error.stack ?? message) : message
-  // A message may quote a record, or a file.
+  // The message may quote a record or a file, so it is escaped.
   stderr.line(stderr.colours.red(stderr.escaped(withCluster(text, cluster, givenCredentials))))
   return error instanceof Error ? exitCodeOf(error) : EXIT_FAILED
 }
 
-/** The system names a directory that cannot be created, but no remedy. */
+/** Adds a remedy to the system's error for a directory that cannot be created. */
 function messageOf(error: NodeJS.ErrnoException): string {
   const remedy = '; choose another directory, or give this process permission to create this one'
   return error.syscall === 'mkdir' ? error.message + remedy : error.message

@@ -6,16 +6,15 @@ import { Interrupts } from './interrupts.js'
 import type { GivenCredentials } from './options/hints.js'
 import { Output } from './output/output.js'
 
-/** What a subcommand has to work with. */
 export interface CommandContext {
-  /** For the commands that messages suggest. Set when the command line has been parsed. */
+  /** Used in the commands that messages suggest. Set once the command line is parsed. */
   givenCredentials?: GivenCredentials
   stdout: Output
   stderr: Output
   env: NodeJS.ProcessEnv
   /**
-   * Aborted by the first Ctrl-C. A second one, which is no echo of it, ends the process at once. A server also stops in order when its terminal
-   * closes.
+   * Returns a signal that the first Ctrl-C aborts. A second Ctrl-C exits at once, unless it is an echo of the first. A server also shuts
+   * down gracefully when its terminal closes.
    */
   interruptible(kind?: 'server'): AbortSignal
 }
@@ -46,7 +45,7 @@ export function createContext(): CommandContext {
 export interface CommonOptions {
   dir: string
   namespace?: string
-  /** Addresses of a cluster, in place of these two; and the seconds that each call waits for it. */
+  /** Node addresses, which replace `dir` and `namespace`. `timeout` limits each call to the cluster, in seconds. */
   cluster?: string[]
   timeout?: number | undefined
   credentials?: Credentials | undefined

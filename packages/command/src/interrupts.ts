@@ -1,20 +1,19 @@
-// Decides whether a signal asks for an orderly stop, repeats the first one, or demands an immediate exit. Pure.
+// Decides whether a signal requests a graceful stop, is an echo of the first signal, or demands an immediate exit. Pure.
 //
-// One Ctrl-C may reach a process several times: from the terminal, which tells the whole process group; from npm, which
-// passes on what it gets itself; and from scripts/run-command.mjs, which has it from both. A signal does not say where it comes
-// from, so what follows the first closely is an echo of it. A person who means "at once" waits longer to see that nothing
-// happens.
+// One Ctrl-C can reach a process several times: the terminal signals the whole process group, and npm and scripts/run-command.mjs each
+// forward the signals that they receive. The sender is unknown, so a signal that closely follows the first counts as an echo. A user who
+// wants an immediate exit presses Ctrl-C again only after waiting a moment.
 
-/** Echoes come within milliseconds; this bears a host that is busy, and is shorter than patience. */
+/** Echoes arrive within milliseconds. This allows for a busy host, but is shorter than a user waits before a second Ctrl-C. */
 export const ECHO_MS = 1000
 
-/** `stop`: end in good order. `echo`: nothing new. `now`: end at once. */
+/** `stop`: shut down gracefully. `echo`: ignore the signal. `now`: exit immediately. */
 export type InterruptMeaning = 'stop' | 'echo' | 'now'
 
 export class Interrupts {
   #firstMs: number | undefined
 
-  /** A signal has come at `nowMs`, of a clock that does not go back. */
+  /** Classifies a signal that arrived at `nowMs` on a monotonic clock. */
   take(nowMs: number): InterruptMeaning {
     if (this.#firstMs === undefined) {
       this.#firstMs = nowMs

@@ -16,7 +16,7 @@ async function cluster() {
   return { door, ask: (...words: string[]) => walrus([...words, ...address]), address }
 }
 
-/** A server that is no node, and the port of a client of its own, on which nobody listens while the test runs. */
+/** Starts a server that is not a node. `deafPort` is the local port of a connection to it, so nothing listens there during the test. */
 async function foreign(greet: (socket: Socket) => void): Promise<{ port: number; deafPort: number }> {
   const sockets: Socket[] = []
   const server = createServer((socket) => {
@@ -37,7 +37,7 @@ async function foreign(greet: (socket: Socket) => void): Promise<{ port: number;
 }
 
 describe('walrus register, put, get, state, metrics', () => {
-  it('print what a node answers', async () => {
+  it("print the node's reply", async () => {
     const { ask, door } = await cluster()
     const ok = { code: 0, stdout: 'OK\n', stderr: '' }
     expect(await ask('register', 'trips')).toEqual(ok)
@@ -51,7 +51,7 @@ describe('walrus register, put, get, state, metrics', () => {
     expect(JSON.parse((await ask('metrics')).stdout)).toEqual(await door.metrics())
   })
 
-  it('say that they wait, and give up when they were told to', async () => {
+  it('print a notice while they wait, and fail after --timeout', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
     onTestFinished(() => void vi.useRealTimers())
     const { ask, door } = await cluster()
@@ -70,7 +70,7 @@ describe('walrus register, put, get, state, metrics', () => {
     vi.useRealTimers()
   })
 
-  it('name their cluster in the commands that an error advises', async () => {
+  it('add --cluster to the commands that an error suggests', async () => {
     const { ask, door } = await cluster()
     door.register = () =>
       Promise.reject(new Error("look with 'walrus cluster status', or run 'walrus cluster drain 2' or 'walrus verify'"))
@@ -84,7 +84,7 @@ describe('walrus register, put, get, state, metrics', () => {
       expect(withCluster("'walrus cluster wait'", given)).toBe("'walrus cluster wait'")
   })
 
-  it('name the credentials that a suggested command needs', () => {
+  it('add the required credentials to a suggested command', () => {
     const hinted = (text: string, given: object = { tokenFile: 'my token' }) => withCluster(text, ['a:1'], given)
     expect(hinted("see 'walrus cluster status'")).toBe(
       `see 'walrus cluster status --cluster a:1 --token-file "my token"'`,
@@ -105,7 +105,7 @@ describe('walrus register, put, get, state, metrics', () => {
     expect(hinted(mention)).toBe(mention)
   })
 
-  it('put takes the payload from standard input', async () => {
+  it('put reads the payload from standard input', async () => {
     const { address, door } = await cluster()
     await door.register('t')
     expect((await walrus(['put', 't', ...address], 'two\nlines\n')).code).toBe(0)
@@ -118,12 +118,12 @@ describe('walrus register, put, get, state, metrics', () => {
     expect(door.topics.get('t')!.entries).toEqual(['two\nlines'])
   })
 
-  it('end with exit code 1 and the answer where that is ERR', async () => {
+  it('print an ERR reply and exit with 1', async () => {
     const { ask } = await cluster()
     expect(await ask('get', 'nope')).toEqual({ code: 1, stdout: '', stderr: 'ERR unknown topic nope\n' })
   })
 
-  it('refuse a topic of two words, which the protocol would take for a topic and a payload', async () => {
+  it('reject a topic name with a space, which the protocol would read as a topic and a payload', async () => {
     const { ask, door } = await cluster()
     await door.register('my')
     const { code, stderr } = await ask('put', 'my trips', 'x')
@@ -132,7 +132,7 @@ describe('walrus register, put, get, state, metrics', () => {
     expect(door.topics.get('my')!.entries).toEqual([])
   })
 
-  it('take an address as HOST:PORT, and nothing else', () => {
+  it('accept an address only as HOST:PORT', () => {
     expect(parseAddress('node-1.example:8080')).toEqual({ host: 'node-1.example', port: 8080 })
     expect(parseAddress('[::1]:1')).toEqual({ host: '::1', port: 1 })
     for (const text of [
@@ -149,7 +149,7 @@ describe('walrus register, put, get, state, metrics', () => {
     }
   })
 
-  it.each(['metrics', 'cluster status'])('say where nobody listens: %s', async (words) => {
+  it.each(['metrics', 'cluster status'])('report the address when the connection is refused: %s', async (words) => {
     const { deafPort } = await foreign(() => {})
     const { code, stderr } = await walrus([...words.split(' '), '--cluster', `127.0.0.1:${deafPort}`])
     expect(stderr).toMatch(new RegExp(`^NOT_CONNECTED: .*127.0.0.1:${deafPort} \\(connection refused\\).*--cluster`))
@@ -158,26 +158,26 @@ describe('walrus register, put, get, state, metrics', () => {
 
   it.each([
     [
-      'who is no node',
+      'speaks another protocol',
       (socket: Socket) => socket.write('HTTP/1.1 400 Bad Request\r\n\r\n'),
       /^NOT_CONNECTED: .* is not the client port/,
     ],
     [
-      'who listens for other nodes',
+      'is the Raft port of a node',
       (socket: Socket) => socket.write(encodeMessage({ version: 1, node: 1, generation: 1, disk: '', cluster: '' })),
       /^NOT_CONNECTED: [ -~]* is not the client port [ -~]*\n$/,
     ],
     [
-      'who answers as no node does',
+      'sends an unexpected reply',
       (socket: Socket) => socket.once('data', () => socket.write(frame('EMPTY'))),
       /^NOT_CONNECTED: .* is not the client port/,
     ],
     [
-      'who hangs up instead of answering',
+      'closes the connection without a reply',
       (socket: Socket) => socket.once('data', () => socket.end()),
       /^UNKNOWN_OUTCOME/,
     ],
-  ])('say %s', async (_, greet, message) => {
+  ])('report a server that %s', async (_, greet, message) => {
     const { port } = await foreign(greet)
     const { code, stdout, stderr } = await walrus(['put', 't', 'x', '--cluster', `127.0.0.1:${port}`])
     expect(stderr).toMatch(message)
@@ -186,13 +186,13 @@ describe('walrus register, put, get, state, metrics', () => {
 })
 
 describe('walrus cluster, serve', () => {
-  it('name their own help where a word is wrong', async () => {
+  it("point to the subcommand's help after a usage error", async () => {
     const { code, stderr } = await walrus(['cluster', 'drain'])
-    expect(stderr).toMatch(/\(walrus cluster drain --help says more\)\n$/)
+    expect(stderr).toMatch(/\(see walrus cluster drain --help\)\n$/)
     expect(code).toBe(2)
   })
 
-  it('say what to do where the data directory is a file', async () => {
+  it('suggest a remedy if the data directory is a file', async () => {
     const file = path.join(temporaryDirectory(), 'file')
     writeFileSync(file, '')
     const { code, stderr } = await walrus(['serve', '--data-dir', file])
@@ -202,7 +202,7 @@ describe('walrus cluster, serve', () => {
 })
 
 describe('walrus repl', () => {
-  it('sends each line of a pipe as it is, and prints the answers in order', async () => {
+  it('sends each piped line unchanged, and prints the replies in order', async () => {
     const { address, door } = await cluster()
     const lines = ['REGISTER t', 'PUT t a\u2028 b', '', 'GET t\r', 'GET t', 'exit', 'PUT t never']
     expect(await walrus(['repl', ...address], lines.join('\n'))).toEqual({
@@ -213,7 +213,7 @@ describe('walrus repl', () => {
     expect(door.topics.get('t')!.entries).toHaveLength(1)
   })
 
-  it('ends with exit code 1 where an answer of a pipe was ERR', async () => {
+  it('exits with 1 if a piped command gets an ERR reply', async () => {
     const { address } = await cluster()
     const result = await walrus(['repl', ...address], 'GET nope\nREGISTER t')
     expect(result).toEqual({ code: 1, stdout: 'ERR unknown topic nope\nOK\n', stderr: '' })

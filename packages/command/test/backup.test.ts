@@ -14,7 +14,7 @@ async function liveLog(): Promise<{ dir: string; target: string; log: Walrus }> 
 }
 
 describe('walrus backup', () => {
-  it('copies a log that is being written, and again what is new; the copy is sound, and has its consumers and producers', async () => {
+  it('backs up a live log incrementally; the backup verifies, and includes groups and producers', async () => {
     const { dir, target, log } = await liveLog()
     const topic = await log.topic<string>('t', { codec: 'utf8', partitions: 2, segmentBytes: 4096 })
     const producer = topic.producer()
@@ -58,14 +58,14 @@ describe('walrus backup', () => {
     expect(names).toEqual(Array.from({ length: known + 2 }, (_, n) => `named ${n}`))
   })
 
-  it('says what it did to a person, and refuses what cannot be meant', async () => {
+  it('prints a summary, and rejects an invalid or locked target', async () => {
     const { dir, target, log } = await liveLog()
     await (await log.topic('t', { codec: 'utf8' })).producer().append('a')
     const { code, stdout } = await walrus(['backup', target, '--dir', dir])
     expect({ code, stdout }).toEqual({
       code: 0,
       stdout: expect.stringMatching(
-        /^1 topic, 1 partition, 1 record in .*: 1 segment copied \(\d+ bytes\), 0 there already\n$/,
+        /^1 topic, 1 partition, 1 record in .*: 1 segment copied \(\d+ bytes\), 0 already present\n$/,
       ),
     })
     const link = path.join(path.dirname(dir), 'link')

@@ -8,7 +8,7 @@ import { describe, expect, it } from 'vitest'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { commandFile, walrus } from './support/walrus-command.js'
 
-/** A log with the numbers from 0 on in a topic of two partitions. */
+/** Creates a log with the numbers from 0 up in a topic with two partitions. */
 async function logOf(records: number, padding = ''): Promise<string> {
   const dir = path.join(temporaryDirectory(), 'data')
   const log = await Walrus.open(dir)
@@ -25,7 +25,7 @@ const logOfTen = (): Promise<string> => logOf(10)
 const linesOf = (text: string): string[] => text.split('\n').slice(0, -1)
 
 describe('walrus read --group', () => {
-  it('prints each record once to each group, however often it is called', async () => {
+  it('prints each record once per group, across several runs', async () => {
     const dir = await logOfTen()
     const read = async (...options: string[]) => {
       const { stdout, stderr } = await walrus(['read', 't', '--dir', dir, '--values', ...options])
@@ -43,17 +43,17 @@ describe('walrus read --group', () => {
     expect(await read()).toHaveLength(10)
   })
 
-  it('says that --from is ignored where the group has an offset', async () => {
+  it('warns that --from is ignored if the group already has an offset', async () => {
     const options = ['read', 't', '--dir', await logOfTen(), '--values', '--group', 'g', '--from']
     expect(await walrus([...options, 'end'])).toMatchObject({ code: 0, stdout: '', stderr: '' })
     for (const from of ['start', '2020-01-01T00:00:00Z']) {
-      const stderr = expect.stringMatching(/^--from is ignored where group g already has an offset/)
+      const stderr = expect.stringMatching(/^--from is ignored for partitions in which group g already has an offset/)
       expect(await walrus([...options, from])).toMatchObject({ code: 0, stdout: '', stderr })
     }
   })
 
   it.skipIf(!fs.existsSync('/dev/full'))(
-    'says that its output is full, and leaves to the group what was not written',
+    'reports a full output device, and does not commit the unwritten records',
     async () => {
       const dir = await logOfTen()
       const options = ['read', 't', '--dir', dir, '--values', '--group', 'g']
@@ -67,22 +67,22 @@ describe('walrus read --group', () => {
     },
   )
 
-  it('says what it passes over that was forgotten before the group came to it', async () => {
+  it('reports records that were trimmed before the group read them', async () => {
     const dir = await logOfTen()
     const options = ['read', 't', '--dir', dir, '--values', '--group', 'g']
     await walrus([...options, '--limit', '5'])
     expect(await walrus(['trim', 't', '--dir', dir, '--partition', '0', '--before', '3'])).toMatchObject({ code: 0 })
     const { stdout, stderr } = await walrus(options)
     expect(linesOf(stdout)).toEqual(['6', '8'])
-    expect(linesOf(stderr)).toEqual([expect.stringContaining('trimmed: the records 0 to 2 are not there')])
+    expect(linesOf(stderr)).toEqual([expect.stringContaining('trimmed: records 0 to 2 are missing')])
   })
 
-  it('counts what was printed as handled when it is interrupted, and stats tell of it', async () => {
+  it('commits exactly the printed records when it is interrupted, as stats confirms', async () => {
     const records = 20_000
     const dir = await logOf(records, 'x'.repeat(100))
     const options = ['read', 't', '--dir', dir, '--group', 'g', '--checkpoint', '1000', '--values']
     const child = spawn(process.execPath, [commandFile, ...options], { stdio: ['ignore', 'pipe', 'pipe'] })
-    // More than a pipe holds: it waits for its reader as it is interrupted.
+    // The output exceeds the pipe's buffer, so the command is blocked when it is interrupted.
     await once(child.stdout, 'readable')
     child.kill('SIGINT')
     const [text, errors, [code]] = await Promise.all([textOf(child.stdout), textOf(child.stderr), once(child, 'close')])
@@ -97,11 +97,11 @@ describe('walrus read --group', () => {
   })
 
   it.each([
-    ['a partition of its own', ['--partition', '0'], /--partition/],
-    ['a name that is none', ['--group', 'a/b'], /^INVALID_ARGUMENT: group/],
-    ['a checkpoint that is none', ['--checkpoint', '0'], /--checkpoint/],
-    ['to wait for what nobody else could append meanwhile', ['--follow'], /--follow/],
-  ])('refuses %s', async (_, options, message) => {
+    ['--partition', ['--partition', '0'], /--partition/],
+    ['an invalid group name', ['--group', 'a/b'], /^INVALID_ARGUMENT: group/],
+    ['an invalid checkpoint', ['--checkpoint', '0'], /--checkpoint/],
+    ['--follow on a local log', ['--follow'], /--follow/],
+  ])('rejects %s', async (_, options, message) => {
     const dir = await logOfTen()
     const { code, stdout, stderr } = await walrus(['read', 't', '--dir', dir, '--group', 'g', ...options])
     expect(stderr).toMatch(message)

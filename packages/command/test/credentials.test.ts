@@ -19,7 +19,7 @@ const token = makeToken('billing', caKeyOf(makeSecret()))
 const deadCluster = async (): Promise<string[]> => ['--cluster', `127.0.0.1:${await reservePort()}`]
 
 describe('walrus secret', () => {
-  it('creates a private file once, adds a line before the others, and prints no secret', async () => {
+  it('creates a private file only once, prepends a new secret, and never prints a secret', async () => {
     const file = path.join(temporaryDirectory(), 'secret')
     const created = await walrus(['secret', 'create', file])
     const first = fs.readFileSync(file, 'utf8')
@@ -49,7 +49,7 @@ describe('a token on the command line', () => {
     'metrics --cluster TOKEN',
     'put TOKEN x CLUSTER',
     'cluster drain TOKEN CLUSTER',
-  ])('is refused, and not repeated: walrus %s', async (line) => {
+  ])('is rejected without being echoed: walrus %s', async (line) => {
     const cluster = await deadCluster()
     const words = line.split(' ').flatMap((word) => (word === 'CLUSTER' ? cluster : word.replace('TOKEN', token)))
     const { code, stdout, stderr } = await walrus(words)
@@ -61,7 +61,7 @@ describe('a token on the command line', () => {
     expect(stderr).not.toContain(token.slice(-20))
   })
 
-  it('may be a payload', async () => {
+  it('is allowed as a payload', async () => {
     const { door, server } = await serve()
     await door.register('t')
     expect((await walrus(['put', 't', token, '--cluster', `127.0.0.1:${server.port}`])).code).toBe(0)
@@ -98,19 +98,19 @@ it.each([
   expect(result).toEqual({ code: 2, stdout: '', stderr: expect.stringMatching(message) })
 })
 
-it('a token file without --cluster is not taken for a local log', async () => {
+it('--token-file without --cluster is rejected', async () => {
   expect(await walrus(['topics', '--token-file', 'a'])).toMatchObject({
     code: 2,
     stderr: expect.stringMatching(/is for --cluster/),
   })
 })
 
-it('a lifetime has a unit', () => {
+it('a lifetime requires a unit', () => {
   expect(['30s', '5m', '12h', '90d'].map(parseLifetime)).toEqual([30_000, 300_000, 43_200_000, 90 * DAY_MS])
   for (const text of ['90', '0d', '-1d', '1.5h', '1y', '36501d', '']) expect(() => parseLifetime(text)).toThrow(/90d/)
 })
 
-it('the status names open nodes, plain clients, differing keys and expiring certificates', () => {
+it('the status reports exposed nodes, plain clients, differing keys and expiring certificates', () => {
   const node = (id: number, security: Partial<NodeSecurityStatus>) => ({
     ...{ id, address: '', state: 'up' as const, isLeader: false, isVoter: true },
     security: {

@@ -16,7 +16,7 @@ const tab = defineJournaledActor<
   }),
 })
 
-test('entity lists and reads a log that is open elsewhere, and marks a state that is out of date', async () => {
+test('entity lists and reads a log that is open elsewhere, and shows the events after the last snapshot', async () => {
   const dir = temporaryDirectory()
   const log = await Walrus.open(dir, { writerThreadsMax: 1 })
   onTestFinished(() => log.close())
@@ -36,7 +36,9 @@ test('entity lists and reads a log that is open elsewhere, and marks a state tha
     entities: [{ key: 'ada', partition: 0, version: 1, eventsAfterState: 1, reminders: 0 }],
     hasMore: true,
   })
-  expect((await entity('get', 'tabs', 'ada')).stdout).toMatch(/OUT OF DATE:\n.* v1 {2}\{"euros":2\}\nEvents.*\n.* 2\n$/)
+  expect((await entity('get', 'tabs', 'ada')).stdout).toMatch(
+    /Last snapshot; 1 event follows:\n.* v1 {2}\{"euros":2\}\nEvents.*\n.* 2\n$/,
+  )
   await log.close()
   expect(JSON.parse((await entity('get', 'tabs', 'ada', '--json')).stdout).entity).toMatchObject({
     isCurrent: true,
@@ -49,7 +51,7 @@ test('entity lists and reads a log that is open elsewhere, and marks a state tha
   })
 })
 
-test('entity shows pending reminders and leaves deleted keys out, before and after their states are stored', async () => {
+test('entity shows pending reminders and omits deleted keys, before and after the states are stored', async () => {
   const dir = temporaryDirectory()
   const log = await Walrus.open(dir, { writerThreadsMax: 1 })
   onTestFinished(() => log.close())

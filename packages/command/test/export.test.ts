@@ -96,7 +96,7 @@ function recordsOf(codec: Codec): fc.Arbitrary<Given[]> {
 }
 
 describe.each(FORMATS)('an export as %s', (format) => {
-  it.each(CODECS)('gives back the partitions, keys, values, headers and times of a %s topic', async (codec) => {
+  it.each(CODECS)('round-trips the partitions, keys, values, headers and timestamps of a %s topic', async (codec) => {
     const { log } = await openLog()
     let runs = 0
     const property = fc.asyncProperty(recordsOf(codec), async (records) => {
@@ -111,7 +111,7 @@ describe.each(FORMATS)('an export as %s', (format) => {
     await fc.assert(property, { numRuns: 3 })
   })
 
-  it('resumes when a group has added to it, with a large record and a producer thread', async () => {
+  it('can be ingested with --resume after it has grown, with a large record and a producer thread', async () => {
     const { log, dir } = await openLog()
     const values = ['"=\n'.repeat(100_000), 'b', 'c', 'd', 'e']
     const records = values.map((value, at) => ({ value, key: at % 2 ? 'k' : null, headers: { at } }))
@@ -126,7 +126,7 @@ describe.each(FORMATS)('an export as %s', (format) => {
     expect(await contentOf(await (await openLog(dir)).log.topic('copy'))).toEqual(content)
   })
 
-  it('is refused by a topic of another codec, beside a plain file, and with a key', async () => {
+  it('is rejected for a topic with another codec, together with a plain file, or with a key option', async () => {
     const { log } = await openLog()
     const files = [fileOf(await exportOf(await fill(log, 't', 'json', [{ value: 1 }]), format))]
     await log.topic('text', { codec: 'utf8' })
@@ -158,7 +158,7 @@ it('an export encodes JSON as the msgpack codec does', async () => {
   expect(packJson(value).toString('latin1')).toBe(stored.value)
 })
 
-it('no cell begins a formula, with any separator, and each can be decoded', () => {
+it('no exported cell starts a formula, whatever the separator, and every cell round-trips', () => {
   fc.assert(
     fc.property(signs, (text) => {
       const cell = guardCell(text)
@@ -169,7 +169,7 @@ it('no cell begins a formula, with any separator, and each can be decoded', () =
   )
 })
 
-it('a redriven record is marked, is not cut in a pipe, and reaches every group after an ingest', async () => {
+it('a redriven record is marked, is not truncated in a pipe, and reaches every group after an ingest', async () => {
   const { log, dir } = await openLog()
   const value = 'x'.repeat(500)
   await fill(log, 't', 'utf8', [{ value, timestamp: 0, headers: { 'walrus-redriven': { topic: 't', group: 'g' } } }])
@@ -186,7 +186,7 @@ it('a redriven record is marked, is not cut in a pipe, and reaches every group a
   expect(JSON.parse(stdout).headers).toEqual({ 'walrus-was-redriven': { topic: 't', group: 'g' } })
 })
 
-it('the output of --json remains plain NDJSON, which the format export refuses', async () => {
+it('the output of --json is ingested as plain NDJSON, and is rejected as an export', async () => {
   const { log } = await openLog()
   const line = '{"partition":0,"offset":0,"timestamp":5,"key":"k","value":{"walrusExport":"json"}}'
   const files = [fileOf(`${line}\n`)]
@@ -195,7 +195,7 @@ it('the output of --json remains plain NDJSON, which the format export refuses',
   expect(await contentOf(await log.topic('export'))).toMatchObject([{ key: null, value: line }])
 })
 
-it('an export that a spreadsheet has saved again is read, and its damaged rows are rejected', async () => {
+it('an export saved by a spreadsheet is ingested, and its malformed rows are rejected', async () => {
   const { log } = await openLog()
   const rows = [
     '\ufeffOrders;;',
@@ -221,7 +221,7 @@ it('an export that a spreadsheet has saved again is read, and its damaged rows a
   expect(await contentOf(await log.topic('t'))).toMatchObject([{ key: '=k', value: '{"a":1}', timestamp: 5 }])
 })
 
-it('an ingest into an open log leaves it usable, counts its own run, and excludes a second run', async () => {
+it('an ingest into an open log leaves it usable, counts only its own records, and locks out a concurrent run', async () => {
   const { log, dir } = await openLog()
   const producer = (await fill(log, 't', 'json', [{ value: 'before' }])).producer()
   const options = { walrus: log, files: [fileOf('{"a":1}\n{"a":2}\n', 't.ndjson')], resume: true }

@@ -6,16 +6,16 @@ import { detectLayout } from '#ingest/detect/detect.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { valuesOf, walrus } from './support/walrus-command.js'
 
-// Files as people bring them: what spreadsheets, databases, loggers and scripts write.
+// Real-world input files, as spreadsheets, databases, loggers and scripts write them.
 
-interface Taken {
+interface Accepted {
   name: string
   content: string | Uint8Array
   options?: IngestOptions
-  /** Each row's fields for CSV, or the values as they are. */
+  /** The expected records: each row's fields for CSV, and otherwise the raw values. */
   values: (string | Record<string, string>)[]
-  /** A part of what is said of the file before it is read. */
-  said?: string
+  /** Text that the ingest plan must contain. */
+  message?: string
   rejects?: { line: number; reason: string }[]
 }
 
@@ -25,7 +25,7 @@ const tea = [
 ]
 const teaWith = (field: string, ...values: string[]) => tea.map((row, index) => ({ ...row, [field]: values[index] }))
 
-const taken: Taken[] = [
+const accepted: Accepted[] = [
   {
     name: 'semicolon.csv',
     content: 'id;name;city\n1;Zoë;Zürich\n2;John;London\n',
@@ -33,9 +33,9 @@ const taken: Taken[] = [
       { id: '1', name: 'Zoë', city: 'Zürich' },
       { id: '2', name: 'John', city: 'London' },
     ],
-    said: "csv, separated by ';', columns in line 1",
+    message: "csv, separated by ';', columns in line 1",
   },
-  { name: 'tabs-named.csv', content: 'id\tname\n1\tTea\n2\tCoffee\n', values: tea, said: 'separated by tabs' },
+  { name: 'tabs-named.csv', content: 'id\tname\n1\tTea\n2\tCoffee\n', values: tea, message: 'separated by tabs' },
   { name: 'pipes.csv', content: 'id|name\n1|Tea\n2|Coffee\n', values: tea },
   { name: 'commas-named.tsv', content: 'id,name\n1,Tea\n2,Coffee\n', values: tea },
   {
@@ -50,7 +50,7 @@ const taken: Taken[] = [
     name: 'sep-line-comma.csv',
     content: 'sep=,\r\nid,name\r\n1,Tea\r\n2,Coffee\r\n',
     values: tea,
-    said: 'columns in line 2',
+    message: 'columns in line 2',
   },
   { name: 'sep-line-semicolon.csv', content: 'sep=;\r\nid;name\r\n1;Tea\r\n2;Coffee\r\n', values: tea },
   { name: 'old-mac-cr.csv', content: 'id,name\r1,Tea\r2,Coffee\r', values: tea },
@@ -64,7 +64,7 @@ const taken: Taken[] = [
         return { id: String(index + 1), sentence }
       },
     ),
-    said: 'quotes are ordinary characters',
+    message: 'quotes are ordinary characters',
   },
   {
     name: 'stray-quotes.tsv',
@@ -93,7 +93,7 @@ const taken: Taken[] = [
     name: 'one-column.csv',
     content: 'name\nTea\n',
     values: [{ name: 'Tea' }],
-    said: 'csv, one column, named in line 1',
+    message: 'csv, one column, named in line 1',
   },
   { name: 'quotes-around.tsv', content: 'id\tname\n1\t"Tea"\n2\t"Coffee"\n', values: tea },
   {
@@ -133,13 +133,14 @@ const taken: Taken[] = [
     name: 'duplicate-header.csv',
     content: 'id,name,name\n1,Ada,Lovelace\n',
     values: [{ id: '1', name: 'Ada', name_2: 'Lovelace' }],
-    said: 'name_2',
+    message: 'name_2',
   },
   {
     name: 'spaces-around-names.csv',
     content: 'id ,name\n1,Tea\n',
     values: [{ 'id ': '1', name: 'Tea' }],
-    said: 'column "id " has spaces around its name, which records keep; to leave them out, name the columns with --skip-lines 1',
+    message:
+      'column "id " has spaces around its name, which records keep; to leave them out, name the columns with --skip-lines 1',
   },
   {
     name: 'spaces-left-out.csv',
@@ -152,7 +153,7 @@ const taken: Taken[] = [
     content: 'Sales report 2024\n\nid,name\n1,Tea\n2,Coffee\n',
     options: { skipLines: 2 },
     values: tea,
-    said: 'columns in line 3',
+    message: 'columns in line 3',
   },
   { name: 'no-header.csv', content: '1,Tea\n2,Coffee\n', options: { columns: ['id', 'name'] }, values: tea },
   {
@@ -188,7 +189,7 @@ const taken: Taken[] = [
       '\ufeff"Source","Figures",\n\n"Updated","2024-05-01",\n\n"Country","Code","2021","2022","2023",\n"Utopia","UTO","120","130","",\n',
     options: { skipLines: 4 },
     values: ['{"Country":"Utopia","Code":"UTO","2021":"120","2022":"130","2023":""}'],
-    said: 'columns in line 5',
+    message: 'columns in line 5',
   },
   {
     name: 'chinese-gbk.csv',
@@ -229,14 +230,14 @@ const taken: Taken[] = [
     name: 'stops.txt',
     content: 'stop_id,stop_name,stop_lat\nS1,"Main St, 1",12.5\n',
     values: ['stop_id,stop_name,stop_lat', 'S1,"Main St, 1",12.5'],
-    said: '--format csv',
+    message: '--format csv',
   },
   {
     name: 'no-rows.csv',
     content: 'id,name\n',
     options: { skipLines: 0 },
     values: [],
-    said: 'no record below the header in line 1',
+    message: 'no record below the header in line 1',
   },
   { name: 'years.csv', content: 'id,2023,2024\nTea,7,8\n', values: ['{"id":"Tea","2023":"7","2024":"8"}'] },
   {
@@ -244,7 +245,7 @@ const taken: Taken[] = [
     content: '{"total":2,"items":[{"a":1},{"a":2}]}',
     options: { records: 'items' },
     values: ['{"a":1}', '{"a":2}'],
-    said: 'the elements of items',
+    message: 'the elements of items',
   },
   {
     name: 'deeper.json',
@@ -256,20 +257,20 @@ const taken: Taken[] = [
     name: 'one.json',
     content: '{"tags":["x"],"items":[{"a":1}]}',
     values: ['{"tags":["x"],"items":[{"a":1}]}'],
-    said: '--records items',
+    message: '--records items',
   },
   {
     name: 'places.geojson',
     content: '{"type":"FeatureCollection","features":[{"type":"Feature","id":1},{"type":"Feature","id":2}]}',
     values: ['{"type":"Feature","id":1}', '{"type":"Feature","id":2}'],
-    said: 'the elements of features',
+    message: 'the elements of features',
   },
   {
     name: 'pages-appended.json',
     content: '[{"id":1},{"id":2}]\n[{"id":3}]\n',
     values: ['{"id":1}', '{"id":2}', '{"id":3}'],
   },
-  { name: 'array.ndjson', content: '[\n{"a":1},\n{"a":2}\n]\n', values: ['{"a":1}', '{"a":2}'], said: '(json)' },
+  { name: 'array.ndjson', content: '[\n{"a":1},\n{"a":2}\n]\n', values: ['{"a":1}', '{"a":2}'], message: '(json)' },
   { name: 'times-in-brackets', content: '[10:00:00]\n[10:00:01]\n', values: ['[10:00:00]', '[10:00:01]'] },
   { name: 'big-ids.ndjson', content: '{"id":9007199254740993}\n', values: ['{"id":9007199254740993}'] },
   {
@@ -286,23 +287,23 @@ const taken: Taken[] = [
   },
 ]
 
-describe('a file is read as what it is:', () => {
-  it.each(taken)('$name', async ({ name, content, options, values, said = '', rejects = [] }) => {
+describe('ingest detects the layout of', () => {
+  it.each(accepted)('$name', async ({ name, content, options, values, message = '', rejects = [] }) => {
     const directory = temporaryDirectory()
     const file = path.join(directory, name)
     fs.writeFileSync(file, content)
     const dir = path.join(directory, 'data')
-    const told: string[] = []
+    const notes: string[] = []
     const summary = await ingest(
       { files: [file], topic: 't', dir, partitions: 1, durability: 'none', ...options },
-      { onPlan: ({ inputs }) => told.push(...inputs.map(({ layout }) => `(${layout.text}) ${layout.notes}`)) },
+      { onPlan: ({ inputs }) => notes.push(...inputs.map(({ layout }) => `(${layout.text}) ${layout.notes}`)) },
     )
     expect(await valuesOf(dir, 't')).toEqual(
       values.map((value) => (typeof value === 'string' ? value : JSON.stringify(value))),
     )
     expect(summary.rejects).toMatchObject(rejects)
     expect(summary.verified).toBe(true)
-    expect(told.join()).toContain(said)
+    expect(notes.join()).toContain(message)
   })
 })
 
@@ -310,148 +311,157 @@ interface Refused {
   name: string
   content: string | Uint8Array
   options?: IngestOptions
-  /** What is said, and what to do. */
-  said: string[]
+  /** Text that the error message must contain. */
+  message: string[]
 }
 
 const refused: Refused[] = [
-  { name: 'two-headers.csv', content: 'Item,,Values\nid,name,amount\n1,Tea,2\n', said: ['--skip-lines 1'] },
+  { name: 'two-headers.csv', content: 'Item,,Values\nid,name,amount\n1,Tea,2\n', message: ['--skip-lines 1'] },
   {
     name: 'title-row.csv',
     content: 'Sales report 2024\n\nid,name\n1,Tea\n',
-    said: ['line 3 (id,name)', '--skip-lines 2'],
+    message: ['line 3 (id,name)', '--skip-lines 2'],
   },
-  { name: 'comment-first.csv', content: '# exported 2024-01-01\nid;name\n1;Tea\n', said: ['line 2', '--skip-lines 1'] },
+  {
+    name: 'comment-first.csv',
+    content: '# exported 2024-01-01\nid;name\n1;Tea\n',
+    message: ['line 2', '--skip-lines 1'],
+  },
   {
     name: 'metadata-two-columns.csv',
     content: 'Account,1234\nFrom,2024-01-01\n\ndate,amount\n2024-01-05,3.50\n2024-01-06,4.00\n',
-    said: ['line 4 (date,amount)', '--skip-lines 3'],
+    message: ['line 4 (date,amount)', '--skip-lines 3'],
   },
   {
     name: 'metadata-of-words.csv',
     content: 'Account,Main\nCurrency,Euro\n\ndate,amount\n2024-01-05,3.50\n2024-01-06,4.00\n',
-    said: ['--skip-lines 3'],
+    message: ['--skip-lines 3'],
   },
   {
     name: 'no-header.csv',
     content: '1,Ada,30\n2,Bob,40\n',
-    said: ['line 1 has values', '--columns name1,name2,name3'],
+    message: ['line 1 has values', '--columns name1,name2,name3'],
   },
   {
     name: 'backslashes.csv',
     content: 'id,name\n1,"C:\\dir\\"\n2,"{""a"":""\\""b""}"\n3,"the \\"best\\" tea"\n',
-    said: [
+    message: [
       'line 4',
       String.raw`sed -E 's/\\(["\\])/\1\1/g' `,
       'backslashes.csv | walrus ingest - --format csv --topic backslashes, or',
       '--quote double',
     ],
   },
-  { name: 'login.csv', content: '<!DOCTYPE html>\n<html><body>Log in</body></html>\n', said: ['web page'] },
-  { name: 'login.json', content: '<?xml version="1.0"?>\n<error/>\n', said: ['XML, not json'] },
-  { name: 'answer.csv', content: '{"error":"unauthorized"}', said: ['is JSON, not csv ({"error":"unauthorized"})'] },
-  { name: 'answer-of-words.csv', content: 'Unauthorized\n', said: ['no record below', '--skip-lines 0'] },
-  { name: 'answer.ndjson', content: 'Not Found', said: ['no JSON', '(Not Found)'] },
+  { name: 'login.csv', content: '<!DOCTYPE html>\n<html><body>Log in</body></html>\n', message: ['web page'] },
+  { name: 'login.json', content: '<?xml version="1.0"?>\n<error/>\n', message: ['XML, not json'] },
+  { name: 'answer.csv', content: '{"error":"unauthorized"}', message: ['is JSON, not csv ({"error":"unauthorized"})'] },
+  { name: 'answer-of-words.csv', content: 'Unauthorized\n', message: ['no record below', '--skip-lines 0'] },
+  { name: 'answer.ndjson', content: 'Not Found', message: ['no JSON', '(Not Found)'] },
   {
     name: 'comment-first.json',
     content: '// exported today\n[\n{"a":1}\n]\n',
-    said: ['not JSON (// exported today', 'sed 1d'],
+    message: ['not JSON (// exported today', 'sed 1d'],
   },
-  { name: 'no-rows.csv', content: 'id,name\n', said: ['no record below', '--skip-lines 0'] },
+  { name: 'no-rows.csv', content: 'id,name\n', message: ['no record below', '--skip-lines 0'] },
   {
     name: 'too-short.csv',
     content: 'id,name\n1,Tea\n',
     options: { skipLines: 2 },
-    said: ['skipLines', 'no line after'],
+    message: ['skipLines', 'no line after'],
   },
   {
     name: 'two-line-ends.csv',
     content: 'id,name\n1,Tea\r2,Cake\r3,Pie\n',
-    said: ['carriage return', 'two-line-ends.csv | walrus ingest - --format csv'],
+    message: ['carriage return', 'two-line-ends.csv | walrus ingest - --format csv'],
   },
   {
     name: 'years-below-title.csv',
     content:
       '\ufeff"Source","Figures of a bureau",\n\n"Updated","2024-05-01",\n\n"Country","Code","Item","2021","2022","2023",\n"Utopia","UTO","Births","120","130","",\n"Erewhon","ERE","Births","80","70","",\n',
-    said: ['--skip-lines 4'],
+    message: ['--skip-lines 4'],
   },
   {
     name: 'comment-no-header.csv',
     content: '# made for this test\n1,Tea,3.50\n2,Cake,2.00\n3,Pie,4.00\n',
-    said: ['--skip-lines 1 --columns name1,name2,name3'],
+    message: ['--skip-lines 1 --columns name1,name2,name3'],
   },
   {
     name: 'influx-annotated.csv',
     content:
       '#group,false,false,true\n#datatype,string,long,string\n#default,_result,,\n,result,table,room\n,,0,hall\n,,0,hall\n',
-    said: ['--skip-lines 3'],
+    message: ['--skip-lines 3'],
   },
-  { name: 'two-comments.csv', content: '# a\n# b, c\nid,name\n1,Tea\n', said: ['--skip-lines 2'] },
-  { name: 'rows-of-years.csv', content: 'Utopia,2001,2002\nErewhon,2003,2004\n', said: ['line 1 has values'] },
+  { name: 'two-comments.csv', content: '# a\n# b, c\nid,name\n1,Tea\n', message: ['--skip-lines 2'] },
+  { name: 'rows-of-years.csv', content: 'Utopia,2001,2002\nErewhon,2003,2004\n', message: ['line 1 has values'] },
   {
     name: 'chinese-gbk.csv',
     content: Buffer.from('id,name\n1,\xd6\xa7\n2,\xb8\xb6\n3,tea\n', 'latin1'),
-    said: ['is not UTF-8 (line 3)', '--encoding'],
+    message: ['is not UTF-8 (line 3)', '--encoding'],
   },
   {
     name: 'kana-sjis-below-title.csv',
     content: Buffer.from('\xce\xaf\xb6\n\nid,kana\n1,\xbb\xc4\xb3\n', 'latin1'),
-    said: ['is not UTF-8', '--encoding'],
+    message: ['is not UTF-8', '--encoding'],
   },
   {
     name: 'wide.csv',
     content: `${'1,'.repeat(984)}1\n`,
-    said: ['--columns name1,name2,name3,name4,name5,…,name985,'],
+    message: ['--columns name1,name2,name3,name4,name5,…,name985,'],
   },
-  { name: 'numbers.csv', content: '1\n2\n', said: ['--columns'] },
-  { name: 'postgres-copy-noheader.tsv', content: '1\tTea\t\\N\n2\tCoffee\t3.5\n', said: ['--columns'] },
-  { name: 'columns.csv', content: '1,2,3\n', options: { columns: ['a', 'b'] }, said: ['2 are named', 'has 3'] },
+  { name: 'numbers.csv', content: '1\n2\n', message: ['--columns'] },
+  { name: 'postgres-copy-noheader.tsv', content: '1\tTea\t\\N\n2\tCoffee\t3.5\n', message: ['--columns'] },
+  { name: 'columns.csv', content: '1,2,3\n', options: { columns: ['a', 'b'] }, message: ['2 are named', 'has 3'] },
   {
     name: 'windows-1252.csv',
     content: Buffer.from('id,name\r\n1,Zoë\r\n', 'latin1'),
-    said: ['line 2', '--encoding windows-1252'],
+    message: ['line 2', '--encoding windows-1252'],
   },
   {
     name: 'windows-1252-far-behind.csv',
     content: Buffer.from(`id,name\n${'1,Tea\n'.repeat(200_000)}2,Zoë\n`, 'latin1'),
-    said: ['line 200002', '--encoding windows-1252'],
+    message: ['line 200002', '--encoding windows-1252'],
   },
-  { name: 'utf16le-nobom.csv', content: Buffer.from('id,name\n1,Ada\n', 'utf16le'), said: ['--encoding utf-16le'] },
+  { name: 'utf16le-nobom.csv', content: Buffer.from('id,name\n1,Ada\n', 'utf16le'), message: ['--encoding utf-16le'] },
   {
     name: 'export.csv.xz',
     content: Buffer.from('fd377a585a000004e6d6b446', 'hex'),
-    said: ['xzcat ', 'export.csv.xz | walrus ingest - --format csv --topic export;'],
+    message: ['xzcat ', 'export.csv.xz | walrus ingest - --format csv --topic export;'],
   },
   {
     name: 'orders.xlsx',
     content: fs.readFileSync(new URL('./files/orders.xlsx', import.meta.url)),
-    said: ['xlsx', 'CSV'],
+    message: ['xlsx', 'CSV'],
   },
-  { name: 'app.sqlite', content: `SQLite format 3\0${'\0'.repeat(100)}`, said: ['SQLite'] },
+  { name: 'app.sqlite', content: `SQLite format 3\0${'\0'.repeat(100)}`, message: ['SQLite'] },
   {
     name: 'semicolon.csv',
     content: 'id;name\n1;Tea\n',
     options: { key: 'city' },
-    said: ['no column "city"', 'id, name'],
+    message: ['no column "city"', 'id, name'],
   },
-  { name: 'wrapped.json', content: '{"items":[1]}', options: { records: 'rows' }, said: ['no list "rows"', 'items'] },
+  {
+    name: 'wrapped.json',
+    content: '{"items":[1]}',
+    options: { records: 'rows' },
+    message: ['no list "rows"', 'items'],
+  },
 ]
 
-describe('a file that cannot be read, or in several ways, is refused with what to do, and nothing is written:', () => {
-  it.each(refused)('$name', async ({ name, content, options, said }) => {
+describe('ingest rejects an unreadable or ambiguous file with advice, and writes nothing:', () => {
+  it.each(refused)('$name', async ({ name, content, options, message }) => {
     const directory = temporaryDirectory()
     const file = path.join(directory, name)
     fs.writeFileSync(file, content)
     const dir = path.join(directory, 'data')
     const error = await ingest({ files: [file], dir, ...options }).catch((cause) => cause)
     expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', message: expect.stringContaining('nothing was written') })
-    for (const words of said) expect(error.message).toContain(words)
+    for (const words of message) expect(error.message).toContain(words)
     expect(fs.existsSync(dir)).toBe(false)
   })
 })
 
-it('what comes through a pipe is told as a file is, or waited for', async () => {
-  for (const { name, content, options = {} } of [...taken, ...refused]) {
+it('layout detection on an unfinished pipe either matches the result for the file or waits for more input', async () => {
+  for (const { name, content, options = {} } of [...accepted, ...refused]) {
     if (options.encoding !== undefined) continue
     const hints = { name, path: name, topic: 't', ...options } as Parameters<typeof detectLayout>[1]
     const bytes = Buffer.from(content as Uint8Array)
@@ -460,7 +470,7 @@ it('what comes through a pipe is told as a file is, or waited for', async () => 
     const whole = (await decide(true)) as { text: string }
     const first = await decide(false)
     expect(whole).toBeDefined()
-    // Whether an object is all that comes is known at the end.
+    // The description can differ, because only the end of the input shows whether an object is the only value.
     if (first !== undefined) expect({ ...first, text: whole.text }, name).toEqual(whole)
   }
 })
@@ -480,7 +490,7 @@ it('a line that is still being written is left to the next run', async () => {
   }
 })
 
-it('a header of 100,000 columns takes no longer than its bytes do', async () => {
+it('a header of 100,000 columns is deduplicated in linear time', async () => {
   const columns = Array.from({ length: 100_000 }, (_, n) => `c${n % 50_000}`)
   const bytes = Buffer.from(`${columns.join(',')}\n${columns.map(() => 'x').join(',')}\n`)
   const hints = { name: 'wide.csv', path: 'wide.csv', topic: 'wide' }
@@ -488,7 +498,7 @@ it('a header of 100,000 columns takes no longer than its bytes do', async () => 
   expect(new Set(layout?.table?.columns).size).toBe(100_000)
 })
 
-it('the command takes the same from standard input', async () => {
+it('the command detects the same layouts on standard input', async () => {
   const dir = path.join(temporaryDirectory(), 'data')
   const common = ['ingest', '-', '--format', 'csv', '--partitions', '1', '--durability', 'none', '--dir', dir]
   const { code, stderr } = await walrus([...common, '--columns', 'id, name'], '1;Tea\n2;Coffee\n')

@@ -17,7 +17,7 @@ async function filledLog(): Promise<string> {
 }
 
 describe('walrus trim', () => {
-  it('forgets what lies before an offset, a date or the end, and says where the topic begins', async () => {
+  it('deletes the records before an offset, a date or the end, and prints the new first offset', async () => {
     const dir = await filledLog()
     const { code, stdout } = await walrus(['trim', 'trips', '--dir', dir, '--before', '12', '--json'])
     expect(code).toBe(0)
@@ -33,12 +33,17 @@ describe('walrus trim', () => {
   })
 
   it.each([
-    ['no place', ['trips'], 2, /--before/],
-    ['the start', ['trips', '--before', 'start'], 2, /--before/],
-    ['an offset behind the end', ['trips', '--before', '36'], 1, /^OFFSET_OUT_OF_RANGE/],
-    ['an offset of several partitions', ['two', '--before', '3'], 2, /^INVALID_ARGUMENT: .*--partition 0 to 1\n$/],
+    ['a missing --before', ['trips'], 2, /--before/],
+    ['--before start', ['trips', '--before', 'start'], 2, /--before/],
+    ['an offset beyond the end', ['trips', '--before', '36'], 1, /^OFFSET_OUT_OF_RANGE/],
+    [
+      'an offset without --partition if there are several',
+      ['two', '--before', '3'],
+      2,
+      /^INVALID_ARGUMENT: .*--partition 0 to 1\n$/,
+    ],
     ['an unknown topic', ['nope', '--before', 'end'], 2, /^UNKNOWN_TOPIC/],
-  ])('refuses %s', async (_, commandArguments, exitCode, message) => {
+  ])('rejects %s', async (_, commandArguments, exitCode, message) => {
     const dir = await filledLog()
     const { code, stderr } = await walrus(['trim', ...commandArguments, '--dir', dir])
     expect(stderr).toMatch(message)
@@ -51,7 +56,7 @@ describe('walrus delete', () => {
   it('removes the topic and its files, and nothing else', async () => {
     const dir = await filledLog()
     const { code, stdout } = await walrus(['delete', 'trips', '--dir', dir, '--json'])
-    expect({ code, told: JSON.parse(stdout) }).toEqual({ code: 0, told: { dir, topic: 'trips', records: 35 } })
+    expect({ code, report: JSON.parse(stdout) }).toEqual({ code: 0, report: { dir, topic: 'trips', records: 35 } })
     expect(fs.readdirSync(path.join(dir, 'default')).sort()).toEqual([
       '.partitions',
       'LOCK',
@@ -63,7 +68,7 @@ describe('walrus delete', () => {
     expect((await walrus(['delete', 'trips', '--dir', dir])).code).toBe(2)
   })
 
-  it('removes a topic that damage keeps from being opened', async () => {
+  it('removes a topic that is too corrupt to open', async () => {
     const dir = temporaryDirectory()
     const log = await Walrus.open(dir)
     const producer = (await log.topic('t', { codec: 'utf8' })).producer()
@@ -75,13 +80,13 @@ describe('walrus delete', () => {
     fs.writeFileSync(file, bytes)
     expect((await walrus(['read', 't', '--dir', dir])).stderr).toMatch(/^SEGMENT_CORRUPT/)
     const { code, stdout } = await walrus(['delete', 't', '--dir', dir, '--json'])
-    expect({ code, told: JSON.parse(stdout) }).toEqual({ code: 0, told: { dir, topic: 't', records: null } })
+    expect({ code, report: JSON.parse(stdout) }).toEqual({ code: 0, report: { dir, topic: 't', records: null } })
     expect(fs.existsSync(path.join(dir, 'default/t'))).toBe(false)
   })
 })
 
 describe('namespaces', () => {
-  it('come from the environment where none is named, and never lead out of the directory', async () => {
+  it('default to the environment variable, and cannot escape the directory', async () => {
     const dir = temporaryDirectory()
     const run = async (instance: string, ...commandArguments: string[]) => {
       const env = { WALRUS_DATA_DIR: dir, WALRUS_INSTANCE_KEY: instance }

@@ -31,7 +31,7 @@ test('lists, describes and plans while another process writes the log', async ()
   expect(await json('delete', 'trips', 'billing', '--dry-run')).toMatchObject({ dryRun: true, ...described })
 })
 
-test('resets and deletes a group, and refuses what cannot be meant', async () => {
+test('resets and deletes a group, and rejects invalid arguments', async () => {
   const { log, run, json } = await handledLog()
   await log.close()
   expect(await json('reset', 'trips', 'billing', '--to', 'start', '--partition', '1')).toMatchObject({

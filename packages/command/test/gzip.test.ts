@@ -6,7 +6,7 @@ import { type IngestOptions, ingest } from '#cluster/index.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { valuesOf } from './support/walrus-command.js'
 
-function place() {
+function setUp() {
   const directory = temporaryDirectory()
   const dir = path.join(directory, 'data')
   const file = (name: string) => path.join(directory, name)
@@ -20,13 +20,13 @@ function place() {
   }
 }
 
-/** They hardly compress, so that the file has several pieces too. */
+/** Lines that barely compress, so that even the gzip file takes several reads. */
 const linesOf = (count: number): string[] =>
   Array.from({ length: count }, (_, n) => `${n} ${Math.sin(n)} ${Math.cos(n)}`)
 const textOf = (lines: string[]): string => `${lines.join('\n')}\n`
 const resume = { resume: true }
 
-describe('a gzip file is read as its content', () => {
+describe('ingest decompresses a gzip file:', () => {
   it.each<[string, Buffer, string[], IngestOptions?]>([
     ['a.csv.gz', gzipSync('id;name\r\n1;Tea\r\n'), ['{"id":"1","name":"Tea"}']],
     ['a.json.gz', gzipSync('[1,\n2]'), ['1', '2']],
@@ -38,26 +38,26 @@ describe('a gzip file is read as its content', () => {
     ['empty.log.gz', gzipSync(''), []],
     ['latin.txt.gz', gzipSync(Buffer.from('Zoë\n', 'latin1')), ['Zoë'], { encoding: 'windows-1252' }],
   ])('%s', async (name, content, expected, options) => {
-    const { write, run, values } = place()
+    const { write, run, values } = setUp()
     write(name, content)
     expect(await run([name], options)).toMatchObject({ records: expected.length, rejected: 0, verified: true })
     expect(await values()).toEqual(expected)
   })
 })
 
-describe('nothing is written of a gzip file', () => {
-  const sound = gzipSync(textOf(linesOf(30_000)))
-  const flipped = (at: number): Buffer => Buffer.from(sound).fill(sound[at] ^ 1, at, at + 1)
+describe('ingest writes nothing from a gzip file', () => {
+  const intact = gzipSync(textOf(linesOf(30_000)))
+  const flipped = (at: number): Buffer => Buffer.from(intact).fill(intact[at] ^ 1, at, at + 1)
   it.each([
-    ['that is cut short', sound.subarray(0, -20_000), 'truncated'],
-    ['that lacks its trailer', sound.subarray(0, -8), 'truncated'],
-    ['that has only begun', sound.subarray(0, 5), 'truncated'],
-    ['with a wrong bit', flipped(400_000), 'corrupt'],
-    ['with a wrong checksum', flipped(sound.length - 8), 'corrupt'],
-    ['with text after it', Buffer.concat([sound, Buffer.from('one more line\n')]), 'corrupt'],
-    ['with a member after zeros', Buffer.concat([sound, Buffer.alloc(4), gzipSync('a\n')]), 'corrupt'],
+    ['that is truncated', intact.subarray(0, -20_000), 'truncated'],
+    ['that lacks its trailer', intact.subarray(0, -8), 'truncated'],
+    ['with an incomplete header', intact.subarray(0, 5), 'truncated'],
+    ['with a flipped bit', flipped(400_000), 'corrupt'],
+    ['with a wrong checksum', flipped(intact.length - 8), 'corrupt'],
+    ['with text after it', Buffer.concat([intact, Buffer.from('one more line\n')]), 'corrupt'],
+    ['with a member after zeros', Buffer.concat([intact, Buffer.alloc(4), gzipSync('a\n')]), 'corrupt'],
   ])('%s', async (_, content, word) => {
-    const { write, run, dir } = place()
+    const { write, run, dir } = setUp()
     write('a.log.gz', content)
     const message = expect.stringContaining(`a.log.gz is a ${word} gzip file`)
     await expect(run(['a.log.gz'])).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', message })
@@ -66,8 +66,8 @@ describe('nothing is written of a gzip file', () => {
 })
 
 describe('--resume', () => {
-  it('takes the rest of a file that was compressed meanwhile, and then nothing', async () => {
-    const { write, remove, run, values } = place()
+  it('ingests the rest of a file that has since been compressed, and nothing on the next run', async () => {
+    const { write, remove, run, values } = setUp()
     const lines = linesOf(30_000)
     write('export.txt', textOf(lines.slice(0, 12_345)))
     await run(['export.txt'], { partitions: 3 })
@@ -79,8 +79,8 @@ describe('--resume', () => {
     expect((await values()).sort()).toEqual(lines.sort())
   })
 
-  it('goes on within a gzip file after an interruption', async () => {
-    const { write, run, values } = place()
+  it('continues in the middle of a gzip file after an interruption', async () => {
+    const { write, run, values } = setUp()
     const lines = linesOf(100_000)
     write('a.log.gz', gzipSync(textOf(lines)))
     const stop = new AbortController()
@@ -90,8 +90,8 @@ describe('--resume', () => {
     expect(await values()).toEqual(lines)
   })
 
-  it('reads rotated logs from the oldest, and leaves out the compressed ones that are complete', async () => {
-    const { write, run, values } = place()
+  it('reads rotated logs oldest first, and skips compressed files that are fully ingested', async () => {
+    const { write, run, values } = setUp()
     write('app.log', 'the fourth day\n')
     write('app.log.1', 'the third day\n')
     write('app.log.10.gz', gzipSync('the first day\n'))
@@ -103,8 +103,8 @@ describe('--resume', () => {
     expect(await values()).toEqual(['first', 'second', 'third', 'fourth'].map((day) => `the ${day} day`))
   })
 
-  it('does not take a file for its last member', async () => {
-    const { write, run } = place()
+  it('does not mistake a multi-member gzip file for its last member', async () => {
+    const { write, run } = setUp()
     write('old.txt', 'an old line\n')
     write('other.txt', 'another line\n')
     await run(['old.txt'])
@@ -112,8 +112,8 @@ describe('--resume', () => {
     expect(await run(['both.txt.gz', 'other.txt'], resume)).toMatchObject({ records: 3, verified: true })
   })
 
-  it('refuses a log that is there both compressed and not', async () => {
-    const { write, run } = place()
+  it('rejects a log that is given both compressed and uncompressed', async () => {
+    const { write, run } = setUp()
     write('app.log.1', 'the first day\n')
     write('app.log.1.gz', gzipSync('the first day\n'))
     await expect(run(['app.log.1', 'app.log.1.gz'], resume)).rejects.toThrow('have the same records')

@@ -10,8 +10,8 @@ const dataFolder = path.join(path.dirname(createRequire(import.meta.url).resolve
 const flightsFile = path.join(dataFolder, 'flights-10k.json')
 const flights: unknown[] = JSON.parse(fs.readFileSync(flightsFile, 'utf8'))
 
-/** A log's directory, and files beside it. */
-function place(files: Record<string, string | Uint8Array> = {}) {
+/** Creates the given files in a temporary directory, and returns a path for the log next to them. */
+function setUp(files: Record<string, string | Uint8Array> = {}) {
   const directory = temporaryDirectory()
   const file = (name: string) => path.join(directory, name)
   for (const [name, content] of Object.entries(files)) fs.writeFileSync(file(name), content)
@@ -22,7 +22,7 @@ const sorted = (values: string[]) => [...values].sort()
 
 describe('a JSON array', () => {
   it('is stored, read back and verified, and a second run appends', async () => {
-    const { dir } = place()
+    const { dir } = setUp()
     const first = await walrusIngest([flightsFile, '--dir', dir, '--partitions', '3', '--producers', '2'])
     expect(first.stderr).toContain('verified: 10,000 records')
     expect(first.code).toBe(0)
@@ -53,7 +53,7 @@ describe('a JSON array', () => {
       [0, 1, 2].map((n) => `flights-10k/${n}`),
     )
 
-    // Partitions and codec are the topic's own now, and need not be named again.
+    // The topic now has its partitions and codec, so the flags can be omitted.
     const second = await walrusIngest([flightsFile, '--dir', dir, '--producers', '3'])
     expect(second.stderr).toContain('topic flights-10k holds 10,000 records already; appending')
     expect(second.summary).toMatchObject({ appendedTo: 10_000, records: 10_000, partitions: 3, verified: true })
@@ -62,21 +62,21 @@ describe('a JSON array', () => {
     expect(sorted(values.map((value) => JSON.stringify(JSON.parse(value))))).toEqual(sorted(expected))
   })
 
-  it('prints a table for people, one row a writer', async () => {
-    const { dir, file } = place({ 'a.json': '[1,2,3]' })
+  it('is summarized in a table with one row per writer', async () => {
+    const { dir, file } = setUp({ 'a.json': '[1,2,3]' })
     const { code, stdout, stderr } = await walrus(['ingest', file('a.json'), '--dir', dir, '--durability', 'os'])
     expect(code).toBe(0)
     for (const word of ['records/s', 'MB/s', 'syncs', 'p50 / p99 / p99.9', 'writer']) expect(stdout).toContain(word)
     expect(stderr).toContain('verified: 3 records')
-    // No terminal, no colours.
+    // There are no colours without a terminal.
     expect(stdout + stderr).not.toContain('\x1b')
   })
 })
 
-describe('a topic that is to be compacted', () => {
-  it('is checked first, and keeps what it was told until it is told something else', async () => {
+describe('an ingest with --cleanup compact', () => {
+  it('verifies first, and the topic keeps the setting until another run changes it', async () => {
     const source = Array.from({ length: 5_000 }, (_, n) => `{"k":"${n % 3}","n":${n}}`).join('\n')
-    const { dir, file } = place({ 'a.ndjson': source })
+    const { dir, file } = setUp({ 'a.ndjson': source })
     const cleanups: unknown[] = []
     for (const more of [['--cleanup', 'compact'], ['--no-verify'], ['--cleanup', 'delete']]) {
       const { code } = await walrusIngest([file('a.ndjson'), '--dir', dir, '--key', 'k', ...more])
@@ -91,8 +91,8 @@ describe('a topic that is to be compacted', () => {
 describe('malformed lines', () => {
   const lines = ['{"n":1}', '{"n":', '', '{"n":2}', 'x', '{"n":3}']
 
-  it('are listed with file and line, and the run goes on', async () => {
-    const { dir, file } = place({ 'a.ndjson': lines.join('\n') })
+  it('are reported with file and line number, and do not stop the run', async () => {
+    const { dir, file } = setUp({ 'a.ndjson': lines.join('\n') })
     const { code, summary, stderr } = await walrusIngest([file('a.ndjson'), '--dir', dir])
     expect(code).toBe(1)
     expect(stderr).toContain(`${file('a.ndjson')}:2: not JSON`)
@@ -103,10 +103,10 @@ describe('malformed lines', () => {
     expect(sorted(await valuesOf(dir, 'a'))).toEqual(['{"n":1}', '{"n":2}', '{"n":3}'])
   })
 
-  it('end a strict run: all before the first is written, nothing behind it', async () => {
+  it('stop a strict run, which writes everything before the first one and nothing after it', async () => {
     const good = Array.from({ length: 60_000 }, (_, n) => `{"n":${n}}`)
     const source = [...good.slice(0, 30_000), '{"n":', ...good.slice(30_000)]
-    const { dir, file } = place({ 'a.ndjson': source.join('\n') })
+    const { dir, file } = setUp({ 'a.ndjson': source.join('\n') })
     const options = ['--dir', dir, '--strict', '--producers', '3']
     const { code, summary, stderr } = await walrusIngest([file('a.ndjson'), ...options])
     expect(code).toBe(1)
@@ -118,21 +118,21 @@ describe('malformed lines', () => {
     expect(sorted(await valuesOf(dir, 'a'))).toEqual(sorted(good.slice(0, 30_000)))
   })
 
-  it('of hundreds are counted, and the first twenty listed in order', async () => {
+  it('are all counted, and the first twenty are listed in order', async () => {
     const source = Array.from({ length: 60_000 }, (_, n) => (n % 100 === 99 ? 'bad' : String(n))).join('\n')
-    const { dir, file } = place({ 'a.ndjson': source })
+    const { dir, file } = setUp({ 'a.ndjson': source })
     const { summary } = await walrusIngest([file('a.ndjson'), '--dir', dir, '--producers', '3'])
     expect(summary).toMatchObject({ records: 59_400, rejected: 600, verified: true })
     expect(summary.rejects.map(({ line }) => line)).toEqual(Array.from({ length: 20 }, (_, index) => (index + 1) * 100))
   })
 })
 
-describe('keys', () => {
-  it('keep their records in one partition and in the order of the source', async () => {
+describe('an ingest with --key', () => {
+  it('keeps the records of each key in one partition, in source order', async () => {
     const keys = ['SFO', 'LAX', 'JFK', 'ORD', 'SEA', 'ATL', 'BOS']
     const line = (n: number): string => JSON.stringify({ from: keys[(n * n) % 7], n, note: '.'.repeat(200) })
     const source = Array.from({ length: 7_000 }, (_, n) => line(n)).join('\n')
-    const { dir, file } = place({ 'a.ndjson': source })
+    const { dir, file } = setUp({ 'a.ndjson': source })
     const { summary } = await walrusIngest([
       ...[file('a.ndjson'), '--dir', dir, '--key', 'from'],
       ...['--partitions', '3', '--producers', '3', '--durability', 'os'],
@@ -151,16 +151,16 @@ describe('keys', () => {
     }
   })
 
-  it('that a record has not make it a reject', async () => {
-    const { dir, file } = place({ 'a.ndjson': '{"id":1}\n{"name":"one"}\n' })
+  it('rejects a record that lacks the key field', async () => {
+    const { dir, file } = setUp({ 'a.ndjson': '{"id":1}\n{"name":"one"}\n' })
     const { code, summary } = await walrusIngest([file('a.ndjson'), '--dir', dir, '--key', 'id'])
     expect(code).toBe(1)
     expect(summary).toMatchObject({ topic: 'a', records: 1, rejected: 1, verified: true })
     expect(summary.rejects).toMatchObject([{ line: 2, reason: expect.stringContaining('no field "id"') }])
   })
 
-  it('that one of several tables has not refuse all of them', async () => {
-    const { dir, file } = place({ 'a.csv': 'id,name\n1,one\n', 'b.csv': 'name\none\n' })
+  it('rejects all CSV files if one of them lacks the key column', async () => {
+    const { dir, file } = setUp({ 'a.csv': 'id,name\n1,one\n', 'b.csv': 'name\none\n' })
     const { code, stderr } = await walrus(['ingest', file('a.csv'), file('b.csv'), '--dir', dir, '--key', 'id'])
     expect([code, stderr]).toEqual([2, expect.stringMatching(/b\.csv has no column "id".*nothing was written/)])
     expect(fs.existsSync(dir)).toBe(false)
@@ -168,8 +168,8 @@ describe('keys', () => {
 })
 
 describe('standard input', () => {
-  it('is read as what it looks like', async () => {
-    const { dir } = place()
+  it('has its format detected from its content', async () => {
+    const { dir } = setUp()
     const json = await walrusIngest(['-', '--dir', dir, '--topic', 'json'], '\n[1,\n2]\n')
     expect(json.stderr).toContain('<stdin> (json)')
     expect(json.summary).toMatchObject({ records: 2, verified: true, files: ['<stdin>'] })
@@ -180,7 +180,7 @@ describe('standard input', () => {
   })
 
   it('may be empty', async () => {
-    const { dir } = place()
+    const { dir } = setUp()
     const { code, summary } = await walrusIngest(['-', '--dir', dir], '')
     expect(code).toBe(0)
     expect(summary).toMatchObject({
@@ -196,7 +196,7 @@ describe('standard input', () => {
   })
 })
 
-describe('what cannot be meant', () => {
+describe('ingest', () => {
   const { file } = { file: (name: string) => path.join(dataFolder, name) }
 
   it.each([
@@ -204,23 +204,27 @@ describe('what cannot be meant', () => {
     ['a directory', [dataFolder], 'is a directory'],
     ['standard input twice', ['-', '-'], 'only once'],
     ['an unknown format', ['--format', 'xml'], 'xml'],
-    ['no producers', ['--producers', '0'], "'0' is invalid. Expected a whole number from 1 to 64."],
-    ['a number that is none', ['--partitions', 'many'], "'many' is invalid. Expected a whole number from 1 to 4096."],
-    ['an hour and more between syncs', ['--durability', '3600001'], '1 to 3600000 milliseconds'],
-    ['no key', ['--key', ''], 'key must be the name of a field; got ""'],
+    ['zero producers', ['--producers', '0'], "'0' is invalid. Expected an integer from 1 to 64."],
     [
-      'a delimiter of two',
+      'a non-numeric partition count',
+      ['--partitions', 'many'],
+      "'many' is invalid. Expected an integer from 1 to 4096.",
+    ],
+    ['more than an hour between syncs', ['--durability', '3600001'], '1 to 3600000 milliseconds'],
+    ['an empty key', ['--key', ''], 'key must be the name of a field; got ""'],
+    [
+      'a two-character delimiter',
       ['--delimiter', 'ab'],
       'delimiter must be one ASCII character that is not the quote; got "ab"',
     ],
     ['a directory below a file', ['--dir', file('barley.json')], 'barley.json'],
     ['an unknown durability', ['--durability', 'soon'], 'Expected disk, os, none'],
     ['an unknown cleanup', ['--cleanup', 'soon'], 'Allowed choices are delete, compact'],
-    ['a key of plain lines', [file('us-state-capitals.json'), '--format', 'lines', '--key', 'a'], 'no fields'],
-    ['a topic that cannot be one', [file('barley.json'), '--topic', '../x'], 'topic name'],
-    ['an option that is none', ['--nope'], '--nope'],
-  ])('is refused with exit code 2 and nothing written: %s', async (_, commandArguments, message) => {
-    const { dir } = place()
+    ['a key for plain lines', [file('us-state-capitals.json'), '--format', 'lines', '--key', 'a'], 'no fields'],
+    ['an invalid topic name', [file('barley.json'), '--topic', '../x'], 'topic name'],
+    ['an unknown option', ['--nope'], '--nope'],
+  ])('rejects %s with exit code 2, and writes nothing', async (_, commandArguments, message) => {
+    const { dir } = setUp()
     const { code, stdout, stderr } = await walrus(['ingest', '--dir', dir, '--json', ...commandArguments])
     expect(stderr).toContain(message)
     expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
@@ -229,16 +233,16 @@ describe('what cannot be meant', () => {
     expect(entries.filter((name) => name.endsWith('.log'))).toEqual([])
   })
 
-  it('is another codec in a topic that exists', async () => {
-    const { dir, file: own } = place({ 'a.txt': '1\n' })
+  it('rejects an existing topic with a different codec', async () => {
+    const { dir, file: own } = setUp({ 'a.txt': '1\n' })
     expect((await walrusIngest([own('a.txt'), '--dir', dir])).code).toBe(0)
     const { code, stderr } = await walrus(['ingest', own('a.txt'), '--format', 'ndjson', '--dir', dir])
     expect(stderr).toMatch(/^TOPIC_MISMATCH: .*--topic.*--format.*\n$/)
     expect(code).toBe(2)
   })
 
-  it('is a gzip file within a gzip file, told by its beginning', async () => {
-    const { dir, file: own } = place({ 'a.ndjson.gz': gzipSync(gzipSync('{"a":1}\n')) })
+  it('rejects a doubly compressed file, which it detects from its first bytes', async () => {
+    const { dir, file: own } = setUp({ 'a.ndjson.gz': gzipSync(gzipSync('{"a":1}\n')) })
     const { code, stderr } = await walrus(['ingest', own('a.ndjson.gz'), '--dir', dir])
     expect(stderr).toMatch(/^INVALID_ARGUMENT: .*a\.ndjson\.gz is compressed with gzip.*zcat.*nothing was written\n$/)
     expect(code).toBe(2)

@@ -9,7 +9,7 @@ import { ECHO_MS, Interrupts } from '#command/interrupts.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { startWalrus } from './support/walrus-command.js'
 
-/** The numbers from 0 on, a line each, for as long as somebody takes them. Not as fast as can be, because all of them are read back. */
+/** Writes the numbers from 0 up, one per line, until stopped. It is throttled, because the test reads them all back. */
 function countInto(stream: Writable): { stop(): void } {
   let next = 0
   const timer = setInterval(() => {
@@ -31,7 +31,7 @@ async function numbersIn(dir: string): Promise<number[]> {
   }
 }
 
-it.each(['SIGINT', 'SIGTERM'] as const)('%s ends a run with everything acknowledged that was sent', async (signal) => {
+it.each(['SIGINT', 'SIGTERM'] as const)('%s ends an ingest once every sent record is acknowledged', async (signal) => {
   const dir = temporaryDirectory()
   const options = ['--format', 'ndjson', '--producers', '1', '--partitions', '1', '--json', '--dir', dir]
   const { child, told, ended } = startWalrus(['ingest', '-', ...options])
@@ -44,7 +44,7 @@ it.each(['SIGINT', 'SIGTERM'] as const)('%s ends a run with everything acknowled
   expect(code).toBe(130)
   expect(summary).toMatchObject({ interrupted: true, verified: false, rejected: 0 })
   expect(stderr).toMatch(/interrupted: [\d,]+ records acknowledged; [\d,]+ lines \([\d,]+ bytes\) of <stdin> read/)
-  // One producer and one partition: what is there is the beginning of the source, whole and in order.
+  // With one producer and one partition, the topic is an exact prefix of the source.
   const numbers = await numbersIn(dir)
   expect(numbers.length).toBe(summary.records)
   expect(numbers.length).toBeGreaterThan(0)
@@ -52,7 +52,7 @@ it.each(['SIGINT', 'SIGTERM'] as const)('%s ends a run with everything acknowled
   expect(summary.position).toMatchObject({ file: '<stdin>', line: numbers.length })
 })
 
-it('a source that gives nothing for a while keeps no record waiting, nor an interrupt', async () => {
+it('an idle source delays neither the records read so far nor an interrupt', async () => {
   const dir = temporaryDirectory()
   const { child, told, ended } = startWalrus(['ingest', '-', '--format', 'ndjson', '--json', '--dir', dir])
   child.stdin!.write('1\n2\n{"an unfinished":')
@@ -69,7 +69,7 @@ it('a source that gives nothing for a while keeps no record waiting, nor an inte
   expect((await numbersIn(dir)).sort()).toEqual([1, 2])
 })
 
-it('what told the format waits for nothing more', async () => {
+it('the lines used to detect the format are ingested without waiting for more input', async () => {
   const dir = temporaryDirectory()
   const { child, told, ended } = startWalrus(['ingest', '-', '--json', '--dir', dir])
   child.stdin!.write('{"n":1}\n{"n":2}\n')
@@ -80,12 +80,12 @@ it('what told the format waits for nothing more', async () => {
   expect(JSON.parse(stdout)).toMatchObject({ records: 2, position: { line: 2, byte: 16 } })
 })
 
-// Elsewhere such a pipe is read by calls that nothing can take back.
-it.runIf(process.platform === 'linux')('a named pipe in which nothing comes holds up no interrupt', async () => {
+// On other platforms, a read of a named pipe cannot be cancelled.
+it.runIf(process.platform === 'linux')('an idle named pipe does not delay an interrupt', async () => {
   const dir = temporaryDirectory()
   const pipe = path.join(dir, 'pipe.txt')
   execFileSync('mkfifo', [pipe])
-  // For both, so that opening it waits for nobody.
+  // Opened for reading and writing, so that the open does not block.
   const writer = fs.openSync(pipe, 'r+')
   onTestFinished(() => fs.closeSync(writer))
   const { child, told, ended } = startWalrus(['ingest', pipe, '--json', '--dir', path.join(dir, 'data')])
@@ -98,7 +98,7 @@ it.runIf(process.platform === 'linux')('a named pipe in which nothing comes hold
 })
 
 describe('Ctrl-C', () => {
-  it('counts once, however many processes pass it on, and a later one means at once', () => {
+  it('counts once however many processes forward it, and a later Ctrl-C forces an exit', () => {
     const interrupts = new Interrupts()
     expect([5000, 5000, 5003, 5000 + ECHO_MS - 1].map((nowMs) => interrupts.take(nowMs))).toEqual([
       'stop',
@@ -109,11 +109,11 @@ describe('Ctrl-C', () => {
     expect(interrupts.take(5000 + ECHO_MS)).toBe('now')
   })
 
-  // The command is started by a process as npm starts the start script, and that one the command.
+  // Two launchers stand in for npm and its start script.
   it.each([
     ['the whole process group', (pid: number) => process.kill(-pid, 'SIGINT')],
     ['the outermost process alone', (pid: number) => process.kill(pid, 'SIGINT')],
-  ])('without a terminal, to %s, ends a run with its report', async (_, interrupt) => {
+  ])('sent to %s without a terminal ends an ingest with its report', async (_, interrupt) => {
     const dir = temporaryDirectory()
     const options = ['--format', 'ndjson', '--json', '--dir', dir]
     const { child, told, ended } = startWalrus(['ingest', '-', ...options], { launchersCount: 2 })
@@ -129,9 +129,9 @@ describe('Ctrl-C', () => {
     expect(await numbersIn(dir)).toHaveLength(summary.records)
   })
 
-  it('before the first record leaves no table of zeros', async () => {
+  it('before the first record prints no table of zeros', async () => {
     const { child, told, ended } = startWalrus(['ingest', '-', '--format', 'ndjson', '--dir', temporaryDirectory()])
-    child.stdin!.write('[') // After '{' it would wait for the line, which may be that of an export.
+    child.stdin!.write('[') // After '{' the command would wait for the whole line, to check for an export.
     await told('<stdin> (ndjson)')
     child.kill('SIGINT')
     const { code, stdout, stderr } = await ended

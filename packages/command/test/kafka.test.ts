@@ -22,7 +22,7 @@ async function produce(address: string, sasl?: KafkaConfig['sasl']): Promise<voi
   }
 }
 
-test('serves a new log, which other commands read meanwhile, and stops at a signal', async () => {
+test('serves a new log that other commands can read meanwhile, and stops on a signal', async () => {
   const dir = join(temporaryDirectory(), 'log')
   const { address, child, ended } = await serving(['--dir', dir, '--partitions', '3'])
   await produce(address)

@@ -22,7 +22,7 @@ test.each([
   expect(await walrus(words.split(' '))).toMatchObject({ code: 2, stderr: expect.stringMatching(message) })
 })
 
-test.each(['topics', 'ingest a.ndjson'])('walrus %s says so where nobody listens at --cluster', async (words) => {
+test.each(['topics', 'ingest a.ndjson'])('walrus %s reports that nothing listens at --cluster', async (words) => {
   const { code, stderr } = await walrus([...words.split(' '), '--cluster', await deadAddress()])
   expect([code, stderr]).toEqual([1, expect.stringMatching(/^NOT_CONNECTED: .*connection refused/)])
 })

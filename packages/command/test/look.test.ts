@@ -7,13 +7,13 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { commandFile, startWalrus, walrus, walrusProcess } from './support/walrus-command.js'
 
-/** Of two partitions, each is the place of one of them. */
+/** These keys map to different partitions of a two-partition topic. */
 const KEYS = ['a', 'd']
 
 const dir = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-cluster-'))
 afterAll(() => fs.rmSync(dir, { recursive: true, force: true }))
 
-/** A log with a topic of each kind, for all the tests that only look. */
+/** A log with a topic of each kind, shared by the read-only tests. */
 beforeAll(async () => {
   const log = await Walrus.open(dir)
   const trips = (await log.topic('trips', { partitions: 2, codec: 'json' })).producer()
@@ -33,7 +33,7 @@ const jsonLines = (text: string) =>
     .map((line) => JSON.parse(line))
 
 describe('walrus topics and stats', () => {
-  it('show what is there', async () => {
+  it('list the topics and their partitions', async () => {
     const topics = JSON.parse((await walrus(['topics', '--dir', dir, '--json'])).stdout)
     expect(topics).toMatchObject({
       dir,
@@ -55,14 +55,14 @@ describe('walrus topics and stats', () => {
     expect((await walrus(['stats', '--dir', dir])).stdout).toMatch(/raw\s+│\s+0 │\s+0 │\s+2 │\s+2 │/)
   })
 
-  it('make nothing where there is nothing', async () => {
+  it('fail on a missing log instead of creating it', async () => {
     const nowhere = path.join(temporaryDirectory(), 'nowhere')
     const { code, stderr } = await walrus(['topics', '--dir', nowhere])
     expect(code).toBe(2)
     expect(stderr).toContain('there is no log in')
   })
 
-  it('look beside a process that writes; who wants to write is told who it is', async () => {
+  it("work while another process writes, whereas a write fails with that process's id", async () => {
     const log = await Walrus.open(dir)
     const stats = await walrusProcess(['stats', 'trips', '--dir', dir, '--json'])
     const topics = await walrus(['topics', '--dir', dir, '--json'])
@@ -77,7 +77,7 @@ describe('walrus topics and stats', () => {
   })
 })
 
-it('walrus read --json prints what JSON.stringify gives of a record', async () => {
+it('walrus read --json prints each record as JSON.stringify would', async () => {
   const own = temporaryDirectory()
   const log = await Walrus.open(own)
   const things = await log.topic<unknown>('things', { codec: 'msgpack' })
@@ -121,7 +121,7 @@ it('walrus read --json prints what JSON.stringify gives of a record', async () =
   })
 })
 
-describe('a log that is not there', () => {
+describe('a missing log', () => {
   const commands = [
     ['topics'],
     ['stats'],
@@ -131,7 +131,7 @@ describe('a log that is not there', () => {
     ['verify'],
   ]
 
-  it.each(commands)('is named, together with those that are: %s', async (...command) => {
+  it.each(commands)('is reported together with the existing namespaces: %s', async (...command) => {
     const unknown = await walrus([...command, '--dir', dir, '--namespace', 'other'])
     expect(unknown.stderr).toMatch(/^INVALID_ARGUMENT: there is no namespace "other" in .*there are: default\n$/)
     const within = await walrus([...command, '--dir', path.join(dir, 'default')])
@@ -142,7 +142,7 @@ describe('a log that is not there', () => {
 })
 
 describe('walrus read', () => {
-  it('prints records as JSON, as values, and for people', async () => {
+  it('prints records as JSON, as bare values, and in human-readable form', async () => {
     const records = jsonLines((await walrus(['read', 'trips', '--dir', dir, '--json'])).stdout)
     expect(records).toHaveLength(10)
     expect(records.find(({ value }) => value.n === 3)).toEqual({
@@ -158,11 +158,11 @@ describe('walrus read', () => {
       { offset: 1, key: '/w==', value: Buffer.from('second').toString('base64') },
     ])
     expect((await walrus(['read', 'text', '--dir', dir, '--values'])).stdout).toBe('one\x1b[2Jtwo\n')
-    // What goes to a person's terminal cannot steer it.
+    // The human-readable form escapes control characters.
     expect((await walrus(['read', 'text', '--dir', dir])).stdout).toMatch(/^0\/0 {2}\d{4}-.*Z {2}one\\u001b\[2Jtwo\n$/)
   })
 
-  it('begins where it is told, and ends there', async () => {
+  it('honours --from, --limit and --partition', async () => {
     const read = async (...options: string[]) => {
       const { stdout } = await walrus(['read', 'raw', '--dir', dir, '--json', ...options])
       return jsonLines(stdout).map(({ offset }) => offset)
@@ -178,22 +178,22 @@ describe('walrus read', () => {
 
   it.each([
     ['an unknown topic', ['nope'], 2, /^UNKNOWN_TOPIC: .*raw, text, trips\n$/],
-    ['a partition that is not there', ['raw', '--partition', '7'], 2, /partition/],
-    ['an offset that is not there', ['raw', '--from', '99'], 1, /^OFFSET_OUT_OF_RANGE/],
-    ['a date that is none', ['raw', '--from', 'yesterday'], 2, /--from/],
-    ['no topic', [], 2, /topic/],
-  ])('refuses %s', async (_, commandArguments, exitCode, message) => {
+    ['an unknown partition', ['raw', '--partition', '7'], 2, /partition/],
+    ['an offset out of range', ['raw', '--from', '99'], 1, /^OFFSET_OUT_OF_RANGE/],
+    ['an invalid date', ['raw', '--from', 'yesterday'], 2, /--from/],
+    ['a missing topic argument', [], 2, /topic/],
+  ])('rejects %s', async (_, commandArguments, exitCode, message) => {
     const { code, stdout, stderr } = await walrus(['read', ...commandArguments, '--dir', dir])
     expect(stderr).toMatch(message)
     expect({ code, stdout }).toEqual({ code: exitCode, stdout: '' })
   })
 
-  it.skipIf(process.platform === 'win32')('says that a file has no room for all that it prints', async () => {
+  it.skipIf(process.platform === 'win32')('fails if the output file reaches its size limit', async () => {
     const long = path.join(temporaryDirectory(), 'data')
     const log = await Walrus.open(long)
     await (await log.topic('long', { codec: 'utf8' })).producer().append('x'.repeat(5000))
     await log.close()
-    // Of what comes behind the first 512 or 1,024 bytes, a part is written, and then nothing.
+    // The limit is 512 or 1,024 bytes, so one write is partial and the next one fails.
     const script = 'ulimit -f 1; exec "$0" "$@" > "$OUT"'
     const options = [process.execPath, commandFile, 'read', 'long', '--dir', long, '--values']
     const { status, stderr } = spawnSync('bash', ['-c', script, ...options], {
@@ -209,7 +209,7 @@ describe('walrus read', () => {
     expect(await ended).toEqual({ code: 130, stdout: expect.stringMatching(/\n$/), stderr: '' })
   })
 
-  it('ends quietly when nobody listens any more', async () => {
+  it('exits quietly when its output pipe is closed', async () => {
     const long = path.join(temporaryDirectory(), 'data')
     const log = await Walrus.open(long)
     const producer = (await log.topic('long', { codec: 'utf8' })).producer()
@@ -224,7 +224,7 @@ describe('walrus read', () => {
 })
 
 describe('the command', () => {
-  it('has help, for each of its parts, and a version', async () => {
+  it('prints help for itself and its subcommands, and its version', async () => {
     for (const parts of [[], ['ingest'], ['topics'], ['read'], ['stats'], ['verify']]) {
       const { code, stdout, stderr } = await walrus([...parts, '--help'])
       expect({ code, stderr }).toEqual({ code: 0, stderr: '' })
@@ -234,12 +234,12 @@ describe('the command', () => {
     expect((await walrus(['--version'])).stdout).toMatch(/^\d+\.\d+\.\d+\n$/)
   })
 
-  it.each([[[]], [['nope']]])('without a subcommand that exists is misused: %j', async (commandArguments) => {
+  it.each([[[]], [['nope']]])('exits with 2 if the subcommand is missing or unknown: %j', async (commandArguments) => {
     const { code, stdout } = await walrus(commandArguments)
     expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
   })
 
-  it('takes the directory from the environment, and shows the stack of an error where asked', async () => {
+  it("takes the directory from the environment, and shows an error's stack with --verbose", async () => {
     const { ended } = startWalrus(['topics', '--json'], { env: { WALRUS_DATA_DIR: dir } })
     expect(JSON.parse((await ended).stdout).topics).toHaveLength(3)
     const cwd = temporaryDirectory()
@@ -254,7 +254,7 @@ describe('the command', () => {
 it.each([
   ['dump', (directory: string) => ['dump', directory], 'there is no file'],
   ['topics', (directory: string) => ['topics', '--dir', path.join(directory, 'file')], 'there is no log'],
-])('a file and a directory are not taken for one another: %s', async (_, commandArguments, message) => {
+])('a file is not accepted as a directory, or vice versa: %s', async (_, commandArguments, message) => {
   const directory = temporaryDirectory()
   fs.writeFileSync(path.join(directory, 'file'), '')
   const { code, stderr } = await walrus(commandArguments(directory))

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { walrus } from './support/walrus-command.js'
 
-/** A folder with a node's identity, in which a group is further than the replica of its topic, as after a full disk. */
+/** A node's folder in which a group's cursor is beyond the end of the local replica, as after a full disk. */
 async function nodeFolder(marker = 'node.json') {
   const dir = temporaryDirectory()
   const folder = path.join(dir, 'node-2')
@@ -23,7 +23,7 @@ async function nodeFolder(marker = 'node.json') {
   return { dir, folder, place: ['--dir', dir, '--namespace', 'node-2'] }
 }
 
-/** The bytes of all files but the lock. */
+/** The contents of all files except the lock. */
 function contentOf(folder: string): Record<string, string> {
   const names = fs.readdirSync(folder, { recursive: true, encoding: 'utf8' })
   const files = names.filter((name) => name !== 'LOCK' && fs.statSync(path.join(folder, name)).isFile())
@@ -31,7 +31,7 @@ function contentOf(folder: string): Record<string, string> {
 }
 
 describe("A node's folder", () => {
-  it.each(['node.json', '.adopted'])('with %s is opened only for reading', async (marker) => {
+  it.each(['node.json', '.adopted'])('with %s can only be opened read-only', async (marker) => {
     const { dir, folder } = await nodeFolder(marker)
     const before = contentOf(folder)
     await expect(Walrus.open(dir, { namespace: 'node-2' })).rejects.toMatchObject({
@@ -61,7 +61,7 @@ describe("A node's folder", () => {
     expect(contentOf(folder)).toEqual(before)
   })
 
-  it('is trimmed without a change to anything but the topic', async () => {
+  it('is trimmed without changing any file outside the topic', async () => {
     const { folder, place } = await nodeFolder()
     const others = () => Object.entries(contentOf(folder)).filter(([name]) => !name.startsWith('trips'))
     const before = others()

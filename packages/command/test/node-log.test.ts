@@ -4,12 +4,12 @@ import { closeSync, constants, existsSync, openSync, readFileSync, readSync } fr
 import { type AddressInfo, createServer } from 'node:net'
 import path from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { LineLog } from '#command/output/output.js'
+import { LineLog } from '#command/output/line-log.js'
 import { until } from '../../cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { commandFile, type RunningCommand, startWalrus } from './support/walrus-command.js'
 
-test('lines that nobody reads hold up nothing, and are counted for whoever reads again', async () => {
+test("a full pipe does not block the node's log, and dropped lines are reported once it is read again", async () => {
   const pipe = path.join(temporaryDirectory(), 'pipe')
   execFileSync('mkfifo', [pipe])
   const reader = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK)
@@ -34,22 +34,22 @@ test('lines that nobody reads hold up nothing, and are counted for whoever reads
   }
   const lines = text.split('\n')
   const dropped = lines.map((line) => /^(\d+) lines were lost$/.exec(line)?.[1] ?? 0)
-  const there = lines.filter((line) => line.startsWith('line '))
-  expect(there.length + dropped.reduce((sum: number, count) => sum + Number(count), 0)).toBeGreaterThanOrEqual(written)
-  expect(there.length).toBeLessThan(written)
+  const kept = lines.filter((line) => line.startsWith('line '))
+  expect(kept.length + dropped.reduce((sum: number, count) => sum + Number(count), 0)).toBeGreaterThanOrEqual(written)
+  expect(kept.length).toBeLessThan(written)
 })
 
 /** `script` of util-linux runs a command in a terminal. */
 const hasScript = spawnSync('script', ['--version']).stdout?.includes('util-linux') === true
 const CTRL_S = '\x13'
 
-test.runIf(hasScript)('a node ends by SIGTERM though its terminal is stopped', async () => {
+test.runIf(hasScript)('a node exits on SIGTERM even while its terminal is stopped', async () => {
   const cwd = temporaryDirectory()
   const command = 'read line; echo $$ >out; exec "$NODE" "$WALRUS" serve --client-port 0 --raft-port 0 >>out'
   const env = { ...process.env, SHELL: '/bin/sh', NODE: process.execPath, WALRUS: commandFile }
   const terminal = spawn('script', ['--quiet', '--return', '--command', command, '/dev/null'], { cwd, env })
   const ended = once(terminal, 'exit')
-  // The node gets SIGHUP then.
+  // Killing the terminal sends SIGHUP to the node.
   onTestFinished(() => void terminal.kill('SIGKILL'))
   terminal.stdin.write(`${CTRL_S}\n`)
   const pid = await until(
@@ -60,7 +60,7 @@ test.runIf(hasScript)('a node ends by SIGTERM though its terminal is stopped', a
   expect(await ended).toEqual([0, null])
 })
 
-test.skipIf(!existsSync('/dev/full'))('a full disk is told once, and the log goes on', async () => {
+test.skipIf(!existsSync('/dev/full'))('a full disk is reported once, and logging continues', async () => {
   const file = openSync('/dev/full', 'a')
   onTestFinished(() => closeSync(file))
   const failures: string[] = []
@@ -72,14 +72,14 @@ test.skipIf(!existsSync('/dev/full'))('a full disk is told once, and the log goe
   expect(failures).toEqual([expect.stringContaining('ENOSPC')])
 })
 
-test('a log file in a folder that is not there is refused at the start', async () => {
+test('a log file in a missing folder is rejected at startup', async () => {
   const logFile = path.join(temporaryDirectory(), 'no', 'log')
   const { code, stderr } = await startWalrus(['serve', '--log-file', logFile, '--data-dir', temporaryDirectory()]).ended
   expect(code).toBe(2)
   expect(stderr).toMatch(/^INVALID_ARGUMENT: the log file cannot be written .*--log-file\n$/)
 })
 
-test('each line says when, how bad, and which node, for people or as JSON', async () => {
+test('each log line has a time, a level and a node id, as text or as JSON', async () => {
   const begin = (...flags: string[]) => {
     const ports = ['--client-port', '0', '--raft-port', '0', '--data-dir', temporaryDirectory()]
     return startWalrus(['serve', '--node-id', '7', '--raft-host', '0.0.0.0', ...ports, ...flags])
@@ -101,7 +101,7 @@ test('each line says when, how bad, and which node, for people or as JSON', asyn
   ])
 })
 
-test('the reason why a node does not start is JSON too, where its log is', async () => {
+test('with --log-format json, a startup failure is also logged as JSON', async () => {
   const member = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
   onTestFinished(() => void member.close())
   await once(member, 'listening')

@@ -15,7 +15,7 @@ const VALUES = Array.from({ length: 40 }, (_, index) => String(index).padEnd(100
 
 const segmentOf = (dir: string, base: number) => path.join(dir, 'default', 'trips', '0', segmentFileName(base))
 
-/** An empty prefix, and the command with its variables, in an empty working directory. */
+/** An empty bucket prefix, and helpers that run the command against it in an empty working directory. */
 async function emptyBucket() {
   const server = await testStore()
   const cwd = temporaryDirectory()
@@ -43,7 +43,7 @@ async function mirroredLog(options: OpenOptions = {}) {
   return { ...bucket, walrus }
 }
 
-test('read, stats, topics, verify and backup work on a bucket with keys that cannot write, and on a directory with stubs', async () => {
+test('read, stats, topics, verify and backup work on a bucket with read-only credentials, and on a directory with stubs', async () => {
   const { server, cwd, url, dir, walrus, runWith, json } = await mirroredLog()
   const beside = await json('stats', '--dir', dir)
   expect(beside.store).toMatchObject({ lagBytes: expect.any(Number), lagSeconds: expect.any(Number) })
@@ -57,15 +57,15 @@ test('read, stats, topics, verify and backup work on a bucket with keys that can
     expect(code, stderr).toBe(0)
     return stdout
   }
-  for (const [place, copy] of [
+  for (const [location, copy] of [
     [url, 'of-bucket'],
     [dir, 'of-directory'],
   ]) {
-    expect((await asReader('read', 'trips', '--values', '--dir', place)) === `${VALUES.join('\n')}\n`).toBe(true)
-    expect(await asReader('topics', '--dir', place)).toMatch(/trips\W+1\W+utf8\W+store\W+40/)
-    expect((await asReader('stats', '--dir', place)).includes('local')).toBe(place === dir)
-    expect(await asReader('verify', '--dir', place)).toMatch(/^sound +trips: 40 records/m)
-    await asReader('backup', copy, '--dir', place)
+    expect((await asReader('read', 'trips', '--values', '--dir', location)) === `${VALUES.join('\n')}\n`).toBe(true)
+    expect(await asReader('topics', '--dir', location)).toMatch(/trips\W+1\W+utf8\W+store\W+40/)
+    expect((await asReader('stats', '--dir', location)).includes('local')).toBe(location === dir)
+    expect(await asReader('verify', '--dir', location)).toMatch(/^intact +trips: 40 records/m)
+    await asReader('backup', copy, '--dir', location)
     expect(await valuesOf(path.join(cwd, copy), 'trips')).toEqual(VALUES)
     const alone = await Walrus.open(path.join(cwd, copy))
     onTestFinished(() => alone.close())
@@ -77,14 +77,14 @@ test('read, stats, topics, verify and backup work on a bucket with keys that can
   expect((await asReader('dump', segmentOf(dir, 0), '--json')).match(/"type":"record"/g)).toHaveLength(10)
 })
 
-test('verify names a damaged or missing object, for each segment in it', async () => {
+test('verify reports a corrupt or missing object for each segment stored in it', async () => {
   const { server, url, dir, walrus, run } = await mirroredLog()
   await walrus.close()
   const store = openStore(storeSettings(server.options))
   onTestFinished(() => store.close())
   const [first, second] = [0, 10].map((base) => readStub(new NodeFileSystem(), segmentOf(dir, base))!.extents.at(-1)!)
-  const damage = async (place: string) => {
-    const { code, stdout } = await run('verify', '--dir', place, '--json')
+  const damage = async (location: string) => {
+    const { code, stdout } = await run('verify', '--dir', location, '--json')
     expect(code).toBe(1)
     return (JSON.parse(stdout).damage as Finding[]).filter(({ file }) => file.endsWith('.log'))
   }
@@ -110,7 +110,7 @@ test('long transfers show their progress on standard error', async () => {
     const env = { ...server.env, AWS_ENDPOINT_URL: proxy.endpoint }
     const command = startWalrus([...words, '--dir', url], { cwd, env })
     const shown = command.told(new RegExp(`^${words[0]}: \\d+ %`, 'm'))
-    // Until then, the downloads are further apart than two lines of progress.
+    // Until progress is shown, delay each download by more than the interval between progress lines.
     let turn: Promise<unknown> = Promise.resolve()
     proxy.decide = async ({ headers }): Promise<'pass'> => {
       if (headers.range === undefined) return 'pass'
@@ -128,7 +128,7 @@ test("a command's changes to a mirrored directory reach the bucket", async () =>
   const { cwd, url, dir, walrus, json } = await mirroredLog({ namespace: 'shop' })
   await walrus.close()
   writeFileSync(path.join(cwd, 'notes.txt'), 'one\ntwo\n')
-  const at = (place: string) => ['--dir', place, '--namespace', 'shop']
+  const at = (location: string) => ['--dir', location, '--namespace', 'shop']
   await json('trim', 'trips', '--before', '25', ...at(dir))
   await json('ingest', 'notes.txt', ...at(dir))
   expect((await json('topics', ...at(url))).topics).toMatchObject([
@@ -151,21 +151,21 @@ test('ingest writes to a URL, and resumes there', async () => {
   expect(readdirSync(cwd)).toEqual(['notes.txt'])
 })
 
-test('no command takes the log from its running host', async () => {
+test('a command cannot take over the log from its running host', async () => {
   const { url, walrus, run } = await mirroredLog()
   const { code, stderr } = await run('delete', 'trips', '--dir', url)
   expect(code, stderr).toBe(1)
   expect((await (await walrus.topic('trips')).producer().append('more')).offset).toBe(40)
 })
 
-test('what cannot work with a store is refused, and creates nothing', async () => {
+test('commands that cannot work with an object store are rejected, and create nothing', async () => {
   const { cwd, url, dir, walrus, run } = await mirroredLog()
   await walrus.close()
   const refusals: [string[], string][] = [
-    ...[url, dir].flatMap((place): [string[], string][] => [
-      [['verify', '--repair', 'skip', '--dir', place], 'walrus backup TARGET'],
-      [['cluster', 'adopt', '--dir', place], 'walrus backup TARGET'],
-      [['restore', 'trips', '--cluster', '127.0.0.1:1', '--dir', place], 'walrus backup TARGET'],
+    ...[url, dir].flatMap((location): [string[], string][] => [
+      [['verify', '--repair', 'skip', '--dir', location], 'walrus backup TARGET'],
+      [['cluster', 'adopt', '--dir', location], 'walrus backup TARGET'],
+      [['restore', 'trips', '--cluster', '127.0.0.1:1', '--dir', location], 'walrus backup TARGET'],
     ]),
     [['backup', `${url}/copy`, '--dir', dir], 'directory'],
     [['backup', dir, '--dir', url], 'mirrored'],
@@ -183,7 +183,7 @@ test('what cannot work with a store is refused, and creates nothing', async () =
   expect(existsSync(path.join(dir, 'node-1'))).toBe(false)
 })
 
-test('store check passes a sound store, and says what is wrong with the keys', async () => {
+test('store check passes a working store, and reports wrong credentials', async () => {
   const { url, runWith, json } = await emptyBucket()
   expect(await json('store', 'check', url)).toMatchObject({ url, ok: true })
   const { code, stdout } = await runWith({ AWS_SECRET_ACCESS_KEY: 'made-up-and-wrong' }, 'store', 'check', url)

@@ -1,4 +1,4 @@
-// The commands for on-call work, beside a running application and without one.
+// The on-call commands, with and without a running application.
 
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ import { call } from '../../console/test/support/http.js'
 import { openLog, PATIENT, startIncident, UNLUCKY, valuesIn } from '../../console/test/support/logs.js'
 import { startWalrus, walrus } from './support/walrus-command.js'
 
-/** A line is split at its spaces. Further words may contain some. */
+/** `line` is split at spaces. Pass arguments that contain spaces as `words`. */
 function commandsOn(dir: string) {
   const run = (line: string, ...words: string[]) => walrus([...line.split(' '), ...words, '--dir', dir])
   const text = async (line: string, ...words: string[]): Promise<string> => {
@@ -107,7 +107,7 @@ test('the commands find and repair a missing invoice while the application runs'
   expect(await invoiced()).toEqual([1001, 1002, 1003, 1004, 1005, 1009])
 })
 
-test('each command of docs/guide/not-handled.md succeeds beside the application', async () => {
+test('each command in docs/guide/not-handled.md succeeds while the application runs', async () => {
   const { walrus: log, dir } = await openLog()
   const { released } = await startIncident(log)
   await using _console = await listenConsole(log)
@@ -154,14 +154,14 @@ test('topics are created, filled, consumed, trimmed and deleted in the running a
   expect((await log.topics()).map(({ name }) => name)).not.toContain('rows')
 })
 
-test('two commands that read as one group beside the application print each record once', async () => {
+test('two commands that read as one group through the application print each record once', async () => {
   const { walrus: log, dir } = await openLog()
   await using _console = await listenConsole(log)
   const numbers = Array.from({ length: 200 }, (_, n) => n)
   const producer = (await log.topic('t', { codec: 'json', partitions: 2 })).producer()
   await Promise.all(numbers.map((n) => producer.append(n, { key: `k${n}` })))
   const read = () => commandsOn(dir).text('read t --group g --values')
-  // The third takes what a rebalance has left to a member that had already ended.
+  // A third read picks up any partition that a rebalance assigned to a member that had already finished.
   const printed = [...(await Promise.all([read(), read()])), await read()].join('')
   expect(
     printed
@@ -202,7 +202,7 @@ test('LOCKED says why the application cannot run a command', async () => {
     [noteOf(process.pid + 1, closedPort), /call listenConsole/],
     [noteOf(process.pid, closedPort), /cannot be reached \(connect ECONNREFUSED/],
     [noteOf(process.pid, (other.address() as AddressInfo).port), /another server has its port/],
-    // In a copy of the directory.
+    // A note that was copied from another directory.
     [noteOf(process.pid, closedPort, '0'), /call listenConsole/],
     ['{"pid":', /call listenConsole/],
   ] as const) {
@@ -267,7 +267,7 @@ test('walrus console holds no lock, and its actions run wherever the log is open
   expect(await command.ended).toMatchObject({ code: 0, stderr: '' })
 })
 
-test('read takes filters and an end, and cuts nothing in a pipe', async () => {
+test('read accepts filters and --to, and truncates nothing in a pipe', async () => {
   const { walrus: log, dir } = await openLog()
   const producer = (await log.topic('t', { codec: 'json' })).producer()
   for (let n = 0; n < 6; n++) {

@@ -9,11 +9,11 @@ import { valuesOf, walrusIngest } from './support/walrus-command.js'
 
 const CHUNK_BYTES = 256 * 1024
 
-/** Lines that tell their number, so many that they make several chunks. */
+/** Numbered lines, padded so that they fill several chunks. */
 const lines = (count: number): string[] =>
   Array.from({ length: count }, (_, n) => `line ${String(n).padStart(6, '0')} ${'.'.repeat(60)}`)
 
-function place(source: string[]) {
+function setUp(source: string[]) {
   const directory = temporaryDirectory()
   const file = path.join(directory, 'app.log')
   fs.writeFileSync(file, source.map((line) => `${line}\n`).join(''))
@@ -22,17 +22,17 @@ function place(source: string[]) {
 
 const isRising = (values: string[]): boolean => values.every((value, index) => index === 0 || value > values[index - 1])
 
-describe('the lines of a file stand in their order', () => {
+describe('ingest preserves the order of lines', () => {
   it.each([1, 3])('in a topic of one partition, with %d producers', async (producers) => {
     const source = lines(20_000)
-    const { dir, file } = place(source)
+    const { dir, file } = setUp(source)
     const summary = await ingest({ files: [file], dir, partitions: 1, producers, durability: 'os' })
     expect(summary).toMatchObject({ records: 20_000, verified: true, ordered: true })
     expect(await valuesOf(dir, 'app')).toEqual(source)
   })
 
-  it('in each of several partitions, with more producers than those', async () => {
-    const { dir, file } = place(lines(20_000))
+  it('in each of several partitions, with more producers than partitions', async () => {
+    const { dir, file } = setUp(lines(20_000))
     await ingest({ files: [file], dir, partitions: 2, producers: 3, durability: 'os' })
     const log = await Walrus.open(dir, { readOnly: true })
     try {
@@ -50,14 +50,14 @@ describe('the lines of a file stand in their order', () => {
 
   it('when they come through a pipe', async () => {
     const source = lines(20_000)
-    const { dir } = place([])
+    const { dir } = setUp([])
     const options = ['--dir', dir, '--partitions', '1', '--producers', '2', '--durability', 'os']
     expect((await walrusIngest(['-', ...options], source.join('\n'))).summary.verified).toBe(true)
     expect(await valuesOf(dir, 'stdin')).toEqual(source)
   })
 })
 
-/** The lines of each chunk that a file is read in. */
+/** Groups the lines into the chunks in which ingest reads the file. */
 function chunksOf(source: string[]): string[][] {
   const chunks: string[][] = [[]]
   let bytes = 0
@@ -72,15 +72,15 @@ function chunksOf(source: string[]): string[][] {
   return chunks
 }
 
-it('a run that an earlier version began with several producers for a partition goes on: the rest is in order, and only that is said', async () => {
+it("resuming an earlier version's run with several producers per partition appends the rest in order, and reports the whole as unordered", async () => {
   const source = lines(20_000)
-  const { dir, file } = place(source)
+  const { dir, file } = setUp(source)
   const chunks = chunksOf(source)
-  // It dealt the chunks out to three streams, and was killed when two of them had sent something.
-  const there = [[...chunks[0], ...chunks[3].slice(0, 10)], chunks[1].slice(0, 100), []]
+  // The old run distributed the chunks over three streams, and was killed after two of them had sent records.
+  const sent = [[...chunks[0], ...chunks[3].slice(0, 10)], chunks[1].slice(0, 100), []]
   const log = await Walrus.open(dir, { durability: 'os' })
   const topic = await log.topic<string>('app', { partitions: 1, codec: 'utf8' })
-  for (const [stream, values] of there.entries()) {
+  for (const [stream, values] of sent.entries()) {
     const producer = topic.producer({ partition: 0, producerId: `walrus-ingest-${stream}` })
     for (const value of values) while (!producer.send(value)) await producer.ready()
     await producer.close()
@@ -99,9 +99,9 @@ it('a run that an earlier version began with several producers for a partition g
   fs.writeFileSync(path.join(dir, 'default/app/ingest.json'), `${JSON.stringify(journal)}\n`)
 
   const { summary, stderr } = await walrusIngest([file, '--resume', '--dir', dir, '--producers', '4'])
-  const resumed = there.flat().length
+  const resumed = sent.flat().length
   expect(summary).toMatchObject({ records: 20_000 - resumed, resumed, verified: true, ordered: false })
-  expect(stderr).toContain('Their order is not')
+  expect(stderr).toContain('The order does not')
   const values = await valuesOf(dir, 'app')
   expect([...values].sort()).toEqual(source)
   expect(isRising(values.slice(resumed))).toBe(true)

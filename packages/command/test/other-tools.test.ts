@@ -12,7 +12,7 @@ import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { serve } from '../../cluster/test/support/text-connection.js'
 import { walrus, walrusProcess } from './support/walrus-command.js'
 
-/** The port of a server that hangs up on everybody. */
+/** The port of a server that closes every connection. */
 async function takenPort(): Promise<number> {
   const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -38,7 +38,7 @@ describe('--cluster with a list', () => {
     expect(second.door.topics.size).toBe(0)
   })
 
-  it('is taken by the commands of operators', async () => {
+  it('is accepted by the cluster subcommands', async () => {
     const list = `127.0.0.1:${await takenPort()},${(await startNode()).addresses.client}`
     const run = (words: string) => walrus([...words.split(' '), '--cluster', list])
     expect((await run('cluster drain 1 --undo')).code).toBe(0)
@@ -54,7 +54,7 @@ describe('--cluster with a list', () => {
   })
 })
 
-it.each(['--http-port', '--raft-port', '--client-port'])('a node whose %s is taken exits with 1', async (flag) => {
+it.each(['--http-port', '--raft-port', '--client-port'])('a node exits with 1 if its %s is in use', async (flag) => {
   const ports = ['--raft-port', '0', '--client-port', '0', flag, String(await takenPort())]
   const { code, stderr } = await walrusProcess(['serve', '--data-dir', temporaryDirectory(), ...ports])
   expect(stderr).toContain('another process listens there')
@@ -71,7 +71,7 @@ it('HEAD is answered like GET, without the body', async () => {
   expect([response.status, response.headers.get('content-length'), await response.text()]).toEqual([200, '6', ''])
 })
 
-it('quantiles belong to a summary', async () => {
+it('latency quantiles are exposed as a Prometheus summary', async () => {
   const waits = { count: 2, seconds: 1, secondsOf: () => 0.5 }
   const text = metricsText(await measureNode({ waits } as unknown as Measured))
   const name = 'walrus_log_ack_latency_seconds'
@@ -79,7 +79,7 @@ it('quantiles belong to a summary', async () => {
   expect(text).toContain(`${name}_sum 1\n${name}_count 2\n`)
 })
 
-it('disk sizes count in fragments where Node reports them', () => {
+it('disk metrics use the fragment size if Node reports it', () => {
   const sizes = (stats: { bsize: number; frsize?: number }) =>
     diskMetrics({ blocks: 10, bavail: 1, ...stats }).map(({ values }) => values[0].value)
   expect(sizes({ bsize: 1 << 20, frsize: 4096 })).toEqual([40_960, 4096])

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { valuesOf, walrus } from './support/walrus-command.js'
 
-test('stats shows what has failed, and redrive puts it back once the log is free', async () => {
+test('stats shows failed deliveries, and redrive works once the log is unlocked', async () => {
   const dir = temporaryDirectory()
   const log = await Walrus.open(dir, { writerThreadsMax: 1 })
   onTestFinished(() => log.close())
@@ -24,7 +24,7 @@ test('stats shows what has failed, and redrive puts it back once the log is free
   expect(JSON.parse(first.stdout)).toEqual({ dir, topic: 'dead', redriven: 1, skipped: 0 })
   expect(await walrus(['redrive', 'dead', '--dir', dir])).toEqual({
     code: 0,
-    stdout: 'Put back 1 dead letter of dead\n',
+    stdout: 'Redrove 1 dead letter of dead\n',
     stderr: '',
   })
   expect((await valuesOf(dir, 't')).slice(3).sort()).toEqual(['a', 'c'])

@@ -7,7 +7,7 @@ import { SEED } from '../../core/test/support/random.js'
 import { timesOf } from '../../core/test/support/stride.js'
 import { startWalrus, valuesOf, walrus, walrusIngest } from './support/walrus-command.js'
 
-function place(files: Record<string, string> = {}) {
+function setUp(files: Record<string, string> = {}) {
   const directory = temporaryDirectory()
   const file = (name: string) => path.join(directory, name)
   for (const [name, content] of Object.entries(files)) fs.writeFileSync(file(name), content)
@@ -64,10 +64,10 @@ function randomOf(purpose: string): () => number {
 }
 
 describe('an ingest that is killed', () => {
-  it('goes on where it broke off, again and again, with any number of producers: nothing missing, nothing twice', async () => {
+  it('resumes repeatedly with any number of producers, without losing or duplicating a record', async () => {
     const random = randomOf('kill the ingest')
     const count = 10_000
-    const { dir, file } = place({ 'a.ndjson': lines(count, 0, 1300) })
+    const { dir, file } = setUp({ 'a.ndjson': lines(count, 0, 1300) })
     const common = [file('a.ndjson'), '--partitions', '3', '--durability', 'disk']
     await killedIngest([...common, '--producers', '2'], dir, random)
     for (let kill = 0; kill < timesOf(2, 10); kill++) {
@@ -84,9 +84,9 @@ describe('an ingest that is killed', () => {
     expect(again.summary).toMatchObject({ records: 0, resumed: count, verified: true, appendedTo: count })
   })
 
-  it('goes on with several logs, which are renamed and written in between', async () => {
+  it('resumes with several log files that were renamed and appended to in between', async () => {
     const random = randomOf('kill the ingest of logs')
-    const { dir, file } = place({ 'app.log.1': lines(3_000, 0, 1600), 'app.log': lines(3_000, 3_000, 1600) })
+    const { dir, file } = setUp({ 'app.log.1': lines(3_000, 0, 1600), 'app.log': lines(3_000, 3_000, 1600) })
     const common = ['--resume', '--topic', 'app', '--partitions', '2', '--durability', 'os']
     await killedIngest([file('app.log'), file('app.log.1'), ...common], dir, random)
     fs.renameSync(file('app.log.1'), file('app.log.2'))
@@ -103,7 +103,7 @@ describe('an ingest that is killed', () => {
   it('keeps the order of each key', async () => {
     const random = randomOf('kill the ingest of keys')
     const count = 10_000
-    const { dir, file } = place({ 'a.ndjson': lines(count, 0, 1300) })
+    const { dir, file } = setUp({ 'a.ndjson': lines(count, 0, 1300) })
     const common = [file('a.ndjson'), '--key', 'key', '--partitions', '2', '--durability', 'os', '--producers', '3']
     for (let kill = 0; kill < 2; kill++) await killedIngest([...common, '--resume'], dir, random)
     const { summary } = await walrusIngest([...common, '--resume', '--dir', dir])
@@ -117,8 +117,8 @@ describe('an ingest that is killed', () => {
 })
 
 describe('an ingest that resumes', () => {
-  it('takes what a file has gained, and leaves what other runs have done alone', async () => {
-    const { dir, file } = place({ 'a.ndjson': lines(5000), 'b.ndjson': lines(3000) })
+  it("appends only a file's new lines, regardless of runs on other files", async () => {
+    const { dir, file } = setUp({ 'a.ndjson': lines(5000), 'b.ndjson': lines(3000) })
     const run = (name: string, resume: boolean, producers?: number) =>
       ingest({ files: [file(name)], topic: 't', dir, resume, producers, durability: 'os' })
     expect(await run('a.ndjson', false)).toMatchObject({ records: 5000, resumed: 0, verified: true })
@@ -127,17 +127,17 @@ describe('an ingest that resumes', () => {
     expect(await run('a.ndjson', true, 3)).toMatchObject({ records: 4000, resumed: 5000, verified: true })
     fs.appendFileSync(file('a.ndjson'), lines(10, 9000))
     expect(await run('a.ndjson', true)).toMatchObject({ records: 10, resumed: 9000, verified: true })
-    // Without it, a run appends all of it once more, and that is then the one to go on with.
+    // Without `resume`, the whole file is appended again, and later runs resume from that run.
     expect(await run('a.ndjson', false)).toMatchObject({ records: 9010, resumed: 0, verified: true })
     expect(await run('a.ndjson', true)).toMatchObject({ records: 0, resumed: 9010, verified: true })
     expect(await run('b.ndjson', true)).toMatchObject({ records: 0, resumed: 3000, verified: true })
     expect(await valuesOf(dir, 't')).toHaveLength(9010 * 2 + 3000)
   })
 
-  it('counts records that cannot be taken as it did before, over several files', async () => {
+  it('counts rejected records consistently across runs and files', async () => {
     const bad = (count: number) =>
       Array.from({ length: count }, (_, n) => (n % 100 === 5 ? 'bad\n' : `{"n":${n}}\n`)).join('')
-    const { dir, file } = place({ 'a.ndjson': bad(40_000), 'b.ndjson': bad(20_000) })
+    const { dir, file } = setUp({ 'a.ndjson': bad(40_000), 'b.ndjson': bad(20_000) })
     const run = () => ingest({ files: [file('a.ndjson'), file('b.ndjson')], dir, resume: true, durability: 'os' })
     const first = await run()
     fs.appendFileSync(file('b.ndjson'), bad(1000))
@@ -150,41 +150,38 @@ describe('an ingest that resumes', () => {
   it.each([
     ['lines', ''],
     ['csv', 'n\n'],
-  ] as const)(
-    'takes a last line that has got its newline by now as the record that it was: %s',
-    async (format, head) => {
-      // Long enough for several chunks.
-      const text = (from: number, to: number) =>
-        range(to - from)
-          .map((n) => String(from + n).padEnd(60))
-          .join('\n')
-      const { dir, file } = place({ a: `${head}${text(0, 6000)}` })
-      const run = () =>
-        ingest({ files: [file('a')], topic: 't', format, dir, resume: true, durability: 'os', partitions: 3 })
-      expect(await run()).toMatchObject({ records: 6000, resumed: 0, verified: true })
-      fs.appendFileSync(file('a'), `\n${text(6000, 12_000)}`)
-      expect(await run()).toMatchObject({ records: 6000, resumed: 6000, verified: true })
-      fs.appendFileSync(file('a'), `\n${text(12_000, 12_010)}`)
-      expect(await run()).toMatchObject({ records: 10, resumed: 12_000, verified: true })
-      const values = await valuesOf(dir, 't')
-      const numbers = values.map((value) => Number(format === 'csv' ? JSON.parse(value).n : value))
-      expect(numbers.sort((a, b) => a - b)).toEqual(range(12_010))
-    },
-  )
+  ] as const)('does not duplicate a last line that has since received its newline: %s', async (format, head) => {
+    // Long enough for several chunks.
+    const text = (from: number, to: number) =>
+      range(to - from)
+        .map((n) => String(from + n).padEnd(60))
+        .join('\n')
+    const { dir, file } = setUp({ a: `${head}${text(0, 6000)}` })
+    const run = () =>
+      ingest({ files: [file('a')], topic: 't', format, dir, resume: true, durability: 'os', partitions: 3 })
+    expect(await run()).toMatchObject({ records: 6000, resumed: 0, verified: true })
+    fs.appendFileSync(file('a'), `\n${text(6000, 12_000)}`)
+    expect(await run()).toMatchObject({ records: 6000, resumed: 6000, verified: true })
+    fs.appendFileSync(file('a'), `\n${text(12_000, 12_010)}`)
+    expect(await run()).toMatchObject({ records: 10, resumed: 12_000, verified: true })
+    const values = await valuesOf(dir, 't')
+    const numbers = values.map((value) => Number(format === 'csv' ? JSON.parse(value).n : value))
+    expect(numbers.sort((a, b) => a - b)).toEqual(range(12_010))
+  })
 
-  it('leaves what a file gains while it is read to the next run', async () => {
-    const { dir, file } = place({ 'a.txt': 'one\ntwo\n' })
+  it('leaves data that is appended during the run to the next run', async () => {
+    const { dir, file } = setUp({ 'a.txt': 'one\ntwo\n' })
     const run = (onPlan?: () => void) =>
       ingest({ files: [file('a.txt')], topic: 't', dir, resume: true, durability: 'os' }, { onPlan })
-    // Behind the first look at the file, before its first byte is taken: the beginning of a line.
+    // Appends the start of a line after the file is inspected, but before it is read.
     expect(await run(() => fs.appendFileSync(file('a.txt'), 'thr'))).toMatchObject({ records: 2, verified: true })
     fs.appendFileSync(file('a.txt'), 'ee\n')
     expect(await run()).toMatchObject({ records: 1, resumed: 2, verified: true })
     expect((await valuesOf(dir, 't')).sort()).toEqual(['one', 'three', 'two'])
   })
 
-  it('says that a file has lost its end while it was read, and takes no torn line for a record', async () => {
-    const { dir, file } = place({ 'a.txt': 'one\ntwo\nthree\n' })
+  it('reports a file that is truncated during the run, and does not ingest the torn line', async () => {
+    const { dir, file } = setUp({ 'a.txt': 'one\ntwo\nthree\n' })
     const onPlan = () => fs.truncateSync(file('a.txt'), 9)
     const summary = await ingest({ files: [file('a.txt')], topic: 't', dir, durability: 'os' }, { onPlan })
     expect(summary).toMatchObject({ records: 2, rejected: 1, verified: true })
@@ -192,8 +189,8 @@ describe('an ingest that resumes', () => {
     expect((await valuesOf(dir, 't')).sort()).toEqual(['one', 'two'])
   })
 
-  it('reads back what it adds, where the topic has forgotten some of what was there', async () => {
-    const { dir, file } = place({ 'a.ndjson': lines(5000) })
+  it('verifies only the new records if earlier ones were trimmed', async () => {
+    const { dir, file } = setUp({ 'a.ndjson': lines(5000) })
     const run = () => ingest({ files: [file('a.ndjson')], topic: 't', dir, resume: true, durability: 'os' })
     expect(await run()).toMatchObject({ records: 5000, verified: true, verifiedRecords: 5000 })
     expect((await walrus(['trim', 't', '--before', 'end', '--dir', dir])).code).toBe(0)
@@ -202,9 +199,9 @@ describe('an ingest that resumes', () => {
     expect(numbers(await valuesOf(dir, 't'))).toEqual(range(5010).slice(5000))
   })
 
-  it('may stop at a reject that an earlier run went on behind', async () => {
+  it('stops in strict mode at a rejected record that an earlier run skipped', async () => {
     const text = range(60_000).map((n) => (n === 30_000 ? 'bad\n' : `{"n":${n}}\n`))
-    const { dir, file } = place({ 'a.ndjson': text.join('') })
+    const { dir, file } = setUp({ 'a.ndjson': text.join('') })
     const run = (strict: boolean) => ingest({ files: [file('a.ndjson')], dir, resume: true, strict, durability: 'os' })
     expect(await run(false)).toMatchObject({ records: 59_999, rejected: 1, verified: true })
     expect(await run(true)).toMatchObject({
@@ -216,8 +213,8 @@ describe('an ingest that resumes', () => {
     })
   })
 
-  it('refuses with nothing written what is not the same any more, and what cannot be read twice', async () => {
-    const { dir, file } = place({ 'a.ndjson': lines(100), 'b.ndjson': lines(100), 'c.ndjson': '1\n2' })
+  it('rejects changed files, changed options and standard input, and writes nothing', async () => {
+    const { dir, file } = setUp({ 'a.ndjson': lines(100), 'b.ndjson': lines(100), 'c.ndjson': '1\n2' })
     const both = [file('a.ndjson'), file('b.ndjson')]
     const run = (files: string[], options: IngestOptions = {}) =>
       ingest({ files, topic: 't', dir, durability: 'os', partitions: 1, verify: false, ...options })

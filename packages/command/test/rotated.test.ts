@@ -8,7 +8,7 @@ import { type IngestOptions, type IngestSummary, ingest } from '#cluster/index.j
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { valuesOf, walrus } from './support/walrus-command.js'
 
-/** A service's log, and what is done to it. */
+/** A service's log files, with methods to write, rotate and ingest them. */
 class Logs {
   readonly #directory = temporaryDirectory()
   readonly dir = this.file('data')
@@ -48,8 +48,8 @@ class Logs {
   }
 }
 
-describe('each line of a log that is renamed now and then is stored once, in order', () => {
-  it('when its files are named as a shell does, again and again', async () => {
+describe('each line of a rotated log is ingested once, in order,', () => {
+  it('when a glob names its files across repeated rotations', async () => {
     const logs = new Logs()
     const written: string[] = []
     const write = (line: string) => {
@@ -68,13 +68,13 @@ describe('each line of a log that is renamed now and then is stored once, in ord
       write(`day ${day}, line 1`)
     }
     expect(await logs.resume()).toMatchObject({ records: 4, resumed: 3, verified: true })
-    // Renamed, and nothing was written since: a shell finds `app.log.1` first.
+    // Rotated with no new lines, so `app.log.1` is the glob's first match.
     logs.rotate()
     expect(await logs.resume()).toMatchObject({ topic: 'app', records: 0, resumed: 7, verified: true })
     expect(await logs.values()).toEqual(written)
   })
 
-  it('when its lines are JSON, and one file of it was taken as that by an earlier run', async () => {
+  it('when its lines are JSON, and an earlier run ingested one of its files as NDJSON', async () => {
     const logs = new Logs()
     logs.write('app.log', '{"day":1}')
     logs.rotate()
@@ -88,7 +88,7 @@ describe('each line of a log that is renamed now and then is stored once, in ord
     expect(await logs.values()).toEqual(['{"day":1}', '{"day":2}', '{"day":2,"line":2}'])
   })
 
-  it('when it is copied, and then cut to nothing', async () => {
+  it('when it is copied and then truncated', async () => {
     const logs = new Logs()
     logs.write('app.log', 'day 1, line 1')
     await logs.resume()
@@ -102,7 +102,7 @@ describe('each line of a log that is renamed now and then is stored once, in ord
     expect(await logs.values()).toEqual(['day 1, line 1', 'day 1, line 2', 'day 2, line 1'])
   })
 
-  it('when more of it was taken than stands in the copy', async () => {
+  it('when more lines were ingested than the copy contains', async () => {
     const logs = new Logs()
     logs.write('app.log', 'day 1, line 1', 'day 1, line 2')
     fs.copyFileSync(logs.file('app.log'), logs.file('copy'))
@@ -114,7 +114,7 @@ describe('each line of a log that is renamed now and then is stored once, in ord
     expect(await logs.values()).toEqual(['day 1, line 1', 'day 1, line 2', 'day 1, line 3', 'day 2, line 1'])
   })
 
-  it('when all of its files begin alike', async () => {
+  it('when all of its files start with the same bytes', async () => {
     const logs = new Logs()
     for (let day = 0; day < 3; day++) {
       logs.write('app.log', 'started')
@@ -158,7 +158,7 @@ describe('each line of a log that is renamed now and then is stored once, in ord
     expect(await logs.values()).toEqual(['day 1, line 1', 'day 2, line 1', 'day 2, line 2', 'day 3, line 1'])
   })
 
-  it('when its last line never got an end', async () => {
+  it('when its last line never gets a newline', async () => {
     const logs = new Logs()
     fs.writeFileSync(logs.file('app.log'), 'day 1, line 1\nkilled here')
     expect(await logs.resume()).toMatchObject({ records: 1 })
@@ -170,7 +170,7 @@ describe('each line of a log that is renamed now and then is stored once, in ord
     expect(await logs.values()).toEqual(['day 1, line 1', 'killed here'])
   })
 
-  it('or what may be missing is said, and nothing written', async () => {
+  it('or the run names the rotated file that is missing from its arguments, and writes nothing', async () => {
     const logs = new Logs()
     logs.write('app.log', 'day 1, line 1')
     await logs.resume()
@@ -180,14 +180,14 @@ describe('each line of a log that is renamed now and then is stored once, in ord
     const { code, stderr } = await walrus(['ingest', '--resume', logs.file('app.log'), '--dir', logs.dir])
     expect([code, stderr]).toEqual([2, expect.stringMatching(/name the renamed files too \(app\.log\.1;.*app\.log\*/)])
     expect(await logs.values()).toEqual(['day 1, line 1'])
-    // Where the former one is gone, nobody waits for it.
+    // Once the rotated file is deleted, it is no longer required.
     fs.rmSync(logs.file('app.log.1'))
     expect(await logs.resume()).toMatchObject({ records: 1, verified: true })
   })
 })
 
-describe('files that were ingested', () => {
-  it('go on under other names and beside others, and one that has the same bytes as another is a file of its own', async () => {
+describe('previously ingested files', () => {
+  it('resume after a rename and together with other files, and identical files count as distinct', async () => {
     const logs = new Logs()
     for (const name of ['a.ndjson', 'b.ndjson']) fs.writeFileSync(logs.file(name), '{"n":1}\n')
     const run = (...names: string[]) => logs.resume(names, { topic: 'app' })
@@ -201,10 +201,10 @@ describe('files that were ingested', () => {
   })
 })
 
-describe('what version 0.2.0 has begun', () => {
+describe('an ingest started by version 0.2.0', () => {
   const archive = fileURLToPath(new URL('./files/ingested-by-260a758.tar.gz', import.meta.url))
 
-  /** It has stopped at `bad`, in the second of two files. */
+  /** The old run stopped at `bad`, in the second of two files. */
   const lineOf = (n: number) => (n === 6000 ? 'bad' : JSON.stringify({ n, x: '.'.repeat(80) }))
 
   function unpack(): Logs {
@@ -214,7 +214,7 @@ describe('what version 0.2.0 has begun', () => {
     return logs
   }
 
-  it('goes on with several files, also under other names and in another order', async () => {
+  it('resumes with several files, even if they are renamed and reordered', async () => {
     const logs = unpack()
     const lines = Array.from({ length: 8100 }, (_, n) => lineOf(n))
     logs.write('first.ndjson', ...lines.slice(0, 4000))
@@ -232,7 +232,7 @@ describe('what version 0.2.0 has begun', () => {
     expect(numbers.sort((left, right) => left - right)).toEqual(expected)
   })
 
-  it('goes on with a log that was renamed since', async () => {
+  it('resumes with a log that has since been rotated', async () => {
     const logs = unpack()
     logs.write('app.log.1', 'day 1, line 1', 'day 1, line 2', 'day 1, line 3')
     logs.write('app.log', 'day 2, line 1')

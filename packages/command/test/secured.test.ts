@@ -1,4 +1,4 @@
-// The steps of docs/operating/security.md, with the commands that it gives, on real nodes.
+// Runs the steps and commands of docs/operating/security.md on real nodes.
 
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -78,7 +78,7 @@ it('an unchanged application connects with a token in its environment, and has o
   expect(JSON.stringify(await nodes.stop(1))).not.toContain(token.slice(-20))
 })
 
-it('every kind of command takes a token, and ends with 4 when it is refused', async () => {
+it('every kind of command accepts a token, and exits with 4 when it is denied', async () => {
   const { address, file, local, run, admin, save } = await secured()
   await save('none', 'none')
   await save('all', 'all --admin * --group * --operate')
@@ -165,7 +165,7 @@ it('cluster secure ends --allow-plain, lists the tokens, and can be undone', asy
   succeeded(await run('register t'))
 })
 
-it('token create prints no token that the cluster has not confirmed', async () => {
+it('token create prints no token unless the cluster confirms it', async () => {
   const { nodes, file, run, admin } = await secured()
   await nodes.start(2, { join: 1, flags: ['--secret-file', file('secret')] })
   await admin('cluster wait')

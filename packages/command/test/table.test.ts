@@ -18,7 +18,7 @@ const rowOf = (topic: string): string[] => [
 const linesOf = (topics: string[], columns: number | undefined): string[] =>
   stripVTControlCharacters(renderTable(HEAD, topics.map(rowOf), { colours, columns }, 2)).split('\n')
 
-/** By heading: what stands below it, over all tables. */
+/** Maps each heading to the text below it, across all tables. */
 function columnsOf(lines: string[]): Map<string, string> {
   const found = new Map<string, string>()
   let headings: string[] = []
@@ -38,14 +38,14 @@ function columnsOf(lines: string[]): Map<string, string> {
 }
 
 describe('a table', () => {
-  it('that is too wide for the terminal goes on below, with the names of its rows', () => {
+  it('that is too wide for the terminal continues in a second table, which repeats the key columns', () => {
     const lines = linesOf(['flights'], 80)
     expect(Math.max(...lines.map((line) => line.length))).toBeLessThanOrEqual(80)
     expect(lines.filter((line) => line.includes('flights')).length).toBeGreaterThan(1)
     expect([...columnsOf(lines)]).toEqual(HEAD.map((heading, column) => [heading, rowOf('flights')[column]]))
   })
 
-  it('has whole names, however long they are', () => {
+  it('wraps long names instead of truncating them', () => {
     const name = 'a-long-name-'.repeat(16)
     for (const columns of [60, 80, 120]) {
       const lines = linesOf([name], columns)
@@ -54,7 +54,7 @@ describe('a table', () => {
     }
   })
 
-  it('is one table with a line for each row where there is room, or no terminal', () => {
+  it('is not split or wrapped if it fits, or if there is no terminal', () => {
     for (const columns of [undefined, 0, 200]) expect(linesOf(['flights', 'trips'], columns)).toHaveLength(6)
   })
 })

@@ -8,12 +8,12 @@ import { outcomeLines } from '#command/records/ingest-text.js'
 import { rowsOf } from '#command/records/watch-text.js'
 
 describe('option values', () => {
-  it('are read as people write them', () => {
+  it('are parsed in their usual forms, and rejected otherwise', () => {
     expect(['disk', 'os', 'none', '50'].map(parseDurability)).toEqual(['disk', 'os', 'none', { everyMs: 50 }])
     expect(['start', 'end', '0', '12'].map(parseFrom)).toEqual(['start', 'end', 0, 12])
     expect(parseFrom('2026-01-31')).toEqual(new Date('2026-01-31T00:00:00Z'))
     expect(['0.1', '2147483'].map(parseSeconds)).toEqual([0.1, 2_147_483])
-    // A timer of more than that fires at once.
+    // A timer with a longer delay would fire immediately.
     for (const text of ['0', '-1', '1e9', '2147484'])
       expect(() => parseSeconds(text)).toThrow('Expected a number of seconds')
     for (const text of ['', 'Disk', '0', '-1', '1.5']) expect(() => parseDurability(text)).toThrow('Expected disk')
@@ -31,11 +31,11 @@ describe('progress', () => {
     seconds: 2,
   } as const
 
-  it('is told in one line', () => {
+  it('is formatted as one line', () => {
     expect(progressText(progress)).toBe('ingest: 50 %, 1,234,567 records, 617,284 records/s, 25.0 MB/s, 2 s left')
   })
 
-  it('does without what nobody knows', () => {
+  it('omits the percentage and the time left if they are unknown', () => {
     expect(progressText({ ...progress, bytesTotal: null })).toBe(
       'ingest: 1,234,567 records, 617,284 records/s, 25.0 MB/s',
     )
@@ -43,7 +43,7 @@ describe('progress', () => {
   })
 })
 
-it('lines that are longer than a terminal is wide take more of its rows', () => {
+it('lines wider than the terminal count as several rows', () => {
   const text = `${'x'.repeat(80)}\n\n\x1b[1m${'x'.repeat(81)}\x1b[22m`
   expect([80, 40, 200, undefined].map((columns) => rowsOf(text, columns))).toEqual([4, 6, 3, 3])
 })
@@ -53,7 +53,7 @@ describe('an interrupted ingest', () => {
     [{ file: 'a.ndjson', line: 2, byte: 16 }, '2 lines (16 bytes) of a.ndjson read'],
     [{ file: 'a.json', line: 0, byte: 16 }, '16 bytes of a.json read'],
     [null, 'nothing read'],
-  ])('tells of %j by what says how far it came', (position, expected) => {
+  ])('reports how far it has read, at position %j', (position, expected) => {
     const summary = { records: 1, rejected: 0, rejects: [], verifyProblems: [], interrupted: true, position }
     const lines = outcomeLines(summary as unknown as IngestSummary, { verify: true }, picocolors.createColors(false))
     expect(lines.at(-1)).toBe(`interrupted: 1 record acknowledged; ${expected}`)
@@ -70,7 +70,7 @@ describe('records as text', () => {
     )
   })
 
-  it('take one line, whatever the value', () => {
+  it('fit on one line, whatever the value', () => {
     const bytes = Buffer.from('{\r\n"a": 12345678901234567890\n}')
     expect(valueAsText({ bytes, value: JSON.parse(bytes.toString()) }, 'json')).toBe('{ "a": 12345678901234567890 }')
     const value = {
@@ -95,7 +95,7 @@ describe('records as text', () => {
     })
   })
 
-  it('have times that no date can have, as earlier versions took them', () => {
+  it('show an out-of-range timestamp from an earlier version in milliseconds', () => {
     const bytes = Buffer.from('a')
     expect(recordAsLine({ ...record, bytes, value: 'a' }, 'utf8', 80)).toBe('1/2  1970-01-01T00:00:00.003Z  a')
     expect(recordAsLine({ ...record, timestamp: 9e15, bytes, value: 'a' }, 'utf8', 80)).toBe(
@@ -103,7 +103,7 @@ describe('records as text', () => {
     )
   })
 
-  it('tell a record without a value', () => {
+  it('show a missing value as null', () => {
     expect(recordAsJson({ ...record, bytes: null, value: null }, 'bytes')).toContain('"value":null')
   })
 })

@@ -30,7 +30,7 @@ test('walrus topic creates, alters, describes, lists and deletes a topic', async
   expect((await run('delete trips')).stdout).toBe('Deleted topic trips\n')
 })
 
-test('an ingest by key is not resumed after its topic got more partitions', async () => {
+test('an ingest by key cannot be resumed after partitions were added to its topic', async () => {
   const dir = temporaryDirectory()
   const file = path.join(dir, 'trips.ndjson')
   const ingest = () => walrus(['ingest', file, '--dir', dir, '--key', 'id', '--partitions', '2', '--resume'])
@@ -40,7 +40,7 @@ test('an ingest by key is not resumed after its topic got more partitions', asyn
   expect(await ingest()).toMatchObject({ code: 2, stderr: expect.stringContaining('had 2 partitions') })
 })
 
-test('a change beside a running application is refused with advice that fits the command', async () => {
+test('a change to a log that an application has locked fails with advice for command users', async () => {
   const dir = temporaryDirectory()
   await using running = await Walrus.open(dir)
   await running.topic('trips')

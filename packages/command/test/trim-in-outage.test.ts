@@ -6,7 +6,7 @@ import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { memoryServer } from '../../store/test/support/memory-server.js'
 import { startWalrus } from './support/walrus-command.js'
 
-test('trim frees a mirrored directory while its store refuses, and the bucket follows later', async () => {
+test('trim frees space in a mirrored directory during a store outage, and the bucket catches up later', async () => {
   const server = await memoryServer()
   const { store, env } = server
   const dir = temporaryDirectory()

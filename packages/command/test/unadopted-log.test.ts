@@ -6,7 +6,7 @@ import { until } from '../../cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { startWalrus, walrus } from './support/walrus-command.js'
 
-/** Starts a node and stops it again. Resolves to its log. */
+/** Starts and stops a node. Resolves to its log output. */
 async function serveOnce(dir: string): Promise<string> {
   const listeners = ['--raft-host', '127.0.0.1', '--raft-port', '0', '--client-host', '127.0.0.1', '--client-port', '0']
   const { child, output, ended } = startWalrus(['serve', '--data-dir', dir, '--threads', '1', ...listeners])
@@ -15,7 +15,7 @@ async function serveOnce(dir: string): Promise<string> {
   return (await ended).stderr
 }
 
-test('a node that is started on a log before its adoption says so, and adopt names the way out', async () => {
+test('a node started on an unadopted log warns about it, and adopt explains how to recover', async () => {
   const dir = temporaryDirectory()
   const log = await Walrus.open(dir, { durability: 'os', writers: 'inline' })
   await log.topic('trips')

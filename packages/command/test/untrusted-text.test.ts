@@ -11,7 +11,7 @@ function output(isTTY: boolean): { out: Output; written: () => string } {
   return { out: new Output(stream as unknown as NodeJS.WriteStream, {}), written: () => stream.read() }
 }
 
-test.each([true, false])("every line is escaped, but for the command's own colours (terminal: %s)", (isTTY) => {
+test.each([true, false])("every line is escaped, except for the command's own colours (terminal: %s)", (isTTY) => {
   const { out, written } = output(isTTY)
   out.line(out.colours.red(`${HOSTILE}\n`))
   expect(written()).toBe(`${out.colours.red(`${ESCAPED}\n`)}\n`)
@@ -29,7 +29,7 @@ test.each([
   expect(written()).toBe(expected)
 })
 
-test('a date that does not exist is refused, and all others keep their meaning', () => {
+test('a nonexistent date is rejected, and valid dates are parsed as by new Date', () => {
   vi.stubEnv('TZ', 'Europe/Berlin')
   onTestFinished(() => void vi.unstubAllEnvs())
   for (const text of ['2025-02-29', '2025-2-31', '2025-04-31T10:00Z', '2025-06-31 10:00', '2025-Feb-30', '2100-02-29'])

@@ -7,7 +7,7 @@ import { walrus, walrusProcess } from './support/walrus-command.js'
 
 const FIRST = `${'0'.repeat(20)}.log`
 
-/** A log of two topics; the third of the first one's five records is damaged. */
+/** A log with two topics of five records each. The third record of the first topic is corrupt. */
 async function damagedLog(): Promise<{ dir: string; file: string }> {
   const dir = path.join(temporaryDirectory(), 'data')
   const log = await Walrus.open(dir)
@@ -30,11 +30,11 @@ const jsonLines = (text: string) =>
     .map((line) => JSON.parse(line))
 
 describe('walrus verify', () => {
-  it('says what is damaged, exits 1, and repairs as told; readers are shown the gap', async () => {
+  it('reports damage, exits with 1, and repairs on request, after which readers see a gap', async () => {
     const { dir, file } = await damagedLog()
-    const sound = await walrus(['verify', 'two', '--dir', dir])
-    expect(sound).toMatchObject({ code: 0, stderr: '' })
-    expect(sound.stdout).toMatch(/^sound {3}two: 5 records in 5 batches, 1 segments/)
+    const intact = await walrus(['verify', 'two', '--dir', dir])
+    expect(intact).toMatchObject({ code: 0, stderr: '' })
+    expect(intact.stdout).toMatch(/^intact {2}two: 5 records in 5 batches, 1 segments/)
     const damaged = await walrus(['verify', '--dir', dir])
     expect(damaged.code).toBe(1)
     expect(damaged.stdout).toContain(`damage  ${file}, bytes `)
@@ -52,10 +52,10 @@ describe('walrus verify', () => {
     expect(JSON.parse(again.stdout).gaps).toEqual([{ topic: 'one', partition: 0, from: 2, to: 3 }])
     const read = await walrus(['read', 'one', '--dir', dir, '--json'])
     expect(jsonLines(read.stdout).map(({ offset, gap }) => gap ?? offset)).toEqual([0, 1, 'data-loss', 3, 4])
-    expect((await walrus(['read', 'one', '--dir', dir, '--values'])).stderr).toMatch(/records 2 to 2 are not there/)
+    expect((await walrus(['read', 'one', '--dir', dir, '--values'])).stderr).toMatch(/records 2 to 2 are missing/)
   })
 
-  it('looks beside a process that writes, at what is acknowledged, and refuses to mend there', async () => {
+  it('checks the acknowledged data while another process writes, but refuses to repair', async () => {
     const { dir } = await damagedLog()
     const log = await Walrus.open(dir)
     const producer = (await log.topic('three', { codec: 'utf8', segmentBytes: 4096, durability: 'os' })).producer()
@@ -66,7 +66,7 @@ describe('walrus verify', () => {
     try {
       const beside = await walrusProcess(['verify', 'two', 'three', '--dir', dir])
       expect(beside).toMatchObject({ code: 0, stderr: '' })
-      expect(beside.stdout).toMatch(/^sound {3}two: 5 records.*\nsound {3}three/)
+      expect(beside.stdout).toMatch(/^intact {2}two: 5 records.*\nintact {2}three/)
       expect((await walrus(['verify', 'one', '--dir', dir])).code).toBe(1)
       const locked = await walrusProcess(['verify', '--repair', 'cut', '--dir', dir])
       expect(locked.code).toBe(1)
@@ -80,8 +80,8 @@ describe('walrus verify', () => {
     }
   })
 
-  // Whoever may write everywhere notices nothing of it.
-  it('looks where nothing may be written', async () => {
+  // This proves nothing when run as root, which ignores file modes.
+  it('checks a read-only directory', async () => {
     const { dir } = await damagedLog()
     const below = fs.readdirSync(dir, { recursive: true, encoding: 'utf8' }).map((name) => path.join(dir, name))
     const all = [dir, ...below].map((name) => ({ name, mode: fs.statSync(name).mode }))
@@ -93,7 +93,7 @@ describe('walrus verify', () => {
     expect(await walrus(['verify', 'one', '--dir', dir])).toMatchObject({ code: 1, stderr: '' })
   })
 
-  it('refuses what is not there', async () => {
+  it('rejects an unknown topic, directory or repair mode', async () => {
     const { dir } = await damagedLog()
     expect((await walrus(['verify', 'nope', '--dir', dir])).code).toBe(2)
     expect((await walrus(['verify', '--dir', path.join(dir, 'nowhere')])).code).toBe(2)
@@ -102,7 +102,7 @@ describe('walrus verify', () => {
 })
 
 describe('walrus dump', () => {
-  it('shows batches and records to a person and to a program, and goes on behind damage', async () => {
+  it('prints batches and records as text and as JSON, and continues after damage', async () => {
     const { file } = await damagedLog()
     const text = await walrus(['dump', file])
     expect(text.code).toBe(1)

@@ -5,13 +5,13 @@ import { temporaryDirectory } from '../../core/test/support/temporary.js'
 import { BlockingFileSystem, WalFixture } from '../../core/test/support/wal-fixture.js'
 import { valuesOf, walrus } from './support/walrus-command.js'
 
-it('no command shows a log as whole while records are only in its write-ahead log', async () => {
+it('no command reports a log as complete while records are only in its write-ahead log', async () => {
   const dir = temporaryDirectory()
   const fixture = new WalFixture(new BlockingFileSystem(), path.join(dir, 'default')).fill()
   fixture.abandon()
   const [{ directory, ends, values }] = fixture.partitions
   const segment = path.join(directory, '00000000000000000000.log')
-  // As a power loss may leave it: only the first record was synced here.
+  // Simulates a power loss after which the segment has only its first record.
   fs.truncateSync(segment, ends[0].position)
   for (const command of [['dump', segment], ...['verify', 'stats'].map((name) => [name, '--dir', dir])]) {
     const { code, stdout, stderr } = await walrus(command)
@@ -25,7 +25,7 @@ it('no command shows a log as whole while records are only in its write-ahead lo
   expect(await valuesOf(dir, 't0')).toEqual(values)
 })
 
-it('dump does not call an intact write-ahead log damaged', async () => {
+it('dump does not report an intact write-ahead log as damaged', async () => {
   const fixture = new WalFixture(new BlockingFileSystem(), path.join(temporaryDirectory(), 'default')).fill()
   fixture.abandon()
   const refusal = { code: 2, stdout: '', stderr: expect.stringContaining('is a write-ahead log') }

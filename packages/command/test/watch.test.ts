@@ -26,8 +26,8 @@ async function busyLog(): Promise<string> {
   return dir
 }
 
-/** Until a look says what is wanted: how soon it does is nobody's promise. */
-async function lookUntil(dir: string, isWanted: (look: Look) => boolean): Promise<Look> {
+/** Watches until a sample satisfies `isWanted`, since there is no guarantee how soon that happens. */
+async function watchUntil(dir: string, isWanted: (sample: Look) => boolean): Promise<Look> {
   const running = startWalrus(['stats', '--watch', '--every', '0.2', '--json', '--dir', dir])
   try {
     let text = ''
@@ -35,7 +35,7 @@ async function lookUntil(dir: string, isWanted: (look: Look) => boolean): Promis
       text += piece
       const lines = text.split('\n')
       text = lines.pop()!
-      for (const look of lines.map((line): Look => JSON.parse(line))) if (isWanted(look)) return look
+      for (const sample of lines.map((line): Look => JSON.parse(line))) if (isWanted(sample)) return sample
     }
     throw new Error(`it ended: ${running.output.stderr}`)
   } finally {
@@ -45,21 +45,21 @@ async function lookUntil(dir: string, isWanted: (look: Look) => boolean): Promis
 
 it('shows rates, lags, writer threads and lanes of a log that another process writes', async () => {
   const dir = await busyLog()
-  const look = await lookUntil(dir, ({ process, topics }) => {
+  const sample = await watchUntil(dir, ({ process, topics }) => {
     const [writer] = process?.writers ?? []
     return Boolean(writer?.recordsPerSecond && topics[0].recordsPerSecond && topics[0].groups.length > 0)
   })
-  expect(look).toMatchObject({
+  expect(sample).toMatchObject({
     topics: [{ topic: 't', records: expect.any(Number), groups: [{ group: 'billing', lag: expect.any(Number) }] }],
     process: { pid: process.pid, writers: [{ writer: 0, partitions: 2, lanes: expect.any(Number) }] },
   })
-  const [writer] = look.process!.writers
+  const [writer] = sample.process!.writers
   expect(writer.laneFill).toBeGreaterThanOrEqual(0)
   expect(writer.laneFill).toBeLessThanOrEqual(1)
   expect(writer.syncsPerSecond).not.toBeNull()
 })
 
-it('prints plain lines into a pipe, ends after as many looks as it is told, and with 130 by Ctrl-C', async () => {
+it('prints plain lines to a pipe, stops after --limit samples, and exits with 130 on Ctrl-C', async () => {
   const dir = await busyLog()
   const { code, stdout } = await walrus(['stats', 't', '--watch', '--every', '0.1', '--limit', '2', '--dir', dir])
   expect(code).toBe(0)
@@ -72,11 +72,11 @@ it('prints plain lines into a pipe, ends after as many looks as it is told, and 
   expect((await running.ended).code).toBe(130)
 })
 
-it('says where no process writes, and refuses what cannot be meant', async () => {
+it('reports that no process is writing, and rejects invalid arguments', async () => {
   const dir = path.join(temporaryDirectory(), 'data')
   await (await Walrus.open(dir)).close()
   const { code, stdout } = await walrus(['stats', '--watch', '--limit', '1', '--dir', dir])
-  expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringMatching(/no process writes\n$/) })
+  expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringMatching(/no process is writing\n$/) })
   expect((await walrus(['stats', 'nope', '--watch', '--dir', dir])).code).toBe(2)
   expect((await walrus(['stats', '--watch', '--every', '0', '--dir', dir])).code).toBe(2)
 })

@@ -1,4 +1,4 @@
-// Actions. Each shows its effect first, and runs only when that is confirmed. A read-only console renders none.
+// Action buttons. Each previews its effect, and runs only after confirmation. A read-only console renders none.
 
 import type { ComponentChildren, JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
@@ -7,21 +7,21 @@ import { Await, Failure } from './parts.js'
 
 export interface Plan {
   effect: ComponentChildren
-  /** Resolves to what was done. Left out: there is nothing to do. */
+  /** Resolves to a message that describes the result. Omitted if there is nothing to do. */
   run?: (() => Promise<string>) | undefined
 }
 
 interface ActionProps {
   label: string
   title: string
-  /** Whose figures change. */
+  /** The topic to refresh after the action. */
   topic: string
   isDestructive?: boolean
   isPrimary?: boolean
   plan(): Promise<Plan> | Plan
 }
 
-/** The dialog belongs to the page, because a refresh may remove the row that has opened it. */
+/** The dialog belongs to the page, because a refresh may remove the row that opened it. */
 const requests = new EventTarget()
 
 export function Action(action: ActionProps): JSX.Element | null {

@@ -1,4 +1,4 @@
-// What needs attention, the most urgent first.
+// The list of problems that need attention, most urgent first.
 
 import type { JSX } from 'preact'
 import { count, counted, duration } from './format.js'
@@ -14,7 +14,7 @@ export interface Concern {
   link: string
 }
 
-/** A group or a store that is further behind is listed. */
+/** A group or a store that lags by more than this is listed. */
 export const LATE_SECONDS = 60
 
 export function concernsOf(overview: Overview, cluster: Live['cluster']['value']): Concern[] {
@@ -168,7 +168,7 @@ export function Attention({
       )}
       {covered < topics.length && (
         <p class="more loading">
-          Looked at {count(covered)} of {counted(topics.length, 'topic')} so far…
+          Checked {count(covered)} of {counted(topics.length, 'topic')} so far…
         </p>
       )}
     </section>

@@ -1,4 +1,4 @@
-// Calls the console's operations, once or again and again.
+// Calls the console's operations, once or by polling.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { InputOf, OperationName, OutputOf } from '../dist/operations/table.js'
@@ -26,7 +26,7 @@ export async function call<Name extends OperationName>(
     },
   )
   if (!response.headers.get('content-type')?.startsWith('application/x-ndjson'))
-    throw new Error(`The server has answered ${response.status}: ${(await response.text()).slice(0, 200)}`)
+    throw new Error(`The server responded with ${response.status}: ${(await response.text()).slice(0, 200)}`)
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader()
   let rest = ''
   for (let read = await reader.read(); !read.done; read = await reader.read()) {
@@ -39,19 +39,19 @@ export async function call<Name extends OperationName>(
       onProgress?.(message.progress)
     }
   }
-  throw new Error('The connection has ended before the answer.')
+  throw new Error('The connection closed before the response was complete.')
 }
 
 export interface Loaded<Value> {
-  /** The last answer, also while a later call fails. */
+  /** The last successful result. It is kept if a later call fails. */
   value?: Value
   error?: Error & { code?: string }
 }
 
-/** After an action, every view loads again. Its detail is the topic. */
+/** Fires after an action, so that every view reloads. The event's `detail` is the topic. */
 export const changes = new EventTarget()
 
-/** Calls `step` until the view ends, after the pauses that it returns. A slow one is called less often, and a hidden tab calls nothing. */
+/** Calls `step` repeatedly, after the delay that it returns, until the view unmounts. Slow calls back off, and a hidden tab pauses. */
 export function usePolling(
   step: (signal: AbortSignal, changed?: string) => Promise<number | undefined>,
   key: string,
@@ -105,7 +105,7 @@ export function useCall<Name extends OperationName>(
   return state.key === key ? state : {}
 }
 
-/** A search: its value is the result so far. `cancel` keeps that. */
+/** Runs a search. `value` is the result so far, and is kept after `cancel`. */
 export function useSearch<Name extends 'search' | 'find'>(
   name: Name,
   input: InputOf<Name>,

@@ -1,4 +1,4 @@
-// A figure of the last minutes, since the page was opened.
+// A chart of one metric over the last few minutes, recorded while the page is open.
 
 import type { JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
@@ -22,11 +22,11 @@ export function Chart({
   const element = useRef<HTMLDivElement>(null)
   const plot = useRef<UPlot | undefined>(undefined)
   useEffect(() => {
-    const holder = element.current!
-    // A canvas knows no variables of CSS, and the theme may change.
+    const container = element.current!
+    // A canvas cannot use CSS variables, so each colour is resolved on every draw, in case the theme changes.
     const colour = (name: string) => (): string => {
-      holder.style.color = `var(${name})`
-      return getComputedStyle(holder).color
+      container.style.color = `var(${name})`
+      return getComputedStyle(container).color
     }
     const axis = {
       stroke: colour('--faint'),
@@ -37,7 +37,7 @@ export function Chart({
     const clock = (_plot: UPlot, seconds: number[]): string[] =>
       seconds.map((at) => new Date(at * 1000).toISOString().slice(11, 19))
     const options: UPlot.Options = {
-      ...{ width: holder.clientWidth, height: HEIGHT, legend: { show: false }, cursor: { show: false } },
+      ...{ width: container.clientWidth, height: HEIGHT, legend: { show: false }, cursor: { show: false } },
       scales: {
         x: { range: (_plot, least, most) => [Math.min(least, most - 60), most] },
         y: { range: (_plot, _least, most) => [0, Math.max(most * 1.15, 1)] },
@@ -48,10 +48,10 @@ export function Chart({
       ],
       series: [{}, { stroke: colour('--accent'), fill: colour('--accent-soft'), width: 2, points: { show: false } }],
     }
-    const made = new UPlot(options, [[], []], holder)
+    const made = new UPlot(options, [[], []], container)
     plot.current = made
-    const observer = new ResizeObserver(() => made.setSize({ width: holder.clientWidth, height: HEIGHT }))
-    observer.observe(holder)
+    const observer = new ResizeObserver(() => made.setSize({ width: container.clientWidth, height: HEIGHT }))
+    observer.observe(container)
     return () => {
       observer.disconnect()
       made.destroy()

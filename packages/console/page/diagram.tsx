@@ -81,11 +81,11 @@ function groupBox(
   { group, lag, lagSeconds = 0, isPaused, retrying, rate: perSecond }: GroupSummary,
   history: Live['history'],
 ): Box {
-  const behind = lag === 0 ? 'no lag' : `lag ${compact(lag)} · ${duration(lagSeconds)}`
+  const lagText = lag === 0 ? 'no lag' : `lag ${compact(lag)} · ${duration(lagSeconds)}`
   return {
     ...{ id: `${topic}/${group}`, icon: 'group', name: group, link: href('group', { topic, group }) },
     figure: isPaused ? 'paused' : rate(perSecond),
-    detail: retrying > 0 ? `${behind} · ${compact(retrying)} retrying` : behind,
+    detail: retrying > 0 ? `${lagText} · ${compact(retrying)} retrying` : lagText,
     tone: isPaused || retrying > 0 || lagSeconds > LATE_SECONDS ? 'warning' : 'plain',
     trend: isPaused
       ? []
@@ -116,7 +116,7 @@ function graphOf(topics: TopicSummary[], history: Live['history']): { boxes: Box
   return { boxes, arrows: [...arrows.values()].filter(({ from, to }) => ids.has(from) && ids.has(to)) }
 }
 
-/** The top left corner of each box. Those without arrows fill rows below the others. */
+/** The top left corner of each box. Unconnected boxes fill rows below the others. */
 function place(boxes: Box[], arrows: Arrow[]): { at: Map<string, [number, number]>; width: number; height: number } {
   const [gapX, gapY] = [150, 16]
   const graph = new Graph().setGraph({ rankdir: 'LR', nodesep: gapY, ranksep: gapX, edgesep: 4 })
@@ -166,7 +166,7 @@ export function Diagram({ topics }: { topics: TopicSummary[] }): JSX.Element {
     const [x1, y1, y2] = [left + WIDTH, top + HEIGHT / 2, y + HEIGHT / 2]
     return `M${x1},${y1} C${x1 + 80},${y1} ${x - 80},${y2} ${x},${y2}`
   }
-  // The order of the keyboard and of a phone's list: each box is followed by those that it leads to.
+  // The tab order, and the list order on a phone: each box is followed by its successors.
   const inOrder = new Set<Box>()
   const visit = (box: Box): void => {
     if (inOrder.has(box)) return

@@ -1,4 +1,4 @@
-// Numbers, times and users' text, as the page shows them.
+// Formats numbers, times and user-supplied text for the page.
 
 const WHOLE = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 })
 const COMPACT = new Intl.NumberFormat('en-US', { notation: 'compact', maximumSignificantDigits: 3 })
@@ -35,7 +35,7 @@ export function utc(ms: number): string {
   return Number.isNaN(date.getTime()) ? `${ms} ms` : date.toISOString().replace('T', ' ')
 }
 
-/** What a user has typed for a position: an offset, or a time, which is UTC unless it names a zone. */
+/** Parses a position typed by the user: an offset, or a time, which is UTC unless it has a zone. */
 export function position(text: string): number | string {
   const given = text.trim()
   if (/^\d+$/.test(given)) return Number(given)
@@ -43,7 +43,7 @@ export function position(text: string): number | string {
   return /T[\d:.]+$/.test(time) ? `${time}Z` : time
 }
 
-/** Control characters would be invisible, and those for the direction of text could make a value read as another. */
+/** Control characters would be invisible, and bidirectional controls could disguise a value. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are the ones to escape.
 const HIDDEN = /[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/g
 

@@ -1,4 +1,4 @@
-// The overview of all topics, which the whole page shares, with the rates of the last minutes.
+// The overview of all topics, shared by the whole page, with the rates of the last few minutes.
 
 import { createContext } from 'preact'
 import { useContext, useRef, useState } from 'preact/hooks'
@@ -9,11 +9,11 @@ export type TopicSummary = Overview['topics'][number]
 export type GroupSummary = NonNullable<TopicSummary['groups']>[number]
 
 export interface Live extends Loaded<Overview> {
-  /** The oldest first. Only the topics that were busy, or had a lag. */
+  /** Oldest first. Includes only the topics that were active or lagging. */
   history: { seconds: number; topics: Map<string, TopicSummary> }[]
-  /** For how long a call has been waiting, once that is unusual. Otherwise 0. */
+  /** How long the current call has been pending, once that is unusually long. Otherwise 0. */
   silentSeconds: number
-  /** Null: the log is not a cluster's. */
+  /** The value is null unless the log is a cluster. */
   cluster: Loaded<OutputOf<'cluster'>>
 }
 
@@ -23,7 +23,7 @@ const SILENT_SECONDS = 4
 export const LiveContext = createContext<Live>({ history: [], cluster: {}, silentSeconds: 0 })
 export const useLive = (): Live => useContext(LiveContext)
 
-/** The first look at a thousand topics would hold up a view that does not wait for it. */
+/** Delays the first overview for views that do not need it, because sampling a thousand topics would slow them down. */
 const HEAD_START_MS = 1000
 
 export function useLiveSource(isAwaited: boolean): Live {

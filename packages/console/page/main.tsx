@@ -1,4 +1,4 @@
-// The page's frame: navigation, the search for a key, and the view that the URL names.
+// The page's frame: navigation, the key search, and the view that the URL selects.
 
 import { type JSX, render } from 'preact'
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
@@ -43,10 +43,10 @@ const SECTIONS: [view: string, label: string, icon: IconName][] = [
   ['cluster', 'Cluster', 'cluster'],
 ]
 
-/** The view is called, not rendered as an element, because Preact would keep a parameter named `key` for itself. */
+/** The view is called, not rendered as an element, because Preact reserves the property `key`. */
 function View({ view, params }: { view: string; params: Params }): JSX.Element {
   const [error] = useErrorBoundary()
-  if (error) return <Failure error={{ message: `This view has failed: ${error}` }} />
+  if (error) return <Failure error={{ message: `This view failed: ${error}` }} />
   return VIEWS.get(view)?.[0](params) ?? <Heading title="There is no such view" />
 }
 
@@ -71,7 +71,7 @@ function Page(): JSX.Element {
   const place = JSON.stringify([view, params['topic'], params['group'], view === 'topic' ? '' : params['key']])
   const firstPlace = useRef<string | undefined>(place)
   useEffect(() => {
-    // As after loading a new page: the keyboard and a screen reader continue at the new view.
+    // Move the focus to the new view, as a page load would, for keyboard and screen reader users.
     if (firstPlace.current !== place) main.current!.focus({ preventScroll: true })
     firstPlace.current = undefined
     scrollTo(0, 0)

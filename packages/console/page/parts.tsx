@@ -92,7 +92,7 @@ export const Failure = ({ error }: { error?: { message: string } | undefined }):
     </p>
   )
 
-/** No view is ever blank: it waits, fails or shows. */
+/** Renders a loading note, an error or the value, so that a view is never blank. */
 export const Await = <Value,>({
   of,
   children,
@@ -122,7 +122,7 @@ export const Figures = ({ figures }: { figures: (Figure | false | undefined)[] }
   </dl>
 )
 
-/** A heading that begins with `#` is that of numbers, and one with `*` that of the column which takes the spare width. */
+/** A heading that starts with `#` marks a numeric column, and `*` marks the column that takes the spare width. */
 export function Table({
   head,
   rows,
@@ -170,7 +170,7 @@ export const Field = ({ label, ...input }: { label: string } & JSX.IntrinsicElem
   </label>
 )
 
-/** Leads to the key's timeline, unless it is not all there as text. */
+/** Links to the key's timeline, unless the key is binary or truncated. */
 export const Key = ({ shown }: { shown: Shown | null }): JSX.Element =>
   shown?.form === 'text' && !shown.isCut ? (
     <a class="key" href={href('find', { key: shown.text })}>
@@ -191,7 +191,7 @@ export function Preview({ shown, absent = 'no value' }: { shown: Shown | null; a
   )
 }
 
-/** Beyond so many elements a value is not coloured any more. */
+/** Syntax highlighting stops after this many tokens. */
 const TOKENS_MAX = 5000
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{[]\s*[}\]]|[{}[\],:]|[^\s"{}[\],:]+/gs
 const DEPTH_MAX = 30
@@ -224,7 +224,7 @@ export function Value({ shown }: { shown: Shown | null }): JSX.Element {
   const hex = (): string => text.replace(/.{1,32}/g, (row) => `${row.replace(/..\B/g, '$& ')}\n`)
   return (
     <>
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard has to be able to scroll it. */}
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it must be scrollable by keyboard. */}
       <pre class="value" tabIndex={0}>
         {form === 'text' ? visible(text) : form === 'hex' ? hex() : laidOut(text)}
       </pre>

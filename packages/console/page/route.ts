@@ -1,4 +1,4 @@
-// Every view has its own URL: its name and its parameters follow the `#`, so the server needs to know none of them.
+// Every view has its own URL. Its name and parameters follow the `#`, so the server needs no routes.
 
 import { useEffect, useState } from 'preact/hooks'
 
@@ -21,7 +21,7 @@ export function useRoute(): { view: string; params: Params } {
   return { view, params: Object.fromEntries(new URLSearchParams(query)) }
 }
 
-/** For a form whose fields are parameters of a view. Empty ones are left out. */
+/** A submit handler that navigates to `view`, with the form's non-empty fields as parameters. */
 export function submitTo(view: string, fixed: Params = {}): (event: SubmitEvent) => void {
   return (event) => {
     event.preventDefault()

@@ -15,16 +15,16 @@ export type { Shown, ShownRecord } from './records/shown.js'
 export type { ConsoleHandler, ConsoleHandlerOptions, ConsoleOptions, ConsoleServer }
 
 /**
- * Serves the web console of a log. While it listens, the `walrus` commands that change the log's directory run in this process, instead of
- * failing with `LOCKED`. It closes with the log. Rejects with `INVALID_ARGUMENT`, also if the port is taken.
+ * Serves the web console of a log. While it listens, the `walrus` commands that change the log's directory run in this process instead of
+ * failing with `LOCKED`. It closes with the log. Rejects with `INVALID_ARGUMENT` if an option is invalid or the port is in use.
  */
 export async function listenConsole(walrus: Walrus, options?: ConsoleOptions): Promise<ConsoleServer> {
   return (await import('./server/listen.js')).listenConsole(walrus, options)
 }
 
 /**
- * Finds the records of a topic that meet a filter, on other threads. A search that is cancelled, or cannot read on, still resolves, and
- * says what it has covered. Rejects with `UNKNOWN_TOPIC` or `INVALID_ARGUMENT`.
+ * Finds the records of a topic that match a filter, on worker threads. A search that is cancelled or hits a read error still resolves, and
+ * reports the offsets that it covered. Rejects with `UNKNOWN_TOPIC` or `INVALID_ARGUMENT`.
  */
 export async function searchTopic(
   walrus: Walrus,
@@ -47,7 +47,7 @@ export function consoleHandler<Request extends object = IncomingMessage, Respons
   walrus: Walrus,
   options: ConsoleHandlerOptions<Request, Response>,
 ): ConsoleHandler {
-  // By hand, because it has to throw at once, and the schemas are not loaded.
+  // Checked by hand, because this must throw synchronously and the schemas are loaded lazily.
   const { authorize, readOnly = false, allowedHosts = [], title = '', ...others } = options ?? {}
   if (typeof walrus?.handle !== 'function') throw invalidOption('walrus', 'the result of Walrus.open', walrus)
   if (typeof authorize !== 'function')

@@ -1,4 +1,4 @@
-// Filters on real batches, against a reference that looks at the values as they were appended.
+// Tests filters on real batches, against a reference implementation that uses the original values.
 
 import type { Batch, Codec, RecordOptions } from '@walrus-log/actors'
 import { Walrus } from '@walrus-log/actors'
@@ -17,7 +17,7 @@ const log = shared(async (atEnd) => {
 
 let topics = 0
 
-/** One batch for each record, so that no neighbour gets a record past `mayMatch`. A buffer is stored as it is. */
+/** Stores each record in its own batch, so that `mayMatch` cannot pass because of another record. A buffer is stored unencoded. */
 async function batchesOf(codec: Codec, records: readonly (RecordOptions & { value: unknown })[]) {
   const topic = await (await log()).topic<unknown>(`t${topics++}`, { codec, durability: 'os' })
   const producer = topic.producer()
@@ -56,7 +56,7 @@ const RECORDS = fc.sample(record, { seed: SEED, numRuns: 50 })
 const offsetsWhere = (holds: (record: (typeof RECORDS)[number]) => boolean): number[] =>
   RECORDS.flatMap((each, offset) => (holds(each) ? [offset] : []))
 
-test.each(['json', 'msgpack'] as const)('filters on %s choose what a naive reference chooses', async (codec) => {
+test.each(['json', 'msgpack'] as const)('filters on %s select the same records as a naive reference', async (codec) => {
   const batches = await batchesOf(codec, RECORDS)
   const known = fc.constantFrom(...RECORDS)
   const equals = (field: unknown, wanted: string): boolean =>
@@ -106,17 +106,17 @@ test.each<[Codec, unknown, RecordFilter, boolean]>([
   ['msgpack', { at: new Date(0) }, { where: ['at=1970-01-01T00:00:00Z'] }, true],
   ['msgpack', { raw: Buffer.of(0, 255) }, { where: ['raw=0x00ff'] }, true],
   ['msgpack', { cents: 500 }, { grep: '"cents":500' }, true],
-])('in %s, whether %o meets %j is %s', async (codec, value, filter, isMatch) => {
+])('in %s, matching %o against %j gives %s', async (codec, value, filter, isMatch) => {
   const stored = codec === 'json' && typeof value === 'string' ? Buffer.from(value) : value
   expect(matching(await batchesOf(codec, [{ value: stored }]), filter, codec)).toEqual(isMatch ? [0] : [])
 })
 
-test("grep finds a header's names and texts, but not the indexes of an array", async () => {
+test('grep finds header names and values, but not array indexes', async () => {
   const batches = await batchesOf('utf8', [{ value: 'v', headers: { trace: Array(12).fill('span') } }])
   expect(['trace', 'span', '11'].map((grep) => matching(batches, { grep }, 'utf8'))).toEqual([[0], [0], []])
 })
 
-test('a key that is no text is found by its hex form, and so is a key that looks like one', async () => {
+test('a hex key matches both the binary key and the identical text key', async () => {
   const keys = [Buffer.of(0, 255), '0x00ff', Buffer.of(0, 254)]
   const batches = await batchesOf(
     'utf8',

@@ -11,7 +11,7 @@ import { shared } from './support/shared.js'
 
 const open = sharedBrowser()
 
-/** No test repairs this one. */
+/** A shared incident that no test repairs. */
 const unrepaired = shared(async (atEnd) => {
   const { walrus } = await openLog(atEnd)
   const server = await listenConsole(walrus)
@@ -19,7 +19,7 @@ const unrepaired = shared(async (atEnd) => {
   return { ...(await startIncident(walrus, atEnd)), url: server.url }
 })
 
-/** Each test has topics of its own in it. */
+/** A shared log in which each test uses its own topics. */
 const scratch = shared(async (atEnd) => {
   const { walrus } = await openLog(atEnd)
   const server = await listenConsole(walrus, { title: '"><b id=made>' })
@@ -27,7 +27,7 @@ const scratch = shared(async (atEnd) => {
   return { walrus, url: server.url }
 })
 
-/** Each view, with a text that it has once its data are there. */
+/** Each view, with text that it shows once its data has loaded. */
 const VIEWS: [view: string, text: RegExp][] = [
   ['', /^Overview.*5 dead letters.*1 failing reminder.*invoicing/s],
   ['topics', /^Topics.*orders\.dead\s+5 dead letters/s],
@@ -56,7 +56,7 @@ async function tabTo(page: Page, target: Locator): Promise<void> {
 }
 
 describe.skipIf(!hasChromium)('the page', () => {
-  test('leads from a missing invoice to its repair', async () => {
+  test('guides an operator from a missing invoice to its repair', async () => {
     const { walrus } = await openLog()
     const incident = await startIncident(walrus)
     await using server = await listenConsole(walrus)
@@ -71,7 +71,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(page, 'Nothing is stored for this key.')
   })
 
-  test('opens every view by its URL, and none is wider than a phone', async () => {
+  test('opens every view by its URL, and fits each on a phone screen', async () => {
     const page = await open((await unrepaired()).url, 360)
     for (const [view, text] of VIEWS) {
       await visit(page, view)
@@ -115,7 +115,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await page.evaluate('localStorage.clear()')
   })
 
-  test('has no action with readOnly', async () => {
+  test('offers no actions with readOnly', async () => {
     await using server = await listenConsole((await unrepaired()).walrus, { readOnly: true })
     const page = await open(server.url)
     await shows(page.getByRole('banner'), 'read-only')
@@ -174,7 +174,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await handling
   })
 
-  test('shows large integers, bytes and msgpack exactly, and the beginning of 16 MiB', async () => {
+  test('shows large integers, bytes and msgpack exactly, and truncates a 16 MiB value', async () => {
     const { walrus, url } = await scratch()
     const json = (await walrus.topic('exact-json', { codec: 'json' })).producer()
     json.sendEncoded(Buffer.from('{"id":12345678901234567891,"price":1.10}'))
@@ -202,7 +202,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     expect(readFileSync(await download.path()).equals(large)).toBe(true)
   })
 
-  test('stops a search at its limit, says what it has covered, and continues there', async () => {
+  test('stops a search at its limit, shows the covered offsets, and continues from there', async () => {
     const { walrus, url } = await scratch()
     const topic = await walrus.topic('searched', { codec: 'json' })
     await topic.producer().appendBatch(Array.from({ length: 300 }, (_, n) => ({ n, isOdd: n % 2 === 1 })))
@@ -222,7 +222,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     expect(await button(page, 'Continue').count()).toBe(0)
   })
 
-  test('cancels a search that gets no answer, and starts it again', async () => {
+  test('cancels a search that hangs, and restarts it', async () => {
     const { walrus, url } = await scratch()
     await (await walrus.topic('cancelled', { codec: 'utf8' })).producer().appendBatch(['hay', 'needle'])
     const page = await open(`${url}#/topics`)
@@ -237,7 +237,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(page, 'Complete. 1 found in 2 of 2 records')
   })
 
-  test('tails a topic, and says how many records it has left out', async () => {
+  test('tails a topic, and shows how many records it skipped', async () => {
     const { walrus, url } = await scratch()
     const producer = (await walrus.topic('tailed', { codec: 'utf8' })).producer()
     const page = await open(`${url}#/topic?topic=tailed`)

@@ -1,4 +1,4 @@
-// Shown values, pages of records, and what searches say of their coverage.
+// Tests the formatting of values, paging, and the coverage that searches report.
 
 import { describe, expect, test } from 'vitest'
 import { type RecordPage, readPage } from '#console/records/browse.js'
@@ -27,7 +27,7 @@ const log = shared(async (atEnd) => {
 })
 
 describe('a shown value', () => {
-  test('is JSON where JSON can hold it, and a cut one is its beginning', () => {
+  test('equals its JSON if it has one, and is a prefix of that when truncated', () => {
     check(fc.tuple(fc.jsonValue(), fc.integer({ min: 2, max: 60 })), ([given, lengthMax]) => {
       const text = JSON.stringify(given)
       const value = JSON.parse(text)
@@ -37,7 +37,7 @@ describe('a shown value', () => {
     })
   })
 
-  test('keeps what JSON would lose', () => {
+  test('preserves types that JSON would lose', () => {
     const cycle: unknown[] = []
     cycle.push(cycle)
     const value = [2n ** 64n, -0, Number.NaN, undefined, Buffer.of(1, 254), new Map([[1, new Date(0)]]), cycle]
@@ -46,7 +46,7 @@ describe('a shown value', () => {
     )
   })
 
-  test('gives back its bytes, or says that it is cut', () => {
+  test('round-trips to its bytes, or is flagged as truncated', () => {
     const text = fc.string({ unit: fc.constantFrom(...'aé€😀\0\n\ufeff') }).map((given) => Buffer.from(given))
     const bytes = fc.oneof(text, fc.uint8Array().map(Buffer.from))
     check(fc.tuple(bytes, fc.integer({ min: 2, max: 40 })), ([given, lengthMax]) => {
@@ -61,7 +61,7 @@ describe('a shown value', () => {
 describe('pages', () => {
   const { signal } = new AbortController()
 
-  test.each([7, 500])('of %i records have each record once, also if times are out of order', async (limit) => {
+  test.each([7, 500])('of %i records contain each record once, even if timestamps are out of order', async (limit) => {
     const { topic } = await log()
     const records: ShownRecord[] = []
     let page: RecordPage | undefined
@@ -73,7 +73,7 @@ describe('pages', () => {
     expect(numbersOf(records)).toEqual(ALL)
   })
 
-  test('of a tail have only the newer records, and count those that they leave out', async () => {
+  test('of a live tail contain only newer records, and count the skipped ones', async () => {
     const { topic } = await log()
     const page = await readPage(topic as never, { partition: 1, after: { 1: 70 }, limit: 4 }, signal)
     expect(page).toMatchObject({ records: [79, 78, 77, 76].map((offset) => ({ offset })), older: 6, after: { 1: 80 } })
@@ -89,7 +89,7 @@ describe('a search', () => {
       covered.some(({ partition, from, to }) => partition === n % 3 && from <= Math.floor(n / 3) && n / 3 < to),
     )
 
-  test('that stops at its limit has all matches of what it has covered, and continues with the others', async () => {
+  test('that stops at its limit returns all matches in the covered offsets, and can be continued', async () => {
     const { walrus } = await log()
     const records: ShownRecord[] = []
     const ends: string[] = []
@@ -104,7 +104,7 @@ describe('a search', () => {
     expect([ends[0], result.end, numbersOf(records)]).toEqual(['limit', 'complete', EVEN])
   })
 
-  test('that is cancelled resolves to what it has covered, and can be continued', async () => {
+  test('that is cancelled resolves to a partial result, and can be continued', async () => {
     const { walrus } = await log()
     const stop = new AbortController()
     const options = { where, limit: COUNT }
@@ -120,13 +120,13 @@ describe('a search', () => {
     expect(none).toMatchObject({ end: 'cancelled', searched: 0, covered: [], records: [] })
   })
 
-  test('stays between its offsets', async () => {
+  test('stays within its offset range', async () => {
     const result = await searchTopic((await log()).walrus, 'numbers', { where, partition: 0, from: 5, to: 9 })
     expect(result).toMatchObject({ end: 'complete', total: 4, covered: [{ partition: 0, from: 5, to: 9 }] })
     expect(numbersOf(result.records)).toEqual([18, 24])
   })
 
-  test('finds exactly the records of a period, also if times are out of order', async () => {
+  test('finds exactly the records of a period, even if timestamps are out of order', async () => {
     const result = await searchTopic((await log()).walrus, 'numbers', {
       where,
       from: new Date(1015),
@@ -135,7 +135,7 @@ describe('a search', () => {
     expect([result.end, numbersOf(result.records)]).toEqual(['complete', [16, 18, 22, 24, 218, 224]])
   })
 
-  test('for the newest counts all matches', async () => {
+  test('for the newest records still counts all matches', async () => {
     const result = await searchTopic((await log()).walrus, 'numbers', {
       key: 'k0',
       partition: 0,
@@ -159,7 +159,7 @@ describe('a search', () => {
   })
 })
 
-test("findKey has a key's records, letters, events, reminders and scheduled records, in time order", async () => {
+test("findKey returns a key's records, dead letters, events, reminders and scheduled records in time order", async () => {
   const { walrus } = await log()
   const { orders, billing, released } = await startIncident(walrus)
   await (await walrus.topic('orders.dead')).discard({ key: UNLUCKY, limit: 1 })

@@ -35,7 +35,7 @@ async function commandWith(name: string, rights: Rights): Promise<string> {
   return output.stdout.trim()
 }
 
-test.skipIf(!hasChromium)('a token that may only read orders sees those, and repairs nothing', async () => {
+test.skipIf(!hasChromium)('a token that may only read orders can view them, but cannot repair anything', async () => {
   const { incident } = await cluster()
   const page = await open(await commandWith('reader', { consume: ['orders*'], produce: ['invoices'] }))
   await shows(page, '5 dead letters in orders.dead')
@@ -74,7 +74,7 @@ test.skipIf(!hasChromium)(
   },
 )
 
-test('the commands for on-call work take a cluster and a token', async () => {
+test('the on-call commands accept a cluster and a token', async () => {
   const { nodes } = await cluster()
   const file = path.join(temporaryDirectory(), 'token')
   writeFileSync(file, await nodes.token('viewer', { consume: ['*'] }))

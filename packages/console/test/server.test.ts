@@ -1,4 +1,4 @@
-// Who may call the console, on its own port and under a path of another server.
+// Access control of the console, on its own port and mounted in another server.
 
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
@@ -49,7 +49,7 @@ const log = shared(async (atEnd) => {
 })
 
 describe('listenConsole', () => {
-  test('binds loopback, and answers only to its token', async () => {
+  test('binds to loopback, and requires its token', async () => {
     const { url, port } = await log()
     expect(url).toMatch(new RegExp(`^http://127\\.0\\.0\\.1:${port}/[\\w-]{32}/$`))
     const { origin, pathname } = new URL(url)
@@ -74,7 +74,7 @@ describe('listenConsole', () => {
     expect((await call(url, 'cluster', {}, { host })).status).toBe(status)
   })
 
-  test('takes calls only from its own origin, by POST, and with its header', async () => {
+  test('accepts only same-origin POST calls that carry its header', async () => {
     const { url, topic } = await log()
     const { origin } = new URL(url)
     for (const headers of [
@@ -113,7 +113,7 @@ describe('listenConsole', () => {
     expect(unknown.error).not.toHaveProperty('stack')
   })
 
-  test('sends its policy with every answer', async () => {
+  test('sends its security headers with every response', async () => {
     const { url } = await log()
     for (const { headers } of [
       await send(url),
@@ -133,7 +133,7 @@ describe('listenConsole', () => {
     }
   })
 
-  test("changes topics only for the token in the log's directory, which only its user can read", async () => {
+  test("allows topic changes only with the token in the log's directory, which only its owner can read", async () => {
     const { walrus, url } = await log()
     for (const name of FOR_COMMANDS) expect(await call(url, name), name).toEqual(refused(403, 'FORBIDDEN'))
     expect(statSync(noteFile(walrus)).mode & 0o777).toBe(0o600)
@@ -160,7 +160,7 @@ describe('listenConsole', () => {
     expect(commandUrlOf(walrus)).toBe(commandUrl)
   })
 
-  test('names an invalid option, and a port that is taken', async () => {
+  test('reports an invalid option, and a port that is in use', async () => {
     const { walrus, port } = await log()
     for (const options of [{ port }, { port: -1 }, { readOnly: 'yes' }, { readonly: true }])
       await expect(listenConsole(walrus, options as never)).rejects.toMatchObject({
@@ -258,14 +258,14 @@ describe('consoleHandler', () => {
     expect(warn.mock.calls).toEqual([[expect.stringContaining('SyntaxError'), { code: 'WALRUS_CONSOLE' }]])
   })
 
-  test('leaves an answer of authorize as it is', async () => {
+  test('leaves a response sent by authorize unchanged', async () => {
     const handler = consoleHandler((await log()).walrus, {
       authorize: (_request, response) => void response.writeHead(302, { location: '/login' }).end(),
     })
     expect(await send(await serve(handler))).toMatchObject({ status: 302, headers: { location: '/login' }, body: '' })
   })
 
-  test('applies readOnly and allowedHosts whatever authorize says', async () => {
+  test('applies readOnly and allowedHosts whatever authorize returns', async () => {
     const options = { authorize: () => true, readOnly: true, allowedHosts: ['admin.test'] }
     const url = `${await serve(consoleHandler((await log()).walrus, options))}/`
     expect(await call(url, 'resumeGroup', GROUP, { host: 'admin.test' })).toEqual(refused(403, 'READ_ONLY'))
@@ -294,7 +294,7 @@ describe('consoleHandler', () => {
     const { walrus } = await log()
     const fastify = Fastify()
     onTestFinished(() => fastify.close())
-    // With such a hook a reply is sent some turns after `redirect` has returned.
+    // With this hook, the reply is sent a few event loop turns after `redirect` returns.
     fastify.addHook('onSend', () => new Promise((resolve) => setImmediate(resolve, undefined)))
     fastify.all('/admin/walrus', consoleHandler(walrus, { authorize }))
     fastify.all(

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type CutOptions, cutAndParse } from './cutting.js'
 
-/** The same source, read in two pieces that meet at every position, and byte by byte. */
+/** Parses the source once for every way to split it into two reads, and once byte by byte. */
 function everyCut(source: Uint8Array | string, options: CutOptions) {
   const length = Buffer.from(source as Uint8Array).length
   const outcomes = Array.from({ length: length + 1 }, (_, position) => {
@@ -14,7 +14,7 @@ const ndjson = '{"a":1}\n{"b":"é😀"}\r\n\n  [3]  \n"4"\n\r\n5'
 const ndjsonValues = ['{"a":1}', '{"b":"é😀"}', '[3]', '"4"', '5']
 
 describe('lines', () => {
-  it.each([1, 2, 7, 8, 64])('are whole wherever the reads meet, with buffers of %d bytes', (chunkBytes) => {
+  it.each([1, 2, 7, 8, 64])('are intact wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
     for (const isHungry of [false, true]) {
       for (const outcome of everyCut(ndjson, { format: 'ndjson', chunkBytes, isHungry })) {
         expect(outcome.values).toEqual(ndjsonValues)
@@ -24,13 +24,13 @@ describe('lines', () => {
     }
   })
 
-  it('need no newline at the end, and get none', () => {
+  it('need no final newline, and do not include it', () => {
     expect(cutAndParse('one\ntwo', { format: 'lines' }).values).toEqual(['one', 'two'])
     expect(cutAndParse('one\ntwo\n', { format: 'lines' }).values).toEqual(['one', 'two'])
     expect(cutAndParse('', { format: 'lines' }).values).toEqual([])
   })
 
-  it('stay together at the end, whether or not a newline ends the last one', () => {
+  it('at the end share one chunk, with or without a final newline', () => {
     for (const end of ['', '\n']) {
       const { chunksCount, position } = cutAndParse(`one\ntwo\nthree${end}`, { format: 'lines', chunkBytes: 64 })
       expect([chunksCount, position.line]).toEqual([1, 3])
@@ -39,12 +39,12 @@ describe('lines', () => {
     expect([chunksCount, values]).toEqual([1, ['{"a":1}', '{"a":2}']])
   })
 
-  it('lose the carriage return of CRLF and nothing else; empty ones are nothing', () => {
+  it('lose only the carriage return of CRLF, and are skipped if empty', () => {
     const { values } = cutAndParse('one\r\n\r\n two \n\n\rthree\r\r\n', { format: 'lines' })
     expect(values).toEqual(['one', ' two ', '\rthree\r'])
   })
 
-  it('go on behind one that is over the limit, which is rejected with its line', () => {
+  it('over the limit are rejected with their line numbers, and parsing continues', () => {
     const long = 'x'.repeat(1000)
     for (const source of [`a\n\n${long}\nb\n${long}`, `a\n\n${long}\r\nb\n${long}\n`]) {
       for (const outcome of everyCut(source, { format: 'lines', chunkBytes: 16, recordBytesMax: 100 })) {
@@ -56,7 +56,7 @@ describe('lines', () => {
     }
   })
 
-  it('up to the limit pass, however small the buffer was', () => {
+  it('up to the limit are accepted, however small the buffer is', () => {
     const long = 'x'.repeat(100)
     const { values, rejects } = cutAndParse(`${long}\n${long}`, { format: 'lines', recordBytesMax: 100, reads: [3] })
     expect(values).toEqual([long, long])
@@ -80,7 +80,7 @@ describe('CSV rows', () => {
   const csv = 'a,b\r\n1,"x,""y""\r\nz"\r\n\r\n"",2\n3,"é"'
   const csvValues = ['{"a":"1","b":"x,\\"y\\"\\r\\nz"}', '{"a":"","b":"2"}', '{"a":"3","b":"é"}']
 
-  it.each([1, 8, 64])('are whole wherever the reads meet, with buffers of %d bytes', (chunkBytes) => {
+  it.each([1, 8, 64])('are intact wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
     for (const outcome of everyCut(csv, { format: 'csv', chunkBytes, isHungry: true })) {
       expect(outcome.values).toEqual(csvValues)
       expect(outcome.rejects).toEqual([])
@@ -89,27 +89,27 @@ describe('CSV rows', () => {
   })
 })
 
-describe('a quote that is not closed', () => {
+describe('an unclosed quote', () => {
   const source = 'a,b\n1,"big\n2,small\n3,"mid"\n4,"two\nlines"\n5,"open\n6,last\n'
   const values = ['2,small', '3,mid', '4,two\\nlines', '6,last'].map((row) =>
     row.replace(/(.*),(.*)/, '{"a":"$1","b":"$2"}'),
   )
 
-  it('costs its line, wherever the reads meet', () => {
+  it('rejects only its own line, wherever the reads are split', () => {
     for (const outcome of everyCut(source, { format: 'csv', chunkBytes: 8, isHungry: true })) {
       expect(outcome.values).toEqual(values)
       expect(outcome.rejects.map(({ line }) => line)).toEqual([2, 7])
     }
   })
 
-  it('is another one than a quote that blanks follow', () => {
+  it('is not confused with a closing quote followed by blanks', () => {
     for (const { values, rejects } of everyCut('a,b\n"x\ny" ,1\n"z"\t,"2" \n', { format: 'csv', chunkBytes: 8 })) {
       expect(values).toEqual(['{"a":"x\\ny","b":"1"}', '{"a":"z","b":"2"}'])
       expect(rejects).toEqual([])
     }
   })
 
-  it('costs no more when the next one is further away than a record may be long', () => {
+  it('rejects only its own line if no other quote follows within the record size limit', () => {
     const rows = Array.from({ length: 100 }, (_, n) => `${n},x`)
     const outcome = cutAndParse(`a,b\n1,"open\n${rows.join('\n')}\n`, {
       format: 'csv',
@@ -125,7 +125,7 @@ describe('a JSON array', () => {
   const json = ' [ {"a":[1,{"b":"],\\"}"}]} ,\n"x,]\\\\" , [[],[2]],3.0\r\n,null ] \n'
   const jsonValues = ['{"a":[1,{"b":"],\\"}"}]}', '"x,]\\\\"', '[[],[2]]', '3.0', 'null']
 
-  it.each([1, 2, 8, 64])('gives its elements wherever the reads meet, with buffers of %d bytes', (chunkBytes) => {
+  it.each([1, 2, 8, 64])('yields its elements wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
     for (const isHungry of [false, true]) {
       for (const outcome of everyCut(json, { format: 'json', chunkBytes, isHungry })) {
         expect(outcome.values).toEqual(jsonValues)
@@ -141,7 +141,7 @@ describe('a JSON array', () => {
     }
   })
 
-  it('gives what is good in it, and the lines of what is not', () => {
+  it('yields its valid elements, and rejects the others with their line numbers', () => {
     const source = '[1,\n{"a":},\n,\n"open\n,2,\n3}\n,4]'
     for (const { values, rejects } of everyCut(source, { format: 'json', isHungry: true })) {
       expect(values).toEqual(['1', '2', '4'])
@@ -150,7 +150,7 @@ describe('a JSON array', () => {
     }
   })
 
-  it('that does not end is a reject; what came before its last value counts', () => {
+  it('that is unterminated is rejected from its last element on, and the earlier elements are kept', () => {
     for (const source of ['[1,2,\n3', '[1,2,\n{"a":[3]', '[1,2,\n']) {
       for (const { values, rejects } of everyCut(source, { format: 'json', isHungry: true })) {
         expect(values).toEqual(['1', '2'])
@@ -159,21 +159,21 @@ describe('a JSON array', () => {
     }
   })
 
-  it('may be followed by others, whose elements are records as well', () => {
+  it('may be followed by more arrays, whose elements are also records', () => {
     for (const outcome of everyCut('[1,2]\n\n[3][]\n[[4]]\n', { format: 'json', isHungry: true })) {
       expect(outcome.values).toEqual(['1', '2', '3', '[4]'])
       expect(outcome.rejects).toEqual([])
     }
   })
 
-  it('that text follows is a reject, and the array counts', () => {
+  it('followed by text is kept, and the text is rejected', () => {
     for (const outcome of everyCut('[1,2]\n\nx[3]\n', { format: 'json' })) {
       expect(outcome.values).toEqual(['1', '2'])
       expect(outcome.rejects).toEqual([{ line: 3, reason: expect.stringContaining('--format ndjson') }])
     }
   })
 
-  it('may stand in an object, whose rest is nothing', () => {
+  it('may be nested in an object, whose other fields are ignored', () => {
     const layout = { headBytes: 16, list: 'items' }
     for (const outcome of everyCut('{"n":2,"items":[{"a":1},\n2],"next":["x"]}\n', {
       format: 'json',
@@ -185,7 +185,7 @@ describe('a JSON array', () => {
     }
   })
 
-  it('goes on behind an element that is over the limit', () => {
+  it('continues after an element that is over the limit', () => {
     const source = `[1,\n"${'x'.repeat(500)}",\n2]`
     for (const { values, rejects } of everyCut(source, { format: 'json', chunkBytes: 16, recordBytesMax: 100 })) {
       expect(values).toEqual(['1', '2'])
@@ -194,8 +194,8 @@ describe('a JSON array', () => {
   })
 })
 
-describe('JSON that is no array', () => {
-  it('is one record, or as many as there are values', () => {
+describe('JSON that is not an array', () => {
+  it('yields one record per top-level value', () => {
     const one = '{\n "a": [1,\n 2]\n}\n'
     const many = '{"a":1}\n{"a":\n2} {"a":3}\n4\n"five"'
     for (const outcome of everyCut(one, { format: 'json', isHungry: true }))
@@ -205,14 +205,14 @@ describe('JSON that is no array', () => {
     }
   })
 
-  it('that does not end is a reject', () => {
+  it('has its unterminated last value rejected', () => {
     for (const { values, rejects } of everyCut('{"a":1}\n{"a":', { format: 'json', isHungry: true })) {
       expect(values).toEqual(['{"a":1}'])
       expect(rejects.map(({ line }) => line)).toEqual([2])
     }
   })
 
-  it('may be followed by as much white space as anybody likes', () => {
+  it('may be followed by any amount of white space', () => {
     const source = `{"a":1}${' '.repeat(5000)}\n${' '.repeat(5000)}`
     const { values, rejects } = cutAndParse(source, { format: 'json', chunkBytes: 16, recordBytesMax: 64, reads: [10] })
     expect(values).toEqual(['{"a":1}'])

@@ -9,14 +9,14 @@ import { type Reject, Tally } from '#ingest/report/tally.js'
 
 export interface CutOptions {
   format: Format
-  /** Sizes of the reads that the source gives, the last one again and again. */
+  /** The sizes of successive reads. The last size repeats. */
   reads?: number[]
   chunkBytes?: number
   recordBytesMax?: number
-  /** Whether whole records are handed on at once. */
+  /** Whether complete records are emitted at once, without waiting for a full chunk. */
   isHungry?: boolean
   keyField?: string
-  /** What CSV, or another input that is not cut as its format alone says, was found to be. */
+  /** The detected layout, for CSV and other input whose format alone does not determine how it is cut. */
   layout?: Partial<Layout>
 }
 
@@ -29,7 +29,7 @@ export interface CutOutcome {
   chunksCount: number
 }
 
-/** Cuts and parses a source in one thread, the way the feeding thread and the producers do together. */
+/** Cuts and parses a source on one thread, doing the work of both the reading thread and the producers. */
 export function cutAndParse(source: Uint8Array | string, options: CutOptions): CutOutcome {
   const { format, reads = [source.length], chunkBytes = 16, recordBytesMax = 1 << 20, isHungry = false } = options
   const bytes = Buffer.from(source as Uint8Array)
@@ -87,7 +87,7 @@ export function cutAndParse(source: Uint8Array | string, options: CutOptions): C
   return outcome
 }
 
-/** Its first line names the columns. */
+/** Detects the layout of CSV whose first line is the header. */
 function tableIn(bytes: Buffer, key: string | undefined): Partial<Layout> {
   const text = bytes.indexOf('\ufeff') === 0 ? bytes.subarray(3) : bytes
   const hints = { name: 'a.csv', path: 'a.csv', topic: 'a', skipLines: 0, key }

@@ -3,7 +3,7 @@ import { formatOfContent } from '#ingest/detect/format-of-content.js'
 import { formatOfName } from '#ingest/format.js'
 import { topicOf } from '#ingest/options.js'
 
-describe('the format of a name', () => {
+describe('the format detected from the name', () => {
   it.each([
     ['a.ndjson', 'ndjson'],
     ['dir.csv/a.JSONL', 'ndjson'],
@@ -20,7 +20,7 @@ describe('the format of a name', () => {
   })
 })
 
-describe('the format of content', () => {
+describe('the format detected from the content', () => {
   it.each([
     ['{"a":1}\n{"a"', 'ndjson'],
     ['\n {"a":1}\n', 'ndjson'],
@@ -34,7 +34,7 @@ describe('the format of content', () => {
     ['[    0.000000] Linux version 6.1\n[    0.000000] x', 'lines'],
     ['[error] no room\n', 'lines'],
     ['[{"a":NaN}]\n[', 'json'],
-    // Too little to tell.
+    // Too little input to decide.
     ['', undefined],
     [' \n', undefined],
     ['{"a":1}', undefined],
@@ -50,7 +50,7 @@ describe('the format of content', () => {
     ['[1,2', 'json'],
     ['[1,2]\n', 'json'],
     ['[error] no room', 'lines'],
-  ])('%j, when that is all, is %s', (text, format) => {
+  ])('%j at the end of the input is %s', (text, format) => {
     expect(formatOfContent(Buffer.from(text), true)).toBe(format)
   })
 })
@@ -67,7 +67,7 @@ it.each([
 })
 
 it.each(['ü.json', 'данные.csv', '数据.ndjson'])(
-  'no topic is named after %s, since others would have the same',
+  'no topic name is derived from %s, because it would collide with other files',
   (file) => {
     expect(() => topicOf(file)).toThrow('--topic')
   },

@@ -9,8 +9,8 @@ function bytes(...parts: (string | number[])[]): Buffer {
 
 const notUtf8 = [0xc3, 0x28]
 
-describe('a line that cannot be taken', () => {
-  it('is rejected with its number and a reason, and the rest is taken', () => {
+describe('an invalid line', () => {
+  it('is rejected with its number and a reason, and the other lines are accepted', () => {
     const source = bytes('{"a":1}\n{"a":\n\n"', notUtf8, '"\n2\nnull\n')
     for (const reads of [[1], [3, 1000], [1000]]) {
       const { values, rejects } = cutAndParse(source, { format: 'ndjson', reads })
@@ -22,15 +22,15 @@ describe('a line that cannot be taken', () => {
     }
   })
 
-  it('may be plain text that is no UTF-8', () => {
+  it('of plain text is rejected if it is not UTF-8', () => {
     const { values, rejects } = cutAndParse(bytes('é\n', notUtf8, '\nok'), { format: 'lines', chunkBytes: 1000 })
     expect(values).toEqual(['é', 'ok'])
     expect(rejects).toEqual([{ line: 2, reason: 'not valid UTF-8' }])
   })
 })
 
-describe('a CSV row that cannot be taken', () => {
-  it('is rejected with its number and a reason, and the rest is taken', () => {
+describe('an invalid CSV row', () => {
+  it('is rejected with its number and a reason, and the other rows are accepted', () => {
     const source = bytes('a,b\n1,2\n3,4,5\n', '6,', notUtf8, '\n7,"8\n9"\n10,11,12\n13,14\n15,"open\n16,17')
     for (const chunkBytes of [8, 1000]) {
       const { values, rejects } = cutAndParse(source, { format: 'csv', chunkBytes })
@@ -45,7 +45,7 @@ describe('a CSV row that cannot be taken', () => {
     }
   })
 
-  it('costs the rows beside it nothing, in a chunk of thousands', () => {
+  it('does not affect the other rows in a chunk of thousands', () => {
     const rows = Array.from({ length: 5000 }, (_, index) => (index % 1000 === 7 ? `${index},x,y` : `${index},x`))
     const { values, rejects } = cutAndParse(`a,b\n${rows.join('\n')}\n`, { format: 'csv', chunkBytes: 1 << 20 })
     expect(values).toHaveLength(4995)
@@ -54,11 +54,11 @@ describe('a CSV row that cannot be taken', () => {
 })
 
 describe('a CSV header', () => {
-  it.each([['a,"b\n1,2', 'line 1 has a quote that is not closed']])('%j cannot be used', (source, reason) => {
+  it.each([['a,"b\n1,2', 'line 1 has a quote that is not closed']])('%j is rejected', (source, reason) => {
     expect(() => cutAndParse(source, { format: 'csv' })).toThrow(reason)
   })
 
-  it('must have the column that is the key', () => {
+  it('must include the key column', () => {
     expect(() => cutAndParse('a,b\n1,2', { format: 'csv', keyField: 'c' })).toThrow(
       'no column "c", its columns are a, b',
     )
@@ -78,27 +78,27 @@ describe('a key', () => {
     expect(cutAndParse(source, { format: 'ndjson', keyField: 'k' }).keys).toEqual(['x', '', '1.5', 'true'])
   })
 
-  it('keeps the digits of a whole number that JavaScript would round', () => {
+  it('keeps the digits of an integer that JavaScript would round', () => {
     const id = '12345678901234567891'
     const source = `{"k":${id}}\n{"a":{"k":1},"k":7,"b":"\\"k\\":2","k" : -${id} ,"c":["k"]}\n{"k":1e20}\n`
     expect(cutAndParse(source, { format: 'ndjson', keyField: 'k' }).keys).toEqual([id, `-${id}`, `1${'0'.repeat(20)}`])
   })
 
-  it.each([{}, { k: null }, { k: {} }, { k: [] }, [1], 'text', 7, null])('is not to be had from %j', (value) => {
+  it.each([{}, { k: null }, { k: {} }, { k: [] }, [1], 'text', 7, null])('cannot be extracted from %j', (value) => {
     expect(keyOf(value, 'k').reason).toContain('"k"')
   })
 
-  it('is a whole text: half of a surrogate pair would make one key of several', () => {
+  it('must not contain a lone surrogate, which would make distinct keys collide', () => {
     expect(keyOf(JSON.parse('{"k":"a\\ud800"}'), 'k').reason).toContain('surrogate')
   })
 
-  it('is no inherited property', () => {
+  it('is never taken from an inherited property', () => {
     expect(keyOf({}, 'toString').reason).toContain('no field')
   })
 })
 
 describe('rejects', () => {
-  it('are all counted, and the first ones described', () => {
+  it('are all counted, but only the first ones are described', () => {
     const rejects = new ChunkRejects()
     for (let line = 0; line < 100; line++) rejects.add(Buffer.from('\n'.repeat(line)), line, 'bad')
     expect(rejects.count).toBe(100)

@@ -5,7 +5,7 @@ import { Tally } from '#ingest/report/tally.js'
 import { Sequencer } from '#ingest/thread/sequencer.js'
 import { differences } from '#ingest/verify/verify.js'
 
-it('a sequencer hands on in order what comes in any', () => {
+it('a sequencer emits values in order, whatever order they arrive in', () => {
   const taken: string[] = []
   const sequencer = new Sequencer<string>((value) => taken.push(value))
   for (const sequence of [2, 0, 3]) sequencer.put(sequence, String(sequence))
@@ -17,16 +17,16 @@ it('a sequencer hands on in order what comes in any', () => {
 describe('a tally', () => {
   const content = { records: 1, bytes: 10, sum: 0xffff_ffff }
 
-  it('counts the lines of each file by itself', () => {
-    const told: string[] = []
-    const tally = new Tally(({ file, line }) => told.push(`${file}:${line}`))
+  it('numbers the lines of each file separately', () => {
+    const reported: string[] = []
+    const tally = new Tally(({ file, line }) => reported.push(`${file}:${line}`))
     const reject = { line: 2, reason: 'bad' }
     const there = { records: 0, bytes: 0, sum: 0 }
     const result = { lines: 10, sourceBytes: 100, content, there, emptyLines: 0, rejectsCount: 1, rejects: [reject] }
     tally.add({ ...result, file: 'a', fileIndex: 0 })
     tally.add({ ...result, file: 'a', fileIndex: 0 })
     tally.add({ ...result, file: 'a', fileIndex: 1 })
-    expect(told).toEqual(['a:3', 'a:13', 'a:3'])
+    expect(reported).toEqual(['a:3', 'a:13', 'a:3'])
     expect(tally.position).toEqual({ file: 'a', line: 10, byte: 100 })
     expect(tally).toMatchObject({
       bytesRead: 300,
@@ -39,23 +39,23 @@ describe('a tally', () => {
 describe('checksums', () => {
   const [one, two] = [Buffer.from('one'), Buffer.from('two')].map((value) => recordHash(value, null))
 
-  it('of content do not ask for the order, and those of a chain do', () => {
+  it('of a chain depend on the order, and those of content depend on the values', () => {
     expect(chainNext(chainNext(0, one), two)).not.toBe(chainNext(chainNext(0, two), one))
     expect(isSameContent({ records: 1, bytes: 3, sum: one }, { records: 1, bytes: 3, sum: two })).toBe(false)
   })
 
-  it('see the key, and whether there is one', () => {
+  it('cover the key, and distinguish an empty key from none', () => {
     const value = Buffer.from('value')
     const hashes = [null, '', 'key', 'kez'].map((key) => recordHash(value, key))
     expect(new Set(hashes).size).toBe(4)
     expect(recordHash(value, Buffer.from('key'))).toBe(hashes[2])
-    // Where the key ends counts, too.
+    // The boundary between key and value matters too.
     expect(recordHash(Buffer.from('yvalue'), 'ke')).not.toBe(hashes[2])
   })
 })
 
 describe('a packer', () => {
-  it('gives all records of a key to one stream, in order, with their lines', () => {
+  it('assigns all records of a key to one stream, in order, with their line numbers', () => {
     const bytes = Buffer.from('a\nb\n\nc\nd')
     const packer = new Packer(bytes, { partitions: 3, stream: 1 })
     const positions = [0, 2, 5, 7]
@@ -76,29 +76,29 @@ describe('a packer', () => {
     }
   })
 
-  it('looks at each byte once, however many records a line has', () => {
+  it('scans each byte once, however many records a line has', () => {
     const bytes = new Uint8Array(1000)
-    const looked: number[] = []
+    const scanned: number[] = []
     const watched = Object.assign(bytes, {
       indexOf(byte: number, from = 0) {
         const at = Uint8Array.prototype.indexOf.call(bytes, byte, from)
-        looked.push((at === -1 ? bytes.length : at + 1) - from)
+        scanned.push((at === -1 ? bytes.length : at + 1) - from)
         return at
       },
     })
     const packer = new Packer(watched, { partitions: 3, stream: 1 })
     for (let position = 0; position < 900; position += 10) packer.add({ value: bytes, key: 'x', position })
-    expect(looked.reduce((sum, count) => sum + count, 0)).toBe(1000)
+    expect(scanned.reduce((sum, count) => sum + count, 0)).toBe(1000)
   })
 
-  it('gives records without a key to the stream that was named', () => {
+  it('assigns records without a key to the given stream', () => {
     const packer = new Packer(Buffer.from('a'), { partitions: 3, stream: 2 })
     packer.add({ value: Buffer.from('a'), key: undefined, position: 0 })
     expect(packer.build()).toMatchObject([{ stream: 2, keys: [] }])
   })
 })
 
-describe('what differs after reading back', () => {
+describe('verification', () => {
   const chain = { partition: 0, producerId: 7, first: 0, records: 2, chain: 99 }
   const content = { records: 2, bytes: 6, sum: 5 }
   const reply = { content, chains: [chain] }
@@ -106,18 +106,18 @@ describe('what differs after reading back', () => {
     return differences({ chainsSent: sent, contentSource: source }, replies)
   }
 
-  it('is nothing where all is well', () => {
+  it('finds no differences if the records match', () => {
     expect(found([reply])).toEqual([])
     expect(found([], [], emptyContent())).toEqual([])
   })
 
   it.each([
-    ['a record missing', [{ content: { records: 1, bytes: 3, sum: 4 }, chains: [{ ...chain, records: 1 }] }], 2],
-    ['a partition missing', [], 2],
-    ['another content', [{ content: { ...content, sum: 6 }, chains: [chain] }], 1],
-    ['another order', [{ content, chains: [{ ...chain, chain: 98 }] }], 1],
-    ['records that nobody sent', [{ content, chains: [chain, { ...chain, partition: 1 }] }], 1],
-  ])('is told: %s', (_, replies, count) => {
+    ['a missing record', [{ content: { records: 1, bytes: 3, sum: 4 }, chains: [{ ...chain, records: 1 }] }], 2],
+    ['a missing partition', [], 2],
+    ['different content', [{ content: { ...content, sum: 6 }, chains: [chain] }], 1],
+    ['a different order', [{ content, chains: [{ ...chain, chain: 98 }] }], 1],
+    ['records that were never sent', [{ content, chains: [chain, { ...chain, partition: 1 }] }], 1],
+  ])('reports %s', (_, replies, count) => {
     expect(found(replies)).toHaveLength(count)
   })
 })

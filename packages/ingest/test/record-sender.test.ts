@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { RecordSender } from '#ingest/produce/record-sender.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 
-/** A topic on a disk that is full for one write when `fillDisk` was called. */
+/** Opens a topic on a disk that fails the next write after `fillDisk` is called. */
 async function openFullOnce(): Promise<{ topic: Topic<string>; fillDisk: () => void }> {
   const directory = temporaryDirectory()
   const full = path.join(directory, 'full')
@@ -18,7 +18,7 @@ async function openFullOnce(): Promise<{ topic: Topic<string>; fillDisk: () => v
 
 const PLACE = { stream: 0, partition: 0, producerId: 'source' }
 
-it('ends where a full disk has refused something that no other run can go on with, and does not send the rest', async () => {
+it('a sender that cannot be resumed stops at a full disk, and does not send the remaining records', async () => {
   const { topic, fillDisk } = await openFullOnce()
   const sender = await RecordSender.open(topic, [{ stream: 0, partition: 0, producerId: undefined }])
   fillDisk()
@@ -33,7 +33,7 @@ it('ends where a full disk has refused something that no other run can go on wit
   expect(number).toBeLessThan(50_000)
 })
 
-it('sends nothing behind what a full disk has refused, so that another run can go on there', async () => {
+it('a sender appends nothing after a write fails on a full disk, so that another run can resume there', async () => {
   const { topic, fillDisk } = await openFullOnce()
   const sender = await RecordSender.open(topic, [PLACE])
   const send = async (number: number) => {
@@ -45,7 +45,7 @@ it('sends nothing behind what a full disk has refused, so that another run can g
 
   fillDisk()
   const sending = async () => {
-    // Many times what a lane holds: most of it comes when there is room again.
+    // Many times a lane's capacity, so most records are sent after the disk has space again.
     for (let number = 1; number < 10_000; number++) await send(number)
     await sender.flush()
   }

@@ -8,8 +8,8 @@ import { Resumption } from '#ingest/resume/resumption.js'
 import { inOrderOfTime } from '#ingest/rotation.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 
-/** Files of NDJSON, and runs over them of which only the notes are written. */
-function place() {
+/** Helpers that write NDJSON files and simulate runs, which write only their notes. */
+function setUp() {
   const directory = temporaryDirectory()
   const write = (name: string, content: string) => fs.writeFileSync(path.join(directory, name), content)
   const inputOf = (name: string): OpenInput => {
@@ -30,8 +30,8 @@ function place() {
   return { write, open }
 }
 
-it('a source is looked for from where the log ended, also once that has lost its end', async () => {
-  const { write, open } = place()
+it("a source's records are searched from the log's current end if the log has lost its tail", async () => {
+  const { write, open } = setUp()
   write('a.ndjson', '1\n2\n')
   const first = await open(['a.ndjson'], false)
   expect(await first.begin([0], [1000])).toEqual([[]])
@@ -42,13 +42,13 @@ it('a source is looked for from where the log ended, also once that has lost its
   expect([900, 901].map((begin) => resumption.isWhole([begin]))).toEqual([true, false])
 })
 
-it('what a copy of a log still brings of an interrupted run is known from then on', async () => {
-  const { write, open } = place()
+it('records that a resumed run reads from a rotated copy are remembered by later runs', async () => {
+  const { write, open } = setUp()
   write('app.log', '"day 1, line 1"\n"day 1, line 2"\n"day 1, line 3"\n')
   const interrupted = await open(['app.log'])
   await interrupted.begin([0], [0])
   await interrupted.end([{ added: [1], crc: undefined }])
-  // It was copied before its last line came, and cut to nothing behind that.
+  // The log was copied before its last line was written, and then truncated.
   write('app.log.1', '"day 1, line 1"\n"day 1, line 2"\n')
   write('app.log', '"day 2, line 1"\n')
   const names = ['app.log.1', 'app.log']
@@ -61,7 +61,7 @@ it('what a copy of a log still brings of an interrupted run is known from then o
 })
 
 describe('a run over several files that was killed', () => {
-  it('has its records counted, wherever it was, and whatever the files are named since', async () => {
+  it('has its records attributed to the right files, wherever it stopped and even if the files were renamed', async () => {
     for (const [sent, there] of [
       [0, [[], []]],
       [1, [[[0, 1]], []]],
@@ -69,7 +69,7 @@ describe('a run over several files that was killed', () => {
       [4, [[[0, 3]], [[3, 4]]]],
       [5, [[[0, 3]], [[3, 5]]]],
     ] as const) {
-      const { write, open } = place()
+      const { write, open } = setUp()
       write('a.ndjson', '1\n2\n3\n')
       write('b.ndjson', '4\n5\n')
       await (await open(['a.ndjson', 'b.ndjson'], false)).begin([0], [0])
@@ -77,7 +77,7 @@ describe('a run over several files that was killed', () => {
       write('a.ndjson', '4\n5\n6\n')
       const resumed = await open(['a.ndjson', 'b.ndjson'])
       expect(await resumed.begin([sent], [sent]), `${sent} sent`).toEqual([there[1], there[0]])
-      // Killed again, when all was there.
+      // Killed again after all records were sent.
       const known = await (await open(['b.ndjson', 'a.ndjson'])).begin([7], [7])
       expect(
         known.map(([ranges]) => countOf(ranges)),
@@ -86,13 +86,13 @@ describe('a run over several files that was killed', () => {
     }
   })
 
-  it('needs the file that came first', async () => {
-    const { write, open } = place()
+  it('cannot be resumed without its first file', async () => {
+    const { write, open } = setUp()
     write('a.ndjson', '1\n2\n3\n')
     write('b.ndjson', '4\n5\n')
     await (await open(['a.ndjson', 'b.ndjson'], false)).begin([0], [0])
     await expect((await open(['b.ndjson'])).begin([4], [4])).rejects.toThrow('name it too')
-    // What does not ask for it goes on.
+    // A run over an unrelated file is not affected.
     write('c.ndjson', '6\n')
     const other = await open(['c.ndjson'])
     expect(await other.begin([4], [4])).toEqual([[]])
@@ -110,7 +110,7 @@ it('ranges of sequences are split and joined without a gap', () => {
   }
 })
 
-it('the files of a log are read from the oldest to the latest, and all others as they were named', () => {
+it('rotated files are ordered oldest first, and other files keep their given order', () => {
   const inOrder = (...names: string[]) => inOrderOfTime(names.map((name) => ({ path: name }))).map((file) => file.path)
   expect(inOrder('app.log', 'b.csv', 'app.log.1', 'app.log.10', 'a.csv', 'app.log.2')).toEqual([
     'app.log.10',

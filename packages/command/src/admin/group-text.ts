@@ -1,4 +1,4 @@
-// What `walrus group` prints for people. The members of a directory's groups are only known through the console of the process that writes it.
+// Formats the output of `walrus group`. For a local log, group members are known only through the console of the writing process.
 
 import type { GroupDescription, GroupReset } from '@walrus-log/actors'
 import type { ListedGroup } from '@walrus-log/console/internal/operations/groups.js'
@@ -19,19 +19,19 @@ export function listText(
 ): string {
   if (groups.length === 0) return `There are no groups in ${topic === undefined ? placeOf(options) : `topic ${topic}`}`
   const hasMembers = options.cluster !== undefined || groups.some(({ members }) => members.length > 0)
-  const ofMembers = (cell: string): string[] => (hasMembers ? [cell] : [])
+  const memberColumn = (cell: string): string[] => (hasMembers ? [cell] : [])
   const rows = groups.map((each) => [
     each.topic,
-    // Kafka's clients may give a group any name.
+    // Kafka clients can put any character in a group's name.
     printable(each.group) + (each.isPaused ? ' (paused)' : ''),
-    ...ofMembers(count(each.members.length)),
+    ...memberColumn(count(each.members.length)),
     count(each.lag),
     each.lagSeconds === undefined ? '-' : count(each.lagSeconds),
     count(each.deliveries?.retrying ?? 0),
     count((each.pendingDeadLetters ?? []).reduce((sum, letters) => sum + letters.count, 0)),
   ])
   const table = renderTable(
-    ['topic', 'group', ...ofMembers('members'), 'lag', 'lag in seconds', 'retrying', 'dead letters'],
+    ['topic', 'group', ...memberColumn('members'), 'lag', 'lag in seconds', 'retrying', 'dead letters'],
     rows,
     stdout,
     2,
@@ -55,12 +55,12 @@ export function descriptionText(description: ListedGroup, { cluster }: CommonOpt
     facts.push(`${count(deliveries.retrying)} retrying`, `${count(deliveries.deadLetters)} dead letters so far`)
   for (const letters of description.pendingDeadLetters ?? [])
     facts.push(`${count(letters.count)} pending in ${letters.topic}`)
-  const ofMembers = (cell: string): string[] => (members.length === 0 ? [] : [cell])
+  const memberColumn = (cell: string): string[] => (members.length === 0 ? [] : [cell])
   const rows = partitions.map(({ partition, first, cursor, next, lag, member }) => [
     ...[partition, first, cursor, next, lag].map(count),
-    ...ofMembers(String(member ?? '-')),
+    ...memberColumn(String(member ?? '-')),
   ])
-  const head = ['partition', 'first offset', 'cursor', 'next offset', 'lag', ...ofMembers('member')]
+  const head = ['partition', 'first offset', 'cursor', 'next offset', 'lag', ...memberColumn('member')]
   const named = members.map(({ id, name, host, pid }) =>
     [id, name, host, pid].map((cell) => printable(String(cell ?? '-'))),
   )
@@ -76,7 +76,7 @@ export function descriptionText(description: ListedGroup, { cluster }: CommonOpt
 export function pauseText({ topic, group, members, lag, isPaused }: GroupDescription): string {
   const done = `${isPaused ? 'Paused' : 'Resumed'} group ${printable(group)} of topic ${topic}, with a lag of ${count(lag)}`
   const busy = members.filter(({ partitions }) => isPaused && partitions.length > 0).length
-  return busy === 0 ? done : `${done}\nRecords are still in flight at ${membersText(busy)}`
+  return busy === 0 ? done : `${done}\nRecords are still in flight in ${membersText(busy)}`
 }
 
 export function resetText(

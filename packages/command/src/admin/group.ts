@@ -22,7 +22,7 @@ interface ResetOptions extends ChangeOptions {
 export function addGroup(program: Command, context: CommandContext, action: CommandAction): Command {
   const { stdout, stderr } = context
   const parent = program.command('group').description('inspect and administer consumer groups')
-  const ofGroup = (name: string, description: string): Command =>
+  const groupCommand = (name: string, description: string): Command =>
     parent.command(name).description(description).argument('<topic>').argument('<group>')
   const print = (options: CommonOptions, result: object, text: () => string): number => {
     stdout.line(options.json ? JSON.stringify({ dir: placeOf(options), ...result }) : text())
@@ -39,7 +39,7 @@ export function addGroup(program: Command, context: CommandContext, action: Comm
         return print(options, { groups }, () => listText(groups, topic, options, stdout))
       }),
     )
-  ofGroup('describe', "show a group's members, cursors and lag").action(
+  groupCommand('describe', "show a group's members, cursors and lag").action(
     (name: string, group: string, options: CommonOptions) =>
       action(async () => {
         const description = await perform('group', { topic: name, group, withLetters: true }, options, { stderr })
@@ -48,16 +48,16 @@ export function addGroup(program: Command, context: CommandContext, action: Comm
   )
   for (const [verb, operation, description] of [
     ['pause', 'pauseGroup', "stop a group's deliveries, also across restarts"],
-    ['resume', 'resumeGroup', "end a group's pause"],
+    ['resume', 'resumeGroup', 'resume a paused group'],
   ] as const) {
-    ofGroup(verb, description).action((topic: string, group: string, options: CommonOptions) =>
+    groupCommand(verb, description).action((topic: string, group: string, options: CommonOptions) =>
       action(async () => {
         const changed = await perform(operation, { topic, group }, options, { stderr })
         return print(options, { ...changed, isPaused: changed.isPaused === true }, () => pauseText(changed))
       }),
     )
   }
-  ofGroup('reset', "move a group's cursors; it must be paused, or have no members")
+  groupCommand('reset', "move a group's cursors; it must be paused, or have no members")
     .addOption(
       new Option(
         '--to <position>',
@@ -77,7 +77,7 @@ export function addGroup(program: Command, context: CommandContext, action: Comm
         return print(options, { ...reset, date }, () => resetText(reset, date, stdout))
       }),
     )
-  ofGroup('delete', "delete a group's cursors in a topic; it must have no members")
+  groupCommand('delete', "delete a group's cursors in a topic; it must have no members")
     .option('--dry-run', 'show what would be deleted, and change nothing')
     .action((name: string, group: string, options: ChangeOptions) =>
       action(async () => {

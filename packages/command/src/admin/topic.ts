@@ -65,7 +65,7 @@ async function createTopic(name: string, options: CreateOptions, { stdout, stder
       JSON.stringify({ dir: placeOf(options), topic: name, created, config: { ...config, replicas: config.copies } }),
     )
   else if (created) stdout.line(`Created topic ${name} with ${counted(config.partitions, 'partition')}`)
-  else stdout.line(`Topic ${name} exists already, and was not changed`)
+  else stdout.line(`Topic ${name} already exists, and was not changed`)
   return EXIT_OK
 }
 

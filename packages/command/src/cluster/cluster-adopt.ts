@@ -28,7 +28,7 @@ export function addAdopt(cluster: Command, { stdout, stderr }: CommandContext, a
         const topics = adopt(thisMachine, { dataDir: path.resolve(dir), namespace, node: nodeId, partial, onWarning })
         const count = topics.filter(({ name }) => name !== CURSOR_TOPIC && name !== SCHEDULE_TOPIC).length
         stdout.line(
-          `${path.join(dir, namespace)} is node ${nodeId} now, with ${count} ${count === 1 ? 'topic' : 'topics'}. Start it, and have other nodes join it:`,
+          `${path.join(dir, namespace)} is now node ${nodeId}, with ${count} ${count === 1 ? 'topic' : 'topics'}. Start it with this command, and then join other nodes to it:`,
         )
         stdout.line(`walrus serve --node-id ${nodeId} --data-dir ${dir}`)
         return EXIT_OK

@@ -6,11 +6,11 @@ import { statusWithReplicas } from '@walrus-log/core'
 import { EXIT_FAILED, EXIT_NOT_WHOLE, EXIT_OK } from '../exit-code.js'
 import { counted } from '../output/numbers.js'
 
-/** A status, and what follows from it. */
+/** A cluster's status, with the health derived from it. */
 export interface ClusterHealth extends ClusterStatus {
-  /** `neededFor`: what would stop accepting writes without the node; if empty, the node may be stopped. */
+  /** `neededFor`: the parts that would stop accepting writes without the node. If it is empty, the node may be stopped. */
   nodes: (ClusterStatus['nodes'][number] & { neededFor: string[] })[]
-  /** What accepts no writes now. */
+  /** The parts that currently accept no writes: partitions, or the metadata. */
   stopped: string[]
   /** Why the cluster is degraded. Empty if all nodes are up and every topic has all its replicas. */
   lacks: string[]
@@ -24,7 +24,7 @@ export function healthOf(status: ClusterStatus): ClusterHealth {
     nodes: nodes.map((node) => ({ ...node, neededFor: stoppedWithout(status, answering, node.id) })),
     topics: status.topics.map(statusWithReplicas),
     stopped: stoppedWithout(status, answering),
-    lacks: [...lacksOfNodes(status), ...lacksOfTopics(status)],
+    lacks: [...nodeProblems(status), ...topicProblems(status)],
   }
 }
 
@@ -34,22 +34,25 @@ export function exitCodeOfHealth({ stopped, lacks }: ClusterHealth): number {
 }
 
 function stoppedWithout({ nodes, topics }: ClusterStatus, answering: readonly number[], stopped?: number): string[] {
-  const there = new Set(answering.filter((id) => id !== stopped))
+  const available = new Set(answering.filter((id) => id !== stopped))
   const isStopped = ({ copies, behind, next }: PartitionStatus): boolean => {
     // The replicas' offsets are unknown.
     if (next === null) return stopped === undefined || copies.includes(stopped)
-    return isMajoritySilent(copies, copies.filter((copy) => there.has(copy) && !behind.includes(copy)).length)
+    return isMajoritySilent(
+      copies,
+      copies.filter((replica) => available.has(replica) && !behind.includes(replica)).length,
+    )
   }
   const voters = nodes.filter(({ isVoter }) => isVoter)
-  const hasMajority = voters.filter(({ id }) => there.has(id)).length > voters.length / 2
+  const hasMajority = voters.filter(({ id }) => available.has(id)).length > voters.length / 2
   const partitions = topics.flatMap(({ name, partitions }) => {
     return partitions.filter(isStopped).map(({ partition }) => `${name}/${partition}`)
   })
   return hasMajority ? partitions : ['the metadata', ...partitions]
 }
 
-function lacksOfNodes({ nodes, topics }: ClusterStatus): string[] {
-  // A node that has just started knows no other one yet.
+function nodeProblems({ nodes, topics }: ClusterStatus): string[] {
+  // A node that has just started does not know the membership yet.
   if (nodes.length === 0) return ['no node is known yet']
   const partitions = topics.flatMap(({ partitions }) => partitions)
   return nodes.flatMap(({ id, state }) => {
@@ -60,7 +63,7 @@ function lacksOfNodes({ nodes, topics }: ClusterStatus): string[] {
   })
 }
 
-function lacksOfTopics({ nodes, topics }: ClusterStatus): string[] {
+function topicProblems({ nodes, topics }: ClusterStatus): string[] {
   const staying = nodes.filter(({ state }) => state !== 'draining').length
   return topics.flatMap(({ name, copiesWanted, partitions }) => {
     const wanted = Math.min(copiesWanted, staying)

@@ -1,4 +1,4 @@
-// `walrus cluster rebalance`: shows the plan and the progress of balancing, waits for its end, and switches it off and on.
+// `walrus cluster rebalance`: shows the balancing plan and its progress, waits for it to finish, and turns balancing off and on.
 
 import type { BalanceStatus } from '@walrus-log/cluster/internal/balancing/status.js'
 import { isWalrusError, placementWithReplicas } from '@walrus-log/core'
@@ -28,7 +28,7 @@ interface RebalanceOptions extends ClusterOptions {
   wait?: number
 }
 
-const LOOK_MS = 500
+const POLL_MS = 500
 const MOVES_SHOWN_MAX = 20
 
 export function addRebalance(cluster: Command, context: CommandContext, action: CommandAction): void {
@@ -50,7 +50,7 @@ export function addRebalance(cluster: Command, context: CommandContext, action: 
           const options = await chooseNode({ ...given, timeout: ALIVE_S })
           await awaitAnswer((await nodeAt(options)).setBalancing(on === true), { cluster: options.cluster }, context)
         }
-        const status = wait === undefined ? await look(given) : await waitFor(given, wait, context)
+        const status = wait === undefined ? await fetchStatus(given) : await waitFor(given, wait, context)
         context.stdout.line(
           json
             ? jsonOf(status)
@@ -61,27 +61,29 @@ export function addRebalance(cluster: Command, context: CommandContext, action: 
     )
 }
 
-async function look(options: ClusterOptions, timeout = ALIVE_S): Promise<BalanceStatus> {
+async function fetchStatus(options: ClusterOptions, timeout = ALIVE_S): Promise<BalanceStatus> {
   return (await nodeAt(await chooseNode({ ...options, timeout }))).balance(false)
 }
 
 /** Ends early if balancing is off, because nothing would change. */
 async function waitFor(options: ClusterOptions, seconds: number, { stderr }: CommandContext): Promise<BalanceStatus> {
   const endMs = performance.now() + seconds * 1000
-  let told = { text: '', atMs: performance.now() }
+  let printed = { text: '', atMs: performance.now() }
   for (;;) {
     const leftMs = endMs - performance.now()
-    // The node that is asked, or the one that plans, may be restarting.
-    const seen = await look(options, Math.min(Math.max(leftMs / 1000, 1), ALIVE_S)).catch((error: Error) => error)
+    // The queried node, or the node that plans the moves, may be restarting.
+    const seen = await fetchStatus(options, Math.min(Math.max(leftMs / 1000, 1), ALIVE_S)).catch(
+      (error: Error) => error,
+    )
     if (seen instanceof Error) {
       if (leftMs <= 0 || !isWalrusError(seen) || isDenial(seen) || seen.code === 'UNKNOWN_MESSAGE') throw seen
     } else if (leftMs <= 0 || seen.isBalanced || !seen.isEnabled) return seen
     const text = seen instanceof Error ? seen.message : [progressText(seen), ...seen.waitingFor].join('; ')
-    if (text !== told.text && performance.now() - told.atMs > PATIENCE_MS) {
+    if (text !== printed.text && performance.now() - printed.atMs > PATIENCE_MS) {
       stderr.line(`waiting: ${text}`)
-      told = { text, atMs: performance.now() }
+      printed = { text, atMs: performance.now() }
     }
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   }
 }
 

@@ -1,4 +1,4 @@
-// `walrus cluster rescue`: continues a partition that has lost a majority of its replicas.
+// `walrus cluster rescue`: recovers a partition that has lost a majority of its replicas.
 
 import type { Rescue } from '@walrus-log/cluster/internal/net/calls/node-calls.js'
 import { CURSOR_TOPIC } from '@walrus-log/core'
@@ -27,7 +27,7 @@ interface RescueOptions extends ClusterOptions {
 export function addRescue(cluster: Command, context: CommandContext, action: CommandAction): void {
   cluster
     .command('rescue')
-    .description('continue a partition from its surviving replica, after the others are permanently lost')
+    .description('recover a partition from its surviving replica, after the others are permanently lost')
     .addArgument(new Argument('<topic>').argParser(parseTopicWord))
     .option(
       '--lose-from <offset>',
@@ -49,7 +49,7 @@ export function addRescue(cluster: Command, context: CommandContext, action: Com
           return EXIT_USAGE
         }
         context.stdout.line(
-          `${topic}/${partition} goes on at offset ${rescue.end} on node ${rescue.node}; other nodes get replicas now, which 'walrus cluster wait${flag}' waits for`,
+          `${topic}/${partition} continues at offset ${rescue.end} on node ${rescue.node}; its replicas are being rebuilt, and 'walrus cluster wait${flag}' waits for that`,
         )
         return EXIT_OK
       }),
@@ -65,15 +65,17 @@ function planLines(
   const known =
     acknowledged > end ? `${count(acknowledged - end)} acknowledged records, offsets ${end} to ${acknowledged - 1}` : ''
   const unknown =
-    silent.length > 0 ? `whatever only ${nodesText(silent)} had from offset ${Math.max(end, acknowledged)} on` : ''
-  const lost = [known, unknown].filter((text) => text !== '').join(', and ') || 'nothing that any node knows of'
+    silent.length > 0
+      ? `any records from offset ${Math.max(end, acknowledged)} on that only ${nodesText(silent)} had`
+      : ''
+  const lost = [known, unknown].filter((text) => text !== '').join(', and ') || 'no known records'
   return [
-    `The longest replica of ${topic}/${partition} that answers is that of node ${node}, and ends at offset ${end}.`,
-    `To go on with it loses ${lost}.`,
+    `The longest reachable replica of ${topic}/${partition} is on node ${node}, and ends at offset ${end}.`,
+    `Continuing from it loses ${lost}.`,
     ...(mayLoseOlder ? olderLossLines(topic, outdated) : []),
-    ...(silent.length > 0 ? [`If the disks of ${nodesText(silent)} are still there, start them instead.`] : []),
-    ...(damaged.length > 0 ? [`The files of ${nodesText(damaged)} cannot be used, and will be kept beside.`] : []),
-    `Nothing was done. To do it: walrus cluster rescue ${topic}${partition === 0 ? '' : ` --partition ${partition}`} --lose-from ${end}${flag}`,
+    ...(silent.length > 0 ? [`If the disks of ${nodesText(silent)} still exist, start them instead.`] : []),
+    ...(damaged.length > 0 ? [`The files of ${nodesText(damaged)} cannot be used, and will be moved aside.`] : []),
+    `Nothing was done. To proceed: walrus cluster rescue ${topic}${partition === 0 ? '' : ` --partition ${partition}`} --lose-from ${end}${flag}`,
   ]
 }
 

@@ -30,7 +30,7 @@ async function secure(options: SecretOptions & { undo?: boolean }, context: Comm
   if (options.undo) stdout.line('nodes with --allow-plain accept plain connections again')
   else {
     stdout.line('the cluster is secure. Until now anyone could create a token, so revoke any that you do not know:')
-    // Listed after the change, so that none can be added unseen.
+    // Listed after the change, so that no token can be added unnoticed.
     stdout.line(tokensText(await node.listTokens(), Date.now(), stdout))
   }
   let hasCutOff = false

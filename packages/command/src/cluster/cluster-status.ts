@@ -16,11 +16,11 @@ import { securityLines } from './security-text.js'
 
 type Width = Pick<Output, 'colours' | 'columns'>
 
-const LOOK_MS = 500
+const POLL_MS = 500
 /** During a handover the partition has no leader, and the replicas' lag is unknown. */
 const HAND_OVER_S = 2
-/** The last look has a moment too, however little time is left. */
-const LOOK_S_MIN = 1
+/** The minimum timeout of a poll, so that the last poll has time to succeed. */
+const POLL_TIMEOUT_S_MIN = 1
 
 export function addClusterStatus(cluster: Command, context: CommandContext, action: CommandAction): void {
   cluster
@@ -36,7 +36,7 @@ export function addClusterStatus(cluster: Command, context: CommandContext, acti
         const health = wait === undefined ? await statusOf(options) : await waitFor(options, wait, context)
         context.stdout.line(json ? JSON.stringify(health) : textOf(health, context.stdout))
         if (wait === undefined) return exitCodeOfHealth(health)
-        return isWhole(health) ? EXIT_OK : EXIT_FAILED
+        return isHealthy(health) ? EXIT_OK : EXIT_FAILED
       }),
     )
   cluster
@@ -47,18 +47,18 @@ export function addClusterStatus(cluster: Command, context: CommandContext, acti
     .action(({ timeout, ...options }: ClusterOptions) =>
       action(async () => {
         const health = await waitFor(options, timeout, context)
-        if (isWhole(health)) return EXIT_OK
-        context.stderr.line(`not whole after ${timeout} s: ${someOf(health.lacks)}`)
+        if (isHealthy(health)) return EXIT_OK
+        context.stderr.line(`still degraded after ${timeout} s: ${someOf(health.lacks)}`)
         return EXIT_FAILED
       }),
     )
 }
 
-const isWhole = ({ lacks }: ClusterHealth): boolean => lacks.length === 0
+const isHealthy = ({ lacks }: ClusterHealth): boolean => lacks.length === 0
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-/** Asks the first of the nodes that answers. */
-async function look({ cluster: nodes, credentials }: ClusterOptions, timeout = ALIVE_S): Promise<ClusterHealth> {
+/** Gets the status from the first node that responds. */
+async function fetchHealth({ cluster: nodes, credentials }: ClusterOptions, timeout = ALIVE_S): Promise<ClusterHealth> {
   let failure: unknown
   for (const cluster of nodes) {
     try {
@@ -72,35 +72,37 @@ async function look({ cluster: nodes, credentials }: ClusterOptions, timeout = A
 }
 
 async function statusOf(options: ClusterOptions): Promise<ClusterHealth> {
-  for (const endMs = performance.now() + HAND_OVER_S * 1000; ; await pause(LOOK_MS)) {
-    const health = await look(options)
-    const isNews = health.nodes.some(({ state }) => state === 'gone')
-    if (isNews || isWhole(health) || performance.now() > endMs) return health
+  for (const endMs = performance.now() + HAND_OVER_S * 1000; ; await pause(POLL_MS)) {
+    const health = await fetchHealth(options)
+    const hasDeadNode = health.nodes.some(({ state }) => state === 'gone')
+    if (hasDeadNode || isHealthy(health) || performance.now() > endMs) return health
   }
 }
 
-/** Looks until the cluster is whole, or the time is over, and says what it waits for. */
+/** Polls until the cluster is healthy or the time runs out, and prints what it is waiting for. */
 async function waitFor(
   options: ClusterOptions,
   seconds = Number.POSITIVE_INFINITY,
   { stderr }: CommandContext,
 ): Promise<ClusterHealth> {
   const beganMs = performance.now()
-  let told = ''
+  let printed = ''
   for (;;) {
     const leftS = seconds - (performance.now() - beganMs) / 1000
-    const isLast = leftS * 1000 < LOOK_MS
-    // The node that is asked may be the one that is being started.
-    const seen = await look(options, Math.min(Math.max(leftS, LOOK_S_MIN), ALIVE_S)).catch((error: Error) => error)
+    const isLast = leftS * 1000 < POLL_MS
+    // The queried node may still be starting.
+    const seen = await fetchHealth(options, Math.min(Math.max(leftS, POLL_TIMEOUT_S_MIN), ALIVE_S)).catch(
+      (error: Error) => error,
+    )
     if (seen instanceof Error) {
       if (isLast || !isWalrusError(seen) || isDenial(seen)) throw seen
-    } else if (isLast || isWhole(seen)) return seen
+    } else if (isLast || isHealthy(seen)) return seen
     const reason = seen instanceof Error ? seen.message : someOf(seen.lacks)
-    if (reason !== told && performance.now() - beganMs > PATIENCE_MS) {
+    if (reason !== printed && performance.now() - beganMs > PATIENCE_MS) {
       stderr.line(`waiting: ${reason}`)
-      told = reason
+      printed = reason
     }
-    await pause(LOOK_MS)
+    await pause(POLL_MS)
   }
 }
 
@@ -115,15 +117,15 @@ function textOf(health: ClusterHealth, output: Width): string {
   const { hasMajority, nodes, topics } = health
   const hasZones = nodes.some(({ zone }) => zone !== undefined)
   const nodeRows = nodes.map(({ id, address, state, isLeader, neededFor, zone = '' }) => {
-    const mayStop = neededFor.length === 0 ? 'yes' : `no: ${someOf(neededFor)} would take nothing`
-    const row = [String(id), address, state, isLeader ? 'leads' : '', state === 'gone' ? '' : mayStop]
+    const mayStop = neededFor.length === 0 ? 'yes' : `no: ${someOf(neededFor)} would stop accepting writes`
+    const row = [String(id), address, state, isLeader ? 'leader' : '', state === 'gone' ? '' : mayStop]
     return hasZones ? [...row, zone] : row
   })
   const partitionRows = topics.flatMap(({ name, partitions }) =>
     partitions.map((status) => {
       const { partition, holder, lease, copies, first, next } = status
       const offsets = [first, next].map((offset) => String(offset ?? 'no answer'))
-      return [name, ...[partition, holder, lease].map(String), copies.join(' '), behindText(status), ...offsets]
+      return [name, ...[partition, holder, lease].map(String), copies.join(' '), followerLagText(status), ...offsets]
     }),
   )
   const threadRows = nodes.flatMap(({ id, threads = [] }) =>
@@ -146,9 +148,11 @@ function textOf(health: ClusterHealth, output: Width): string {
 }
 
 /** The lag of each follower, including nodes that are about to become replicas. */
-function behindText({ copies, holder, next, lags }: PartitionStatus): string {
+function followerLagText({ copies, holder, next, lags }: PartitionStatus): string {
   if (next === null) return 'no answer'
-  const silent = copies.filter((copy) => copy !== holder && lags[copy] === undefined).map((copy) => `${copy}: unknown`)
+  const silent = copies
+    .filter((replica) => replica !== holder && lags[replica] === undefined)
+    .map((replica) => `${replica}: unknown`)
   const known = Object.entries(lags).filter(([, records]) => records > 0)
-  return [...known.map(([copy, records]) => `${copy}: ${count(records)}`), ...silent].join('; ') || 'none'
+  return [...known.map(([replica, records]) => `${replica}: ${count(records)}`), ...silent].join('; ') || 'none'
 }

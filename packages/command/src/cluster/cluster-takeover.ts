@@ -49,7 +49,7 @@ function linesOf({ url, isDone, lost }: Takeover, flags: string): string[] {
       ({ topic, partition, first, next }) => `${topic}/${partition}: offsets ${first} to ${next - 1} ${outcome}`,
     ),
     isDone
-      ? `this cluster owns ${url}; no other copy of it writes there`
-      : `Nothing was done. Restore the missing objects from the bucket's versions, or give up all these offsets: walrus cluster takeover --accept-loss${flags}`,
+      ? `this cluster owns ${url}; all other copies of the cluster are fenced`
+      : `Nothing was done. Restore the missing objects from the bucket's versions, or accept the loss of all these offsets: walrus cluster takeover --accept-loss${flags}`,
   ]
 }

@@ -24,17 +24,17 @@ import { addTakeover } from './cluster-takeover.js'
 export function addCluster(program: Command, context: CommandContext, action: CommandAction): Command {
   const cluster = program.command('cluster').description('inspect and administer a cluster')
   addClusterStatus(cluster, context, action)
-  const ofNode = (name: string, description: string) =>
+  const nodeCommand = (name: string, description: string) =>
     cluster
       .command(name)
       .description(description)
       .argument('<node>', 'id of the node', countFrom(1, Number.MAX_SAFE_INTEGER))
       .addOption(timeoutOption().default(ALIVE_S))
       .addOption(clusterOption())
-  /** Its time limit is that of the call, whose error says what may still happen. */
+  /** Adds no timeout, because the call has its own, whose error explains what may still happen. */
   const patiently = <Answer>(answer: Promise<Answer>, { cluster }: NodeOptions): Promise<Answer> =>
     awaitAnswer(answer, { cluster }, context)
-  ofNode('drain', "move a node's leases and replicas to other nodes")
+  nodeCommand('drain', "move a node's leases and replicas to other nodes")
     .option('--undo', 'let the node accept leases and replicas again')
     .action((node: number, { undo, ...given }: ClusterOptions & { undo?: boolean }) =>
       action(async () => {
@@ -42,17 +42,17 @@ export function addCluster(program: Command, context: CommandContext, action: Co
         const anyNode = await nodeAt(options)
         const missing = await patiently<number | null>(undo ? anyNode.undoDrain(node) : anyNode.drain(node), options)
         context.stdout.line(
-          missing === null ? `node ${node} takes leases and replicas again` : drainText(node, missing),
+          missing === null ? `node ${node} accepts leases and replicas again` : drainText(node, missing),
         )
         return EXIT_OK
       }),
     )
-  ofNode('remove', 'remove a node permanently, and rebuild its replicas on other nodes').action(
+  nodeCommand('remove', 'remove a node permanently, and rebuild its replicas on other nodes').action(
     (node: number, given: ClusterOptions) =>
       action(async () => {
         const options = await chooseNode(given)
         await patiently((await nodeAt(options)).remove(node), options)
-        context.stdout.line(`node ${node} is no part of the cluster any more`)
+        context.stdout.line(`node ${node} was removed from the cluster`)
         return EXIT_OK
       }),
   )
@@ -63,9 +63,10 @@ export function addCluster(program: Command, context: CommandContext, action: Co
   return cluster
 }
 
-/** `missing`: how many nodes must join before its replicas can move. */
+/** `missing`: how many nodes must join before the drained node's replicas can move. */
 function drainText(node: number, missing: number): string {
-  if (missing === 0) return `node ${node} gives its leases away, and its replicas as soon as other nodes have them`
+  if (missing === 0)
+    return `node ${node} is handing over its leases, and drops its replicas once other nodes have copied them`
   const nodes = missing === 1 ? 'another node joins' : `${missing} more nodes join`
-  return `node ${node} gives its leases away, and keeps its replicas until ${nodes}, because no other node can take them; start one, or revert with --undo`
+  return `node ${node} is handing over its leases, and keeps its replicas until ${nodes}, because no other node can take them; start one, or revert with --undo`
 }

@@ -27,7 +27,7 @@ export function addSecret(program: Command, { stdout }: CommandContext, action: 
     `created ${path} with key ${(await secretFiles()).createSecretFile(path)}`,
     "Copy it to each node, and pass it to 'walrus serve' as --secret-file.",
   ])
-  add('add', 'begin a change of the secret: put a new one in the first line, and keep the others', async (path) => [
+  add('add', 'begin rotating the secret: add a new one as the first line, and keep the others', async (path) => [
     `added key ${(await secretFiles()).addSecret(path)} to ${path}. To finish the change:`,
     "1. Copy the file to each node, and wait until 'walrus cluster status' shows the key on all.",
     "2. Renew each token with 'walrus token create NAME --again', and each CA file with 'walrus secret ca'.",

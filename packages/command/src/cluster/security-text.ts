@@ -1,4 +1,4 @@
-// The part of `walrus cluster status` that is about security. Pure.
+// Formats the security section of `walrus cluster status`. Pure.
 
 import type { ClusterStatus } from '@walrus-log/cluster/internal/net/calls/node-calls.js'
 import type { ClusterMode, NodeMode } from '@walrus-log/cluster/internal/security/status.js'

@@ -13,7 +13,7 @@ import type { CommandContext } from '../context.js'
 import { EXIT_OK, exitCodeOf } from '../exit-code.js'
 import { flagOf } from '../options/credential-options.js'
 import { countFrom, parseAddress, repeatable } from '../options/option-values.js'
-import { LineLog } from '../output/output.js'
+import { LineLog } from '../output/line-log.js'
 
 interface ServeOptions {
   nodeId: number
@@ -97,10 +97,10 @@ export function addServe(program: Command, context: CommandContext, action: Comm
       ).argParser(parseAddress),
     )
     .option('--kafka-auto-create', "let Kafka's clients create a topic by using it (the default)")
-    .option('--no-kafka-auto-create', 'do not let them')
+    .option('--no-kafka-auto-create', "do not let Kafka's clients create topics implicitly")
     .option(
       '--kafka-partitions <count>',
-      'partitions of a topic whose Kafka client names none (default: 1)',
+      'default number of partitions for topics that Kafka clients create (default: 1)',
       countFrom(1, PARTITIONS_MAX),
     )
     .option(
@@ -117,28 +117,32 @@ export function addServe(program: Command, context: CommandContext, action: Comm
         .default([], 'none'),
     )
     .addOption(
-      new Option('--threads <count>', 'most threads that serve partitions; further ones start under load')
+      new Option('--threads <count>', 'maximum number of threads that serve partitions; extra threads start under load')
         .argParser(countFrom(1, THREADS_MAX))
-        .default(NODE_DEFAULTS.threads, 'the cores, at most 8'),
+        .default(NODE_DEFAULTS.threads, 'the number of cores, at most 8'),
     )
     .addOption(
-      new Option('--raft-thread-port <port>', "first of the further threads' ports for nodes; 0 picks free ones")
+      new Option('--raft-thread-port <port>', "first of the extra threads' ports for nodes; 0 picks free ones")
         .argParser(port)
         .default(NODE_DEFAULTS.raftThreadPort),
     )
     .addOption(
-      new Option('--client-thread-port <port>', "first of the further threads' ports for clients; 0 picks free ones")
+      new Option('--client-thread-port <port>', "first of the extra threads' ports for clients; 0 picks free ones")
         .argParser(port)
         .default(NODE_DEFAULTS.clientThreadPort),
     )
-    .option('--zone <name>', "the node's failure domain; a partition's replicas lie in different zones", parseZone)
+    .option(
+      '--zone <name>',
+      "the node's failure domain; a partition's replicas are placed in different zones",
+      parseZone,
+    )
     .option('--store <url>', 'keep sealed segments in an object store, s3://bucket/prefix; the same on all nodes')
     .option(
       '--secret-file <path>',
       "the cluster's secret: requires TLS, and tokens from clients (env: WALRUS_SECRET_FILE, WALRUS_SECRET)",
     )
     .option('--allow-plain', "also accept nodes and clients without TLS, until 'walrus cluster secure'")
-    .option('--tls-name <host>', "a further name for the node's certificate; repeatable", repeatable)
+    .option('--tls-name <host>', "an additional name for the node's certificate; repeatable", repeatable)
     .option('--tls-cert <path>', 'your own certificate, for clients that verify a host name (PEM)')
     .option('--tls-key <path>', 'its private key (PEM)')
     .option('--tls-client-ca <path>', "CA of client certificates; a certificate's CN names its rights (PEM)")

@@ -1,11 +1,11 @@
-// How tokens and their rights are shown. Pure.
+// Formats tokens and their rights. Pure.
 
 import type { Rights } from '@walrus-log/cluster/internal/security/access.js'
 import type { TokenListing } from '@walrus-log/cluster/internal/security/token-entries.js'
 import type { Output } from '../output/output.js'
 import { renderTable } from '../output/table.js'
 
-/** As the flags that grant them. Empty if there are none. */
+/** Formats rights as the flags that grant them. Empty if there are no rights. */
 export function rightsText(rights: Rights): string {
   const quoted = (pattern: string): string => (pattern.endsWith('*') ? `'${pattern}'` : pattern)
   return [
@@ -19,7 +19,7 @@ export function rightsText(rights: Rights): string {
 
 const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
 
-/** One row for each token, and one for a name that has none. */
+/** One row per token, and one for each name without a token. */
 export function tokensText(
   names: readonly TokenListing[],
   nowMs: number,

@@ -1,4 +1,5 @@
-// `walrus token`: creates, lists, extends and revokes the tokens of a cluster. A token is made here, and the nodes get only its hashes.
+// `walrus token`: creates, lists, extends and revokes the tokens of a cluster. Tokens are generated locally, and the nodes receive only
+// their hashes.
 
 import type { NodeCalls } from '@walrus-log/cluster/internal/net/calls/node-calls.js'
 import type { Credentials, Rights } from '@walrus-log/cluster/internal/security/access.js'
@@ -40,7 +41,7 @@ export function addToken(program: Command, context: CommandContext, action: Comm
     token.command(name).description(description).argument('<name>', 'name of the token')
   addRightsOptions(named('create', 'create a token, and print it once'))
     .option('--expires <lifetime>', 'a number and s, m, h or d, such as 90d (default: never)', parseLifetime)
-    .option('--again', 'add a second token to a name that exists, to replace the first without downtime')
+    .option('--again', 'add a second token to an existing name, to replace the first without downtime')
     .addOption(
       new Option('--certificate', 'create no token: the rights are for client certificates with this CN').conflicts([
         'expires',
@@ -117,7 +118,7 @@ async function create(name: string, options: CreateOptions, context: CommandCont
   const node = await nodeWithSecret(options, env)
   if (options.certificate) {
     await node.createToken(name, { ...settings, keys: null }).catch(repeatIfUnknown)
-    stderr.line(`client certificates with the CN ${name} have these rights now: ${rightsText(rights) || 'none'}`)
+    stderr.line(`client certificates with the CN ${name} now have these rights: ${rightsText(rights) || 'none'}`)
     return EXIT_OK
   }
   const { secret = '', secretFile } = requireSecret(options, env)
@@ -126,7 +127,7 @@ async function create(name: string, options: CreateOptions, context: CommandCont
   const replace = `repeat this command with --again, and later run 'walrus token revoke ${name} --older'`
   await node.createToken(name, { ...settings, keys: tokenKeysOf(token) }).catch((error) => {
     const remedy = `if 'walrus token list' shows ${name}, ${replace}; otherwise repeat it unchanged`
-    throwUnknown(error, `the token may have been stored, but it was not printed, so nobody can use it; ${remedy}`)
+    throwUnknown(error, `the token may have been stored, but it was not printed, so it cannot be used; ${remedy}`)
   })
   stdout.line(token)
   await stdout.end()
@@ -150,7 +151,7 @@ async function create(name: string, options: CreateOptions, context: CommandCont
   return EXIT_OK
 }
 
-/** A token in the environment gives way to the secret here, because no token may make these calls. */
+/** Ignores a token in the environment, because these calls require the secret. */
 function requireSecret({ tokenFile, secretFile }: CredentialFlags, env: NodeJS.ProcessEnv): Credentials {
   const secret = tokenFile === undefined ? secretOf({ secretFile }, env, flagOf) : undefined
   if (secret !== undefined) return secret

@@ -65,5 +65,5 @@ async function runBackup(target: string, options: BackupCommandOptions, context:
 
 function reportText(target: string, { topics, partitions, records, copied, kept, bytes }: BackupReport): string {
   const what = `${counted(topics, 'topic')}, ${counted(partitions, 'partition')}, ${counted(records, 'record')}`
-  return `${what} in ${target}: ${counted(copied, 'segment')} copied (${count(bytes)} bytes), ${count(kept)} there already`
+  return `${what} in ${target}: ${counted(copied, 'segment')} copied (${count(bytes)} bytes), ${count(kept)} already present`
 }

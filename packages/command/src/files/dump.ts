@@ -44,7 +44,7 @@ async function dump(file: string, options: DumpOptions, context: CommandContext)
   if (!statSync(file, { throwIfNoEntry: false })?.isFile()) {
     throw new WalrusError('INVALID_ARGUMENT', `there is no file ${file}`, { field: 'file' })
   }
-  // Read as a segment, an intact one would look damaged.
+  // An intact write-ahead log would look corrupt if it were read as a segment.
   if (path.basename(path.dirname(path.resolve(file))) === WAL_FOLDER) {
     const message = `${file} is a write-ahead log, which dump does not decode; 'walrus verify' checks it`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'file' })
@@ -63,7 +63,7 @@ async function printItems(
   const end = acknowledgedEnd(fs, file)
   let left = options.limit ?? Number.POSITIVE_INFINITY
   for (const item of itemsOf(fs, file)) {
-    // What its writer is just writing is no damage.
+    // A write in progress is not damage.
     if (item.type === 'damage' && item.position >= end) continue
     if (item.type === 'damage' && !item.isGivenUp) isDamaged = true
     if ((item.type === 'record' || item.type === 'batch') && left <= 0) break
@@ -72,13 +72,13 @@ async function printItems(
     await stdout.write(`${stdout.escaped(show(item))}\n`)
     if (stdout.isClosed) break
   }
-  // The file is shown as it is, but must not pass for whole while some of its partition's records are only in the write-ahead log.
+  // Fail after printing if some of the partition's records are only in the write-ahead log, so that the file is not mistaken for complete.
   if (end === Number.POSITIVE_INFINITY && parseBaseOffset(path.basename(file), '.log') !== undefined)
     new WalCheck(fs).require(path.dirname(path.resolve(file)), false)
   return isDamaged ? EXIT_FAILED : EXIT_OK
 }
 
-/** Position after which nothing is acknowledged, while another process writes it. */
+/** The end of the acknowledged data if another process is writing this segment, and otherwise infinity. */
 function acknowledgedEnd(fs: FileSystem, file: string): number {
   const [partition, topic, directory] = [1, 2, 3].map((up) => path.resolve(file, ...Array(up).fill('..')))
   const everything = Number.POSITIVE_INFINITY

@@ -42,7 +42,7 @@ async function runRestore(topic: string, options: RestoreOptions, context: Comma
     return withLog(place, (walrus) => restoreTopic(source, walrus, signal), { signal })
   }
   const { restored, there } = await withLog({ dir, namespace }, fromBackup, { readOnly: true })
-  const before = there === 0 ? '' : `, behind ${count(there)} that were there`
+  const before = there === 0 ? '' : `, after ${count(there)} already present`
   const text = `${counted(restored, 'record')} of ${topic} restored${before}`
   context.stdout.line(json ? JSON.stringify({ topic, restored, there }) : text)
   return signal.aborted ? EXIT_INTERRUPTED : EXIT_OK

@@ -1,4 +1,4 @@
-// `walrus store check`: tests whether an object store can keep a log.
+// `walrus store check`: tests whether an object store is suitable for a log.
 
 import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'

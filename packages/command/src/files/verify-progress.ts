@@ -10,7 +10,7 @@ export interface ReadProgress {
 
 const isSegment = (file: string): boolean => parseBaseOffset(path.basename(file), '.log') !== undefined
 
-/** Returns `fs` with reads that report their progress. `topics`: all if undefined. */
+/** Wraps `fs` so that reads report their progress. `topics` defaults to all topics. */
 export function withProgress(
   fs: FileSystem,
   directory: string,
@@ -23,14 +23,14 @@ export function withProgress(
   const counted = (file: OpenFile, name: string): OpenFile =>
     overriding(file, 'read', (...request) => {
       const length = file.read(...request)
-      // What is read twice, or has been appended since, does not count.
+      // Ignore bytes that are read twice or were appended after the start.
       const fresh = Math.min(length, unread.get(name) ?? 0)
       unread.set(name, (unread.get(name) ?? 0) - fresh)
       bytes += fresh
       onProgress({ bytes, bytesTotal })
       return length
     })
-  // `verifyLog` accepts no proxy.
+  // `verifyLog` does not accept a proxy.
   return {
     open: (name, mode) => (unread.has(name) ? counted(fs.open(name, mode), name) : fs.open(name, mode)),
     list: (name) => fs.list(name),
@@ -53,7 +53,7 @@ function overriding<Name extends keyof OpenFile>(file: OpenFile, name: Name, met
   })
 }
 
-/** Leaves out what cannot be listed or opened: the check itself reports that. */
+/** Skips files that cannot be listed or opened. The verification reports them. */
 function segmentSizes(fs: FileSystem, directory: string, topics: readonly string[] | undefined): Map<string, number> {
   const below = (parent: string): string[] => orElse([], () => fs.list(parent)).map((name) => path.join(parent, name))
   const files = (topics?.map((topic) => path.join(directory, topic)) ?? below(directory)).flatMap(below).flatMap(below)

@@ -38,7 +38,7 @@ export function addVerify(program: Command, context: CommandContext, action: Com
     .addOption(
       new Option(
         '--repair <how>',
-        'cut: truncate at the first damage; skip: keep all intact data, and show readers gaps. Each changed file is saved as <file>.damaged-<time>',
+        'cut: truncate at the first damage; skip: keep all intact data, and report gaps to readers. Each changed file is saved as <file>.damaged-<time>',
       ).choices(['cut', 'skip']),
     )
     .option('--json', 'print one JSON object')
@@ -51,7 +51,7 @@ async function verify(topics: string[], options: VerifyCommandOptions, context: 
   const check = (directory: string, beside: boolean): Promise<number> =>
     withFiles(directory, (fs) => verifyFiles({ fs, directory, topics: chosen, beside }, options, context))
   if (isUrl(options.dir)) {
-    // The scratch directory of stubs follows the bucket's commits meanwhile.
+    // The scratch directory of stubs keeps following the bucket's commits during the check.
     return withLog(options, ({ directory }) => check(directory, true), { readOnly: true, stderr: context.stderr })
   }
   const directory = existingLogDirectory(options)
@@ -63,7 +63,7 @@ interface Files {
   fs: FileSystem
   directory: string
   topics: string[] | undefined
-  /** They may change during the check. */
+  /** The files may change during the check. */
   beside: boolean
 }
 
@@ -89,24 +89,24 @@ function verifyFiles(files: Files, options: VerifyCommandOptions, { stdout, stde
   if (json) stdout.line(JSON.stringify({ ...summaryOf(dir, reports), incomplete }))
   else if (incomplete !== undefined) stdout.line(`PARTIAL ${incomplete}`)
   else if (reports.length === 0) stdout.line(`There are no topics in ${dir}`)
-  // Damage was there, also where it has been repaired by now.
+  // Damage fails the command even if it has been repaired.
   return reports.flatMap(findingsOf).length > 0 || incomplete !== undefined ? EXIT_FAILED : EXIT_OK
 }
 
-/** A scratch directory is gone when the command ends, so its files are named by topic and partition alone. */
+/** The scratch directory is deleted when the command exits, so findings name files relative to it. */
 function hideDirectory(finding: Finding, directory: string): void {
   finding.file = path.relative(directory, finding.file)
   finding.what = finding.what.replaceAll(directory + path.sep, '')
 }
 
-/** Of a backup. A node needs no replica of every partition. */
+/** Why a backup is incomplete. A node's folder is exempt, because a node need not have a replica of every partition. */
 function whyIncomplete(fs: FileSystem, directory: string, topics: string[] | undefined): string | undefined {
   if (isNodeFolder(fs, directory)) return undefined
   try {
     for (const topic of topics ?? [undefined]) requireWholeBackup(fs, directory, topic)
   } catch (error) {
     if (!isWalrusError(error)) throw error
-    // Settings that cannot be read are among the findings.
+    // Unreadable settings are already reported as findings.
     if (error.code === 'INVALID_ARGUMENT') return error.message
   }
   return undefined
@@ -115,8 +115,8 @@ function whyIncomplete(fs: FileSystem, directory: string, topics: string[] | und
 const NOT_WRITABLE = ['EACCES', 'EPERM', 'EROFS']
 
 /**
- * The lock keeps writers out. `beside`: another process is writing, so the log can be checked but not repaired.
- * Where nothing may be written the lock cannot be taken either, and looking is all that there is to do.
+ * Takes the lock to keep writers out. `beside` means that another process is writing, so the log can be checked but not repaired. A
+ * read-only directory cannot be locked, and is checked without the lock.
  */
 function takeLock(directory: string, isNeeded: boolean): { lock: DirectoryLock | undefined; beside: boolean } {
   try {
@@ -172,12 +172,11 @@ function reportLines(report: TopicReport): string[] {
   const { segments, batches, records, bytes } = totalsOf([report])
   const lines = findingsOf(report).map(findingLine)
   for (const { partition, gaps } of partitions) {
-    for (const { from, to } of gaps)
-      lines.push(`gap     ${topic}/${partition}: offsets ${from} to ${to - 1} were given up`)
+    for (const { from, to } of gaps) lines.push(`gap     ${topic}/${partition}: offsets ${from} to ${to - 1} are lost`)
   }
   for (const file of kept) lines.push(`kept    ${file}`)
   for (const finding of remaining) lines.push(`remains ${finding.file}: ${finding.what}; ${finding.advice}`)
-  const verdict = findingsOf(report).length === 0 ? 'sound ' : 'DAMAGE'
+  const verdict = findingsOf(report).length === 0 ? 'intact' : 'DAMAGE'
   const extent = `${count(records)} records in ${count(batches)} batches, ${count(segments)} segments, ${count(bytes)} bytes`
   return [...lines, `${verdict}  ${topic}: ${extent}`]
 }

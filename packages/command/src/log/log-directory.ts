@@ -7,10 +7,10 @@ import type { CommonOptions } from '../context.js'
 
 const NAMESPACE_DEFAULT = 'default'
 
-/** Also a mistyped URL, which must not become a folder. One letter before the colon is a drive. */
+/** Also matches a mistyped URL, which must not become a folder name. A single letter before the colon is a Windows drive. */
 export const isUrl = (dir: string): boolean => /^(s3:|[a-z][a-z0-9+.-]+:\/\/)/i.test(dir)
 
-/** The message does not quote the URL, which may have a password in it. */
+/** The message does not quote the URL, which may contain a password. */
 export function refuseOtherUrl(dir: string): void {
   if (!isUrl(dir) || /^s3:\/\//i.test(dir)) return
   throw refused('dir', "--dir takes a directory or s3://bucket/prefix; put a store's address into AWS_ENDPOINT_URL")
@@ -23,8 +23,8 @@ export function logDirectory({ dir, namespace = NAMESPACE_DEFAULT }: CommonOptio
 }
 
 /**
- * Where the log is that `--dir` and `--namespace` name, which must be there already: opening one that is not would make it.
- * Throws `INVALID_ARGUMENT`, and names what is there instead.
+ * The directory that `--dir` and `--namespace` name. It must exist, because opening a missing log would create it. Otherwise throws
+ * `INVALID_ARGUMENT`, listing the namespaces that do exist.
  */
 export function existingLogDirectory(options: CommonOptions): string {
   const { dir, namespace = NAMESPACE_DEFAULT } = options
@@ -36,10 +36,10 @@ export function existingLogDirectory(options: CommonOptions): string {
     throw refused('dir', `${dir} is a namespace itself; use its parent directory: ${flags}`)
   }
   const namespaces = isDirectory(dir) ? readdirSync(dir).filter((name) => isLog(path.join(dir, name))) : []
-  if (namespaces.length === 0) throw refused('dir', `there is no log in ${dir}; --dir names its directory`)
+  if (namespaces.length === 0) throw refused('dir', `there is no log in ${dir}; pass the log's directory as --dir`)
   throw refused(
     'namespace',
-    `there is no namespace ${JSON.stringify(namespace)} in ${dir}; --namespace names one, there are: ${namespaces.sort().join(', ')}`,
+    `there is no namespace ${JSON.stringify(namespace)} in ${dir}; choose one with --namespace; there are: ${namespaces.sort().join(', ')}`,
   )
 }
 

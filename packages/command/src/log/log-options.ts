@@ -17,7 +17,7 @@ export function addDirectoryOptions(command: Command, description = 'directory o
     .hook('preAction', () => refuseOtherUrl(command.getOptionValue('dir')))
 }
 
-/** A directory, or a cluster in its place. Variables of the environment that name a directory give way to `--cluster`. */
+/** Adds the flags for a directory or a cluster. `--cluster` overrides a directory set in the environment. */
 export function addLogOptions(command: Command): Command {
   for (const part of command.commands) addLogOptions(part)
   // A command with subcommands, such as `group`, does nothing itself.
@@ -37,7 +37,7 @@ export function addLogOptions(command: Command): Command {
     })
 }
 
-/** For a subcommand that works on files. `remedy`: what to do about a cluster. */
+/** Rejects `--cluster` for a subcommand that works on files. `remedy` tells the user what to do instead. */
 export function refuseCluster(command: Command, remedy: string): Command {
   return command
     .addOption(new Option('--cluster <host:port>').hideHelp())

@@ -1,5 +1,4 @@
-// What subcommands need for a log in an object store: `--dir s3://…`, or a directory that is mirrored to one. The store's package is loaded
-// only for such a log.
+// Support for a log in an object store: `--dir s3://…`, or a mirrored directory. The store package is loaded only for such a log.
 
 import { existsSync } from 'node:fs'
 import path from 'node:path'
@@ -8,7 +7,7 @@ import { type FileSystem, NodeFileSystem, STORE_NOTE, WalrusError } from '@walru
 import type { CommonOptions } from '../context.js'
 import { isUrl, logDirectory } from './log-directory.js'
 
-/** `directory` is a namespace's. */
+/** `directory` is the directory of a namespace. */
 const isMirrored = (directory: string): boolean => existsSync(path.join(directory, STORE_NOTE))
 
 /** Whether some of the log's records may be in an object store. */
@@ -16,14 +15,14 @@ export function hasStore(options: CommonOptions): boolean {
   return options.cluster === undefined && (isUrl(options.dir) || isMirrored(logDirectory(options)))
 }
 
-/** For a subcommand that needs all files on the disk, or that would change them without the store. */
+/** Rejects a log in an object store, for subcommands that need all files on disk or would bypass the store. */
 export function refuseStore(options: CommonOptions, subcommand: string): void {
   if (!hasStore(options)) return
   const message = `${subcommand} does not work on a log in an object store; run it on a local copy, which 'walrus backup TARGET' makes with the same --dir`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dir' })
 }
 
-/** The `store` option that the directory's application has given, so that a subcommand's changes reach the bucket too. */
+/** The `store` option that the application last used for this directory, so that a subcommand's changes also reach the bucket. */
 export async function storeOfDirectory(options: CommonOptions): Promise<StoreOptions | undefined> {
   if (isUrl(options.dir) || !hasStore(options)) return undefined
   const { optionOf, readStoreNote } = await import('@walrus-log/store/internal/opening/store-note.js')
@@ -40,7 +39,7 @@ export async function requireWholeLog(directory: string): Promise<void> {
   requireRestored(directory, readStoreNote(new NodeFileSystem(), directory)!)
 }
 
-/** Lends `use` a file system for a namespace's directory. Reading a stub blocks this thread until the store has answered. */
+/** Calls `use` with a file system for a namespace's directory. Reading a stub blocks this thread until the store responds. */
 export async function withFiles<Result>(
   directory: string,
   use: (fs: FileSystem) => Result | Promise<Result>,

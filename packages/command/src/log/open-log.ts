@@ -13,15 +13,15 @@ import { hasStore, storeOfDirectory } from './mirrored-log.js'
 
 export type Opening = Pick<OpenOptions, 'readOnly' | 'onEvent' | 'writers'> & {
   signal?: AbortSignal
-  /** The log need not exist yet. */
+  /** Create the log if it does not exist. */
   create?: boolean
-  /** Shows what the log's object store reports. */
+  /** Receives the progress and warnings of the log's object store. */
   stderr?: Output
 }
 
 /**
- * Opens a log that must be there already, or connects to a cluster, for as long as `use` takes. With `readOnly` also a log that
- * another process writes: what only looks changes nothing. `signal` ends the wait for a cluster.
+ * Opens an existing log or connects to a cluster, calls `use`, and closes it. With `readOnly`, another process may be writing the log.
+ * `signal` cancels the wait for a cluster.
  */
 export async function withLog<Result>(
   options: CommonOptions,
@@ -43,7 +43,7 @@ export async function withLog<Result>(
   }
 }
 
-/** Shows the store's events on `reporter`, and warns of other failures, which a log with a listener does not do by itself. */
+/** Shows the store's events on `reporter`. Also warns of other failures, because a log with an event listener does not warn by itself. */
 export async function eventReporter(
   options: CommonOptions,
   reporter: ProgressReporter | undefined,
@@ -63,15 +63,15 @@ async function closingAfter<Result>(walrus: Walrus, use: (walrus: Walrus) => Pro
   }
 }
 
-/** Loads the log's code only here, so that help and complaints about arguments are there at once. */
+/** Imports the log's code lazily, so that help and usage errors appear without delay. */
 export async function openLog(options: CommonOptions, opening: Opening): Promise<Walrus> {
-  // Most commands write little, and are over before threads for that would have started.
+  // Most commands write little, and finish before writer threads would have started.
   const { readOnly = false, writers = 'inline', onEvent, signal, create } = opening
   const { dir, namespace, cluster, credentials } = options
   if (cluster === undefined) {
     if (!isUrl(dir) && !create) existingLogDirectory(options)
     const { Walrus } = await import('@walrus-log/actors')
-    // A reader refuses an empty prefix, where a writer would create a log.
+    // Check that the log exists: a read-only open rejects an empty prefix, whereas a writer would create a log.
     if (isUrl(dir) && !readOnly && !create) await (await Walrus.open(dir, { namespace, readOnly: true })).close()
     const store = readOnly ? undefined : await storeOfDirectory(options)
     return Walrus.open(dir, { namespace, readOnly, store, writers, onEvent }).catch(explainLock)
@@ -81,14 +81,14 @@ export async function openLog(options: CommonOptions, opening: Opening): Promise
   return Cluster.connect(cluster, { ...credentials, onEvent, signal, timeoutMs: timeoutMsOf(options) })
 }
 
-/** The library suggests `readOnly`, which is no flag, and no help to a command that writes. */
+/** Replaces the library's advice to use `readOnly`, which is not a flag and does not help a command that writes. */
 function explainLock(error: unknown): never {
   if (!isWalrusError(error) || error.code !== 'LOCKED' || error.pid === undefined) throw error
   const message = `process ${error.pid} writes the log; stop it first, or use the API in that application`
   throw new WalrusError('LOCKED', message, { pid: error.pid, cause: error })
 }
 
-/** An application waits for nodes that are starting. A person has more likely mistyped the address, so the command fails at once. */
+/** Fails at once if no address accepts connections. The library waits for nodes to start, but here a mistyped address is more likely. */
 export async function requireListener(addresses: readonly string[]): Promise<void> {
   const attempts = addresses.map(async (address) => (await TextClient.connect(parseAddress(address))).close())
   await Promise.any(attempts).catch(({ errors }: AggregateError) => Promise.reject(errors[0]))
@@ -98,12 +98,12 @@ export function timeoutMsOf({ timeout }: CommonOptions): number | undefined {
   return timeout === undefined ? undefined : Math.ceil(timeout * 1000)
 }
 
-/** What people call the log: its directory, or the cluster's addresses. */
+/** The log's name in the output: its directory, or the cluster's addresses. */
 export function placeOf({ dir, cluster }: CommonOptions): string {
   return cluster?.join() ?? dir
 }
 
-/** A topic that must be there already. The error lists those that are. */
+/** Opens an existing topic. If it is missing, the error lists the available topics. */
 export async function existingTopic(walrus: Walrus, name: string): Promise<Topic> {
   return (await import('@walrus-log/console/internal/operations/operation.js')).existingTopic(walrus, name)
 }

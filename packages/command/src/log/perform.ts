@@ -1,4 +1,4 @@
-// Runs an operation of the console's table for a subcommand: on the log itself, or in the application that has it locked.
+// Runs a console operation for a subcommand, either directly on the log or in the application that holds the lock.
 
 import type { Walrus } from '@walrus-log/actors'
 import type { Call, InputOf, OperationName, OutputOf } from '@walrus-log/console/internal/operations/table.js'
@@ -8,16 +8,16 @@ import { isUrl, logDirectory } from './log-directory.js'
 import { type Opening, withLog } from './open-log.js'
 
 interface Performing extends Opening, Partial<Call> {
-  /** A read-only log that is open already. */
+  /** A read-only log that is already open. */
   reader?: Walrus | undefined
 }
 
-/** How long an application may take to answer at all. What only looks has the files to fall back on. */
-const LOOK_WAIT_MS = 5000
+/** How long the application may take to answer a ping. A query waits less than an action, because it can fall back on the files. */
+const QUERY_WAIT_MS = 5000
 const ACTION_WAIT_MS = 30_000
 const NEVER = new AbortController().signal
 
-/** What only looks opens the log read-only. An action opens it for writing, just for as long as it takes. */
+/** A query opens the log read-only. An action opens it for writing until the action is done. */
 export async function perform<Name extends OperationName>(
   name: Name,
   input: InputOf<Name>,
@@ -34,9 +34,9 @@ export async function perform<Name extends OperationName>(
     )
   const application = prefersWriter ? await applicationOf(options) : undefined
   try {
-    if (application !== undefined) return await (await application.reach(LOOK_WAIT_MS, call.signal))(name, input, call)
+    if (application !== undefined) return await (await application.reach(QUERY_WAIT_MS, call.signal))(name, input, call)
   } catch (error) {
-    // The files answer too. The application may be gone, or of another version.
+    // Fall back on the files, because the application may have exited or may run another version.
     if (!['NOT_CONNECTED', 'UNKNOWN_OUTCOME', 'UNKNOWN_MESSAGE', 'CLOSED'].includes(systemErrorCode(error))) throw error
   }
   return reader === undefined ? withLog(options, here, { ...opening, readOnly: true }) : here(reader)
@@ -49,7 +49,7 @@ export type Beside = <Name extends OperationName>(
   call?: Call,
 ) => Promise<OutputOf<Name>>
 
-/** For an action that has failed with `error`. Throws that again, unless it is `LOCKED` and the console of the lock's holder answers. */
+/** Connects to the console of the lock's holder after an action failed with `LOCKED`. Rethrows any other `error`. */
 export async function besideLock(error: unknown, options: CommonOptions, signal: AbortSignal): Promise<Beside> {
   if (!isWalrusError(error) || error.code !== 'LOCKED' || options.cluster !== undefined) throw error
   const application = await applicationOf(options)
@@ -73,7 +73,7 @@ export async function besideLock(error: unknown, options: CommonOptions, signal:
 interface Application {
   pid: number
   readOnly: boolean
-  /** Rejects with `NOT_CONNECTED` unless its console answers in that time. */
+  /** Rejects with `NOT_CONNECTED` unless the application's console responds within `withinMs`. */
   reach(withinMs: number, signal: AbortSignal): Promise<Beside>
 }
 
@@ -94,5 +94,5 @@ async function scratchDirectoriesOf({ dir, namespace = 'default' }: CommonOption
   return (await import('@walrus-log/store/internal/opening/scratch.js')).scratchDirectoriesOf(dir, namespace)
 }
 
-/** A date travels as text. */
+/** Operations take dates as ISO strings. */
 export const timeAsText = <Other>(at: Date | Other): string | Other => (at instanceof Date ? at.toISOString() : at)

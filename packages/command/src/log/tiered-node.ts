@@ -1,4 +1,4 @@
-// A tiered node's folder looks like a whole log, but its older records are in the cluster's object store.
+// A tiered node's folder looks like a complete log, but its older records are in the cluster's object store.
 
 import path from 'node:path'
 import { NodeFileSystem, nodeFolderOf, WalrusError } from '@walrus-log/core'
@@ -19,7 +19,7 @@ export function warnOfTier(subcommand: string, options: Partial<CommonOptions>, 
   const notice = UNAFFECTED.includes(subcommand) ? undefined : noticeOf(options)
   if (notice === undefined) return
   stderr.line(
-    `warning: ${notice}. This command sees only the node's files; 'walrus backup' copies both into a whole log`,
+    `warning: ${notice}. This command sees only the node's files; 'walrus backup' copies both into a complete log`,
   )
 }
 

@@ -1,4 +1,4 @@
-// `walrus console`: serves the web console. It holds no lock on a directory, so the application can start and stop beside it.
+// `walrus console`: serves the web console. It does not lock the directory, so the application can start and stop while it runs.
 
 import { once } from 'node:events'
 import type { Walrus } from '@walrus-log/actors'
@@ -27,7 +27,7 @@ export function addConsole(program: Command, context: CommandContext, action: Co
     .option('--port <port>', 'port to listen on; 0 picks a free one', countFrom(0, 65_535), 0)
     .option('--host <host>', 'address to listen on; there is no TLS, so prefer a tunnel', '127.0.0.1')
     .option('--allow-host <name>', 'also answer to this host name; may be repeated', repeatable)
-    .option('--read-only', 'remove every action')
+    .option('--read-only', 'disable all actions')
     .option('--json', 'print the URL in a JSON object')
     .action((options: ConsoleOptions) => action(() => serve(options, context)))
 }
@@ -38,7 +38,7 @@ async function serve(options: ConsoleOptions, { stdout, interruptible }: Command
   const { serveConsole } = await import('@walrus-log/console/internal/server/listen.js')
   const { operationOf, performOn } = await import('@walrus-log/console/internal/operations/table.js')
   const reader = await openReader(options, signal)
-  // Two actions at once would find each other's lock.
+  // Concurrent actions would conflict on the log's lock.
   const oneByOne = inOrder()
   const performAnywhere: Perform = async (name, input, call) => {
     const walrus = await reader.current()
@@ -63,7 +63,7 @@ async function serve(options: ConsoleOptions, { stdout, interruptible }: Command
   return EXIT_OK
 }
 
-/** A restore puts another directory in the log's place, which is then opened instead. */
+/** Reopens the log when its directory has been replaced, as by a restore. */
 async function openReader(
   options: CommonOptions,
   signal: AbortSignal,

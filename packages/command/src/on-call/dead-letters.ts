@@ -61,7 +61,7 @@ export function addDeadLetters(program: Command, context: CommandContext, action
     )
 }
 
-/** People name the topic in which the records have failed. */
+/** Users often name the source topic instead of its dead-letter topic. */
 async function hintAtOtherTopics(topic: string, options: CommonOptions, stderr: Output): Promise<void> {
   for (const hint of lettersHints(await perform('groups', { topic }, options).catch(() => []))) stderr.line(hint)
 }
@@ -95,7 +95,7 @@ export function addRedrive(program: Command, context: CommandContext, action: Co
 }
 
 export function addDiscard(program: Command, context: CommandContext, action: CommandAction): Command {
-  return letterCommand(program, 'discard', 'give up pending dead letters, so that no redrive takes them')
+  return letterCommand(program, 'discard', 'discard pending dead letters, so that they are never redriven')
     .option('--all', 'discard all of them')
     .option('--limit <number>', 'discard at most this many', parseCount)
     .option('--dry-run', 'show what would be discarded, and change nothing')
@@ -127,7 +127,7 @@ async function change(
   }
   if (skipped > 0) stderr.line(`skipped ${counted(skipped, 'record')} without a dead-letter header`)
   const [member, did, would] =
-    how === 'redrive' ? ['redriven', 'Put back', 'Would put back'] : ['discarded', 'Discarded', 'Would discard']
+    how === 'redrive' ? ['redriven', 'Redrove', 'Would redrive'] : ['discarded', 'Discarded', 'Would discard']
   if (json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, dryRun, [member]: done, skipped }))
   else stdout.line(`${dryRun ? would : did} ${counted(done, 'dead letter')} of ${topic}`)
   if (done === 0 && skipped > 0) await hintAtOtherTopics(topic, options, stderr)

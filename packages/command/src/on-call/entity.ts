@@ -1,4 +1,4 @@
-// `walrus entity` and `walrus reminder`: show and repair what the log has of entities, without their code.
+// `walrus entity` and `walrus reminder`: inspect and repair stored entities without loading their code.
 
 import type { PendingReminder, StoredEntity, StoredValue } from '@walrus-log/actors'
 import type { ShownReminder } from '@walrus-log/console'
@@ -16,7 +16,7 @@ import { renderTable } from '../output/table.js'
 
 type ListOptions = CommonOptions & { prefix?: string; limit?: number }
 
-/** A table of more rows is slow to draw, and of no use to read. */
+/** A longer table is slow to render and too long to read. */
 const TABLE_ROWS = 1_000
 const TOPIC = 'the topic of the entity type, as given to walrus.entities'
 
@@ -150,8 +150,9 @@ async function get(topic: string, key: string, options: CommonOptions, context: 
 
 function linesOf(topic: string, { key, partition, isCurrent, state, events, reminders }: StoredEntity): string[] {
   const lines = [`Entity ${JSON.stringify(key)} of ${topic}, partition ${partition}`]
+  const follow = `${counted(events.length, 'event')} ${events.length === 1 ? 'follows' : 'follow'}`
   if (state === null) lines.push('No state is stored yet; it starts from its initial state')
-  else lines.push(isCurrent ? 'Current state:' : 'Stored state, which is OUT OF DATE:', valueLine(state))
+  else lines.push(isCurrent ? 'Current state:' : `Last snapshot; ${follow}:`, valueLine(state))
   if (events.length > 0) lines.push('Events to apply to that state:')
   const due = reminders.length > 0 ? ['Reminders:', ...reminders.map(reminderLine)] : []
   return lines.concat(events.map(valueLine), due)

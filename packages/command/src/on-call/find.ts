@@ -1,4 +1,4 @@
-// `walrus find`: one key in every topic, with its entities, reminders and dead letters.
+// `walrus find`: searches every topic for a key, including its entities, reminders and dead letters.
 
 import type { FoundKey, Sighting } from '@walrus-log/console'
 import type { Command } from 'commander'

@@ -1,4 +1,4 @@
-// The flags that say who is calling a cluster, and the guard against a token or secret on the command line.
+// The flags for cluster credentials, and the guard against a token or secret on the command line.
 
 import { readFileSync } from 'node:fs'
 import type { ClientTls, Credentials } from '@walrus-log/cluster/internal/security/access.js'
@@ -18,7 +18,7 @@ export const PASTED_SECRET =
 export const flagOf = (option: string): string =>
   `--${option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
 
-/** Gives the flags to every subcommand that takes `--cluster`. Its action finds them, with the environment, in the option `credentials`. */
+/** Adds the flags to every subcommand that accepts `--cluster`. They are merged with the environment into the option `credentials`. */
 export function addCredentialOptions(command: Command, env: NodeJS.ProcessEnv): void {
   for (const part of command.commands) addCredentialOptions(part, env)
   if (!command.options.some(({ long, hidden }) => long === '--cluster' && !hidden)) return
@@ -56,7 +56,7 @@ function tlsOf(caFile: string): ClientTls {
   })
 }
 
-/** A token in place of a path, name or address would be quoted in errors, or sent to a name server. Only a payload may be anything. */
+/** A token passed as a path, name or address would be quoted in errors or sent to a DNS server. Only a payload is exempt. */
 export function refusePastedSecret(command: Command): void {
   const operands = command.args.filter((_, index) => command.registeredArguments[index]?.name() !== 'payload')
   if (looksSecret(JSON.stringify([operands, command.opts()]))) command.error(PASTED_SECRET)

@@ -4,23 +4,23 @@ import { nameOf } from '@walrus-log/cluster/internal/net/addresses.js'
 import type { Address } from '@walrus-log/cluster/internal/net/wire/messages.js'
 import type { CredentialFlags } from './credential-options.js'
 
-/** The node that a command asks where it is not told. */
+/** The default of `--cluster`. */
 export const CLUSTER_DEFAULT: Address = { host: '127.0.0.1', port: 8080 }
 
-/** What a command was told by `--cluster`: one address, or several. */
+/** The value of `--cluster`: one address or several. */
 export type GivenCluster = Address | readonly (Address | string)[] | undefined
 
-/** The flags of the running command. `hasSecretVariable`: the environment gives the secret to further commands too. */
+/** The credential flags of the running command. `hasSecretVariable`: the secret is in the environment, so later commands need no flag. */
 export type GivenCredentials = CredentialFlags & { hasSecretVariable?: boolean }
 
-/** A command that asks a node, as messages quote it. One that has "printed" something is mentioned, not suggested. */
+/** Matches a quoted cluster command in a message. A command followed by "printed" is only mentioned, not suggested. */
 const QUOTED = /(?<=')walrus (?:cluster (?:status|wait|drain|remove|rescue|secure)|token)\b[^']*(?='(?! printed))/
-/** The command in a `FORBIDDEN`, which has no quotes around it. */
+/** Matches the unquoted command in a `FORBIDDEN` message. */
 const GRANT = /(?<=: )walrus token grant [\w.-]+(?: --monitor| --operate| --[a-z]+ (?:'\*'|[\w.-]+))+/
 const HINT = new RegExp(`${QUOTED.source}|${GRANT.source}`, 'g')
 const NEEDS_SECRET = /^walrus (?:token|cluster secure)/
 
-/** What a further command needs in order to reach the same cluster, with a space before it. */
+/** The flags that another command needs to reach the same cluster, each with a leading space. */
 export function clusterFlags(cluster: GivenCluster, given: GivenCredentials = {}, needsSecret = false): string {
   const list = [cluster ?? CLUSTER_DEFAULT]
     .flat()
@@ -40,6 +40,6 @@ function pathFlag(flag: string, path: string | undefined): string {
   return ` ${flag} ${/^[\w./:@+-]+$/.test(path) ? path : `"${path.replace(/["$`]/g, '\\$&')}"`}`
 }
 
-/** Nodes and the library advise commands without an address or credentials, because they do not know which the user has given. */
+/** Nodes and the library suggest commands without an address or credentials, because they do not know the user's flags. */
 export const withCluster = (text: string, cluster: GivenCluster, given?: GivenCredentials): string =>
   text.replace(HINT, (command) => command + clusterFlags(cluster, given, NEEDS_SECRET.test(command)))

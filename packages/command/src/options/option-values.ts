@@ -6,12 +6,12 @@ import { EVERY_MS_MAX } from '@walrus-log/ingest/internal/limits.js'
 import { InvalidArgumentError } from 'commander'
 
 export function parseCount(text: string): number {
-  return parseWithin(text, 0, Number.MAX_SAFE_INTEGER, 'Expected a whole number.')
+  return parseWithin(text, 0, Number.MAX_SAFE_INTEGER, 'Expected a non-negative integer.')
 }
 
-/** What reads a whole number of these limits, both of which are within. */
+/** Returns a parser for an integer from `min` to `max`, inclusive. */
 export function countFrom(min: number, max: number): (text: string) => number {
-  return (text) => parseWithin(text, min, max, `Expected a whole number from ${min} to ${max}.`)
+  return (text) => parseWithin(text, min, max, `Expected an integer from ${min} to ${max}.`)
 }
 
 function parseWithin(text: string, min: number, max: number, wanted: string): number {
@@ -20,7 +20,7 @@ function parseWithin(text: string, min: number, max: number, wanted: string): nu
   return count
 }
 
-/** A timer that is to wait longer fires at once. */
+/** Node fires a timer with a longer delay immediately. */
 const SECONDS_MAX = Math.floor((2 ** 31 - 1) / 1000)
 
 export function parseSeconds(text: string): number {
@@ -38,7 +38,9 @@ export function parseLifetime(text: string): number {
   const [, amount, unit] = /^(\d+)([smhd])$/.exec(text) ?? []
   const ms = Number(amount) * UNITS_MS[unit]
   if (ms > 0 && ms <= LIFETIME_DAYS_MAX * UNITS_MS['d']) return ms
-  throw new InvalidArgumentError(`Expected a whole number and s, m, h or d, such as 90d, up to ${LIFETIME_DAYS_MAX}d.`)
+  throw new InvalidArgumentError(
+    `Expected an integer followed by s, m, h or d, such as 90d, up to ${LIFETIME_DAYS_MAX}d.`,
+  )
 }
 
 export function parseDurability(text: string): Durability {
@@ -73,7 +75,7 @@ const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', '
 const CALENDAR_DAY = /^(\d{4})-\W*(\d+|[a-z]+)[^\w:]+(\d+)(?![\d:])/i
 const LOCAL_TIME = /^[\d-]+[T ](\d\d?):(\d\d)(?::[\d.]+)?$/i
 
-/** `new Date` takes 31 February for a day in March. */
+/** `new Date` silently rolls 31 February over into March. */
 function isOnCalendar(text: string): boolean {
   const [, year, month, day] = CALENDAR_DAY.exec(text) ?? []
   if (day === undefined) return true
@@ -91,7 +93,7 @@ export function parseBefore(text: string): TrimBefore {
   return before
 }
 
-/** `\t` is what a tab looks like where a shell has not made one of it. */
+/** Accepts a literal `\t` for a tab, since most shells do not expand it. */
 export function parseDelimiter(text: string): string {
   return text === '\\t' ? '\t' : text
 }
@@ -105,7 +107,7 @@ export function parseAddress(text: string): Address {
   return { host: bracketed ?? plain, port: Number(port) }
 }
 
-/** The protocol's words are separated by spaces, so that a name with one would be taken for two. */
+/** The text protocol separates words with spaces, so a name with a space would be read as two words. */
 export function parseTopicWord(text: string): string {
   if (!/^\S+$/.test(text)) throw new InvalidArgumentError('Expected a name without white space.')
   return text
@@ -118,7 +120,7 @@ export function parseNames(text: string): string[] {
 /** Collects the values of a flag that may be given several times. */
 export const repeatable = (text: string, earlier: string[] = []): string[] => [...earlier, text]
 
-/** With commas between them. */
+/** Parses a comma-separated list. */
 export function parseAddresses(text: string): Address[] {
   return parseNames(text).map(parseAddress)
 }

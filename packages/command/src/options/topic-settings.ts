@@ -1,4 +1,4 @@
-// The flags for a topic's settings, which `walrus topic create` and `alter` share, and how settings are shown.
+// The topic settings flags that `walrus topic create` and `alter` share, and the formatting of settings.
 
 import type { AlterOptions } from '@walrus-log/actors'
 import type { SettingChanges } from '@walrus-log/console/internal/operations/topics.js'
@@ -23,7 +23,7 @@ const parseReplicas = countFrom(1, COPIES_MAX)
 
 export function addSettingOptions(command: Command): Command {
   return command
-    .option('--partitions <number>', 'number of partitions, which can only rise', countFrom(1, PARTITIONS_MAX))
+    .option('--partitions <number>', 'number of partitions, which can only be increased', countFrom(1, PARTITIONS_MAX))
     .option('--durability <level>', 'disk, os, none, store, or the milliseconds between two syncs', parseDurability)
     .option('--replicas <number>', 'replicas of each partition in a cluster (formerly --copies)', parseReplicas)
     .addOption(new Option('--copies <number>').argParser(parseReplicas).hideHelp())
@@ -42,14 +42,14 @@ export function addSettingOptions(command: Command): Command {
     .option('--delete-grace-ms <ms>', 'with compact: keep tombstones for at least this long', parseCount)
 }
 
-/** A flag changes one limit of a retention, and leaves the others. */
+/** Each flag changes one retention limit, and leaves the other limits unchanged. */
 export function settingsOf(flags: SettingFlags): SettingChanges {
   const { partitions, durability, segmentBytes, segmentEntries, compression, cleanup, deleteGraceMs } = flags
   const { retentionMs: ms, retentionBytes: bytes, retentionRecords: records } = flags
   return {
     partitions,
     durability,
-    // An application of an earlier version may carry the command out.
+    // The command may run in an older application, which knows only `copies`.
     copies: replicasAsCopies(flags).copies,
     segmentBytes,
     segmentEntries,

@@ -3,7 +3,7 @@
 import { assert } from '@walrus-log/core'
 import type { Command, Help } from 'commander'
 
-/** Not indented, so that scripts do not take its lines for commands. */
+/** Not indented, so that scripts do not mistake these lines for commands. */
 const TEXT_PROTOCOL = `Text protocol of the original Walrus (for compatibility; clusters only)
 'get' consumes an entry for every client. To look at records, use 'read'.`
 
@@ -47,7 +47,7 @@ export function formatHelpTree(program: Command, help: Help): string {
   ].join('\n\n')}\n`
 }
 
-/** A description's details follow a semicolon, and are left to the command's own help. */
+/** Details after a semicolon in a description appear only in the command's own help. */
 function rowsOf(command: Command): Row[] {
   const below = command.commands.flatMap(rowsOf).map((row) => ({ ...row, term: `  ${row.term}` }))
   return [{ term: command.name(), description: command.summary() || command.description().split(';')[0] }, ...below]

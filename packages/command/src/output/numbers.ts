@@ -1,4 +1,4 @@
-// Formats numbers for people.
+// Formats numbers for display.
 
 import type { Durability } from '@walrus-log/actors'
 
@@ -10,7 +10,7 @@ export function counted(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
 }
 
-/** Three digits, but all those before the point. */
+/** About three significant digits, without rounding away any digit before the decimal point. */
 export function decimal(value: number): string {
   if (value >= 100) return count(value)
   return value.toFixed(value >= 10 ? 1 : 2)

@@ -9,20 +9,20 @@ import type { Output } from './output.js'
 
 const LINE_EVERY_MS = 1000
 const BAR_EVERY_MS = 100
-const FRACTION_TO_TELL = 0.01
+const ESTIMATE_FRACTION_MIN = 0.01
 const BAR_LENGTH_MAX = 24
-/** Of a run of millions of records. The bar has what the text leaves of the line. */
+/** The text's length in a run of millions of records. The bar gets the rest of the line. */
 const TEXT_LENGTH_MAX = 74
 
-/** How far a run is. `text` is asked for when it is shown. */
+/** The progress of a run. `text` is called only when the progress is displayed. */
 export interface Shown {
   phase: string
-  /** Of the whole, 0 to 1; undefined if unknown. */
+  /** From 0 to 1, or undefined if unknown. */
   fraction: number | undefined
   text: () => string
 }
 
-/** Shows how far a run is: a bar on a terminal, a line a second elsewhere. */
+/** Shows a progress bar on a terminal, and otherwise prints one line per second. */
 export class ProgressReporter {
   readonly #output: Output
   readonly #isBlocking: boolean
@@ -31,8 +31,8 @@ export class ProgressReporter {
   #bar: SingleBar | undefined
   readonly #timer: NodeJS.Timeout
   #progress: Shown | undefined
-  /** In the last line, where there is no bar. */
-  #told: Shown | undefined
+  /** The progress in the last printed line. Not used on a terminal. */
+  #printed: Shown | undefined
   #isBarShown = false
   readonly #onExit = () => this.end()
 
@@ -42,9 +42,9 @@ export class ProgressReporter {
     this.#isBlocking = isBlocking
     this.#everyMs = output.isTerminal ? BAR_EVERY_MS : LINE_EVERY_MS
     this.#timer = setInterval(() => this.#show(), this.#everyMs)
-    // The run keeps the process alive, not what tells of it.
+    // The reporter must not keep the process alive.
     this.#timer.unref()
-    // A process that ends at once, on the second Ctrl-C, gives the terminal its cursor back all the same.
+    // Restore the terminal's cursor even if a second Ctrl-C exits immediately.
     process.once('exit', this.#onExit)
   }
 
@@ -55,7 +55,7 @@ export class ProgressReporter {
     if (isDue || (this.#output.isTerminal && isNewPhase)) this.#show()
   }
 
-  /** Writes a line that stays, above the bar. */
+  /** Writes a permanent line above the bar. */
   line(text: string): void {
     if (this.#isBarShown) this.#output.stream.write('\r\x1b[K')
     this.#output.line(text)
@@ -79,9 +79,9 @@ export class ProgressReporter {
     if (!progress) return
     this.#shownMs = performance.now()
     if (!this.#output.isTerminal) {
-      // Where nothing has moved there is nothing to say.
-      if (progress !== this.#told) this.#output.line(progress.text())
-      this.#told = progress
+      // Print nothing if there was no update.
+      if (progress !== this.#printed) this.#output.line(progress.text())
+      this.#printed = progress
       return
     }
     const { fraction = 0, text } = progress
@@ -102,16 +102,16 @@ function createBar(output: Output, hideCursor: boolean): SingleBar {
       barsize: Math.min(Math.max((output.columns ?? 0) - TEXT_LENGTH_MAX - 1, 0), BAR_LENGTH_MAX),
       clearOnComplete: true,
       hideCursor,
-      // A line that was written above has taken the bar away.
+      // Writing a line erases the bar.
       forceRedraw: true,
-      // The process ends by its own rules on Ctrl-C.
+      // The command handles Ctrl-C itself.
       gracefulExit: false,
     },
     cliProgress.Presets.shades_classic,
   )
 }
 
-/** For example `backup: 61 %, 610 MB, 45.2 MB/s`. `beganMs` is of `performance.now()`; without it there is no rate. */
+/** For example `backup: 61 %, 610 MB, 45.2 MB/s`. `beganMs` comes from `performance.now()`. Without it, no rate is shown. */
 export function transferShown(
   phase: string,
   { bytes, bytesTotal }: { bytes: number; bytesTotal: number },
@@ -143,8 +143,8 @@ export function progressText(progress: IngestProgress): string {
     `${decimal(bytesPerSecond / BYTES_PER_MB)} MB/s`,
   ]
   if (fraction !== undefined) parts.unshift(`${Math.floor(fraction * 100)} %`)
-  // The first moments say little about the rest.
-  if (bytesTotal && bytes / bytesTotal >= FRACTION_TO_TELL)
+  // An estimate from the very start of a run is unreliable.
+  if (bytesTotal && bytes / bytesTotal >= ESTIMATE_FRACTION_MIN)
     parts.push(`${timeLeft((bytesTotal - bytes) / bytesPerSecond)} left`)
   return `${phase}: ${parts.join(', ')}`
 }

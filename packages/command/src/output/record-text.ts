@@ -18,13 +18,13 @@ const LINE_ENDS = /[\r\n]+/g
 type ValueText = (record: Pick<PrintedRecord, 'value' | 'bytes'>) => string
 
 /**
- * By codec, and not by comparing its name for each record: Node 22's compiler takes a name that came from another thread for
- * a different one now and then (one record in some ten thousand, as the code is being compiled).
+ * A lookup table avoids comparing the codec's name for each record. While Node 22 optimizes such a comparison, it occasionally gets the
+ * wrong result for a string from another thread (about one record in tens of thousands).
  */
 const VALUE_TEXTS: Record<Codec, ValueText> = {
   utf8: ({ value }) => String(value),
   bytes: ({ bytes }) => (bytes ? toBase64(bytes) : ''),
-  // As it is stored: decoding and encoding would round large numbers. Its line ends stand between its words, and nowhere else.
+  // Printed as stored, because re-encoding would round large numbers. JSON has line breaks only between tokens, so replacing them is safe.
   json: ({ value, bytes }) => (bytes ? toUtf8(bytes).replace(LINE_ENDS, ' ') : toJson(value)),
   msgpack: ({ value }) => toJson(value),
 }
@@ -34,7 +34,7 @@ export function valueAsText(record: Pick<PrintedRecord, 'value' | 'bytes'>, code
   return VALUE_TEXTS[codec](record)
 }
 
-/** Whether the value's text is no JSON yet. */
+/** Whether the value's text must be quoted to become JSON. */
 const IS_TEXT: Record<Codec, boolean> = { utf8: true, bytes: true, json: false, msgpack: false }
 
 /** One JSON object: partition, offset, timestamp (ms), key, headers if there are any, value. */
@@ -54,7 +54,7 @@ export function recordAsJson(record: PrintedRecord, codec: Codec): string {
   return `{${parts.join(',')}}`
 }
 
-/** Whether the record is a dead letter that was put back. */
+/** Whether the record is a redriven dead letter. */
 export function isRedriven(record: Partial<Pick<LogRecord, 'isRedriven'>>): boolean {
   try {
     return record.isRedriven === true
@@ -64,7 +64,7 @@ export function isRedriven(record: Partial<Pick<LogRecord, 'isRedriven'>>): bool
   }
 }
 
-/** For people: place, time, key, and as much of the value as fits. */
+/** The human-readable form: position, time, key, and as much of the value as fits. */
 export function recordAsLine(record: PrintedRecord, codec: Codec, columns: number): string {
   const { partition, offset, timestamp, key } = record
   const head = `${partition}/${offset}  ${timeText(timestamp)}  ${key === null ? '' : `${keyText(key)}  `}`
@@ -73,7 +73,7 @@ export function recordAsLine(record: PrintedRecord, codec: Codec, columns: numbe
   return line.length <= columns ? line : `${line.slice(0, Math.max(columns - 1, 20))}…`
 }
 
-/** Earlier versions took times that no date can have. */
+/** Earlier versions accepted timestamps outside the range of `Date`. */
 export function timeText(ms: number): string {
   const date = new Date(ms)
   return Number.isNaN(date.getTime()) ? `${ms} ms` : date.toISOString()
@@ -84,10 +84,10 @@ export function gapAsJson({ partition, gap, from, to }: Gap): string {
 }
 
 export function gapAsLine({ partition, gap, from, to }: Pick<Gap, 'partition' | 'gap' | 'from' | 'to'>): string {
-  return `${partition}/${from}  (${gap}: the records ${from} to ${to - 1} are not there)`
+  return `${partition}/${from}  (${gap}: records ${from} to ${to - 1} are missing)`
 }
 
-/** A `lengthMax` that cuts no record. */
+/** A `lengthMax` that never truncates a record. */
 export const WHOLE_LENGTH = 2 ** 27
 
 export function shownText(shown: Shown | null): string {
@@ -95,7 +95,7 @@ export function shownText(shown: Shown | null): string {
   return `${shown.form === 'hex' ? '0x' : ''}${shown.text}${shown.isCut ? '…' : ''}`
 }
 
-/** One line, which is cut only on a terminal. */
+/** Formats the text as one line, truncated only on a terminal. */
 export function fitted(text: string, { isTerminal, columns = 120 }: Pick<Output, 'isTerminal' | 'columns'>): string {
   const line = printable(isTerminal ? text.slice(0, columns + 1) : text)
   return !isTerminal || line.length <= columns ? line : `${line.slice(0, Math.max(columns - 1, 20))}…`

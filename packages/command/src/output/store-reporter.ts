@@ -1,4 +1,4 @@
-// Shows the events of a log's object store on standard error: long transfers, outages, and files that were put aside.
+// Shows the events of a log's object store on standard error: long transfers, outages, and files that were moved aside.
 
 import type { WalrusEvent } from '@walrus-log/actors'
 import { type ProgressReporter, transferShown } from './progress-reporter.js'

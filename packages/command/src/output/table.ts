@@ -3,13 +3,12 @@
 import { createRequire } from 'node:module'
 import type { Output } from './output.js'
 
-/** Beside a cell's text: a space on either side, and a line. */
+/** The extra width of a cell: a space on each side, and a border. */
 const AROUND_CELL = 3
 
 /**
- * A table as text. Columns whose cells are numbers, or look like them, are right-aligned. If a terminal is too narrow
- * for all columns, the others follow in further tables. Each of these begins with the first `keys` columns, which say
- * what a row is about, and long names wrap to the next line of their cell.
+ * Renders a table, with numeric columns right-aligned. If the terminal is too narrow, the remaining columns continue in further tables.
+ * Each repeats the first `keys` columns, which identify the row. Long names wrap within their cell.
  */
 export function renderTable(
   head: string[],
@@ -20,7 +19,7 @@ export function renderTable(
   const lengths = head.map((text, column) =>
     rows.reduce((most, row) => Math.max(most, row[column].length), text.length),
   )
-  // Elsewhere than on a terminal, and on one that does not tell its width, a line may have any length.
+  // The width is unlimited outside a terminal, or if the terminal reports none.
   const widthMax = columns || Number.POSITIVE_INFINITY
   const widths = widthOf(lengths) > widthMax ? narrowed(lengths, keys, widthMax) : lengths
   // Loaded here, because most commands show no table.
@@ -29,7 +28,7 @@ export function renderTable(
     const table = new Table({
       head: shown.map((column) => wrapped(head[column], widths[column], colours.bold)),
       colAligns: shown.map((column) => (rows.every((row) => /^[\d.,-]/.test(row[column])) ? 'right' : 'left')),
-      // The library's own colours do not ask whether there is a terminal.
+      // The library would use its own colours even without a terminal.
       style: { head: [], border: [], compact: true },
     })
     table.push(...rows.map((row) => shown.map((column) => wrapped(row[column], widths[column]))))
@@ -40,7 +39,7 @@ export function renderTable(
 
 const widthOf = (widths: number[]): number => widths.reduce((sum, width) => sum + width + AROUND_CELL, 1)
 
-/** Shortens the keys to what the other columns leave, or to half of the width if that is more. */
+/** Narrows the key columns to the space that the other columns leave, but not below half the width. */
 function narrowed(lengths: number[], keys: number, widthMax: number): number[] {
   const widths = lengths.slice(0, keys)
   const others = lengths.slice(keys)
@@ -53,7 +52,7 @@ function narrowed(lengths: number[], keys: number, widthMax: number): number[] {
   return [...widths, ...others.map((length) => Math.min(length, left))]
 }
 
-/** The columns of each table, by number. */
+/** The column indexes of each table. */
 function divided(widths: number[], keys: number, widthMax: number): number[][] {
   const columns = [...widths.keys()]
   const tables = [columns.slice(0, keys)]

@@ -13,7 +13,7 @@ import {
 } from '@walrus-log/ingest/internal/export-parts.js'
 import { isRedriven, timeText, valueAsText } from '../output/record-text.js'
 
-/** A key, a value or headers. `base64` is set only if `text` does not give back the stored bytes. */
+/** A key, a value or headers. `base64` is set only if `text` does not round-trip to the stored bytes. */
 interface Part {
   text?: string | undefined
   base64?: string | undefined
@@ -86,8 +86,8 @@ export function recordAsNdjson(record: LogRecord, codec: Codec): string {
 /** `redriven` is last because it is never empty: spreadsheets drop empty cells at the end of a row. */
 export const CSV_HEADER = `${EXPORT_FIELD},partition,offset,timestamp,key,value,headers,keyBase64,valueBase64,headersBase64,redriven`
 
-/** Spreadsheets drop these, and programs take a file that has them for binary. */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: it looks for them.
+/** Spreadsheets drop these characters, and other programs treat a file that contains them as binary. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern is meant to match them.
 const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f]/
 
 export function recordAsCsv(record: LogRecord, codec: Codec): string {

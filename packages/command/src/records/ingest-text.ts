@@ -16,7 +16,7 @@ export function planLines(plan: IngestPlan): string[] {
   const lines = [`${named.join(', ')} -> ${into}, ${counted(producers, 'producer')}`]
   for (const { name, layout } of inputs) lines.push(...layout.notes.map((note) => `${name}: ${note}`))
   if (plan.resumed !== undefined) {
-    lines.push(`resuming: ${counted(plan.resumed, 'record')} of it are in the topic already, from an earlier run`)
+    lines.push(`resuming: ${counted(plan.resumed, 'record')} already in the topic from an earlier run`)
   } else if (appendedTo > 0) lines.push(`topic ${topic} holds ${counted(appendedTo, 'record')} already; appending`)
   return lines
 }
@@ -32,7 +32,7 @@ export function summaryTables(summary: IngestSummary, output: Pick<Output, 'colo
     ['records/s', count(summary.recordsPerSecond)],
     ['MB/s', decimal(summary.mbPerSecond)],
   ]
-  // Those who write are a cluster's nodes, and have their own metrics.
+  // In a cluster the nodes do the writing, and report their own metrics.
   if (summary.writers.length === 0) return renderTable([`topic ${summary.topic}`, 'this run'], totals, output)
   totals.push(
     ['syncs', count(summary.syncs)],
@@ -55,10 +55,10 @@ export function summaryTables(summary: IngestSummary, output: Pick<Output, 'colo
   return parts.join('\n')
 }
 
-/** In place of tables of zeros. */
+/** Printed instead of a table of zeros. */
 function nothingText({ topic, files, resumed }: IngestSummary): string {
   const from = files.length > 1 ? `${count(files.length)} files` : files[0]
-  if (resumed > 0) return `topic ${topic}: nothing new; ${counted(resumed, 'record')} of ${from} are there already`
+  if (resumed > 0) return `topic ${topic}: nothing new; ${counted(resumed, 'record')} of ${from} already ingested`
   return `topic ${topic}: no records from ${from}`
 }
 
@@ -84,7 +84,7 @@ function perSyncText(recordsPerSync: number | null): string {
   return recordsPerSync === null ? '-' : decimal(recordsPerSync)
 }
 
-/** How the run ended, the bad news last. */
+/** Describes how the run ended, with any problems last. */
 export function outcomeLines(
   summary: IngestSummary,
   { verify, strict }: { verify: boolean; strict?: boolean },
@@ -96,8 +96,8 @@ export function outcomeLines(
     lines.push('no record was ingested, so there is nothing to verify')
   } else if (verified) {
     const checked = summary.ordered
-      ? 'count, order within each partition and checksum of the content are those of the source'
-      : 'count and checksum of the content are those of the source. Their order is not: an earlier version of Walrus began this run, and mixed the lines of a partition'
+      ? 'count, checksum and order within each partition match the source'
+      : 'count and checksum match the source. The order does not: an earlier version of Walrus began this run, and interleaved the lines within a partition'
     lines.push(
       colours.green(
         `verified: ${counted(verifiedRecords ?? 0, 'record')} read back in ${seconds(verifySeconds ?? 0)}; ${checked}`,
@@ -106,9 +106,9 @@ export function outcomeLines(
   }
   for (const problem of verifyProblems) lines.push(colours.red(`NOT VERIFIED: ${problem}`))
   if (!verified && verifyProblems.length === 0) {
-    lines.push(verify ? 'not verified: interrupted before everything was read back' : 'not verified, as asked')
+    lines.push(verify ? 'not verified: interrupted before everything was read back' : 'not verified (--no-verify)')
   }
-  if (summary.emptyLines > 0) lines.push(`${counted(summary.emptyLines, 'empty line')} left out`)
+  if (summary.emptyLines > 0) lines.push(`${counted(summary.emptyLines, 'empty line')} skipped`)
   if (rejected > 0) {
     const shown = rejected > rejects.length ? `; the first ${rejects.length} are listed above` : ''
     const stopped = strict ? '; nothing after it was written, because of --strict' : ''
@@ -122,7 +122,7 @@ function interruptedText({ records, position }: IngestSummary): string {
   return `interrupted: ${counted(records, 'record')} acknowledged; ${position ? readText(position) : 'nothing read'}`
 }
 
-/** A JSON array may be one line that has not ended: its bytes say more. */
+/** A JSON array may be one unfinished line, so only bytes are shown if no line is complete. */
 function readText({ file, line, byte }: NonNullable<IngestSummary['position']>): string {
   const bytes = counted(byte, 'byte')
   return `${line > 0 ? `${counted(line, 'line')} (${bytes})` : bytes} of ${file} read`

@@ -118,7 +118,7 @@ async function runIngest(files: string[], options: IngestCommandOptions, context
   // Loaded here, so that the other subcommands start without it.
   const { ingest } = await import('@walrus-log/cluster')
   const reporter = new ProgressReporter(stderr)
-  let isBeside = false
+  let isInApplication = false
   try {
     if (cluster !== undefined) await requireListener(cluster)
     const hooks = {
@@ -131,12 +131,14 @@ async function runIngest(files: string[], options: IngestCommandOptions, context
       onReject: ({ file, line, reason }) => reporter.line(stderr.colours.yellow(`${file}:${line}: ${reason}`)),
     } satisfies IngestHooks
     const summary = await ingest({ files, ...log, ...settings }, hooks).catch((error) => {
-      isBeside = systemErrorCode(error) === 'LOCKED'
-      return isBeside ? ingestBeside(error, { files, ...settings }, options, hooks) : Promise.reject(error)
+      isInApplication = systemErrorCode(error) === 'LOCKED'
+      return isInApplication
+        ? ingestInApplication(error, { files, ...settings }, options, hooks)
+        : Promise.reject(error)
     })
     reporter.end()
     if (json) await stdout.write(`${JSON.stringify(summary)}\n`)
-    // A table of zeros would tell an interrupted person nothing.
+    // Skip the table of zeros after an early interrupt.
     else if (!summary.interrupted || summary.records > 0) {
       await stdout.write(`${summaryTables(summary, stdout)}\n`)
     }
@@ -146,7 +148,9 @@ async function runIngest(files: string[], options: IngestCommandOptions, context
   } catch (error) {
     if (!signal.aborted || error !== signal.reason) throw error
     stderr.line(
-      isBeside ? 'interrupted; --resume ingests the rest' : 'interrupted before anything was read; nothing was written',
+      isInApplication
+        ? 'interrupted; --resume ingests the rest'
+        : 'interrupted before anything was read; nothing was written',
     )
     return EXIT_INTERRUPTED
   } finally {
@@ -154,8 +158,11 @@ async function runIngest(files: string[], options: IngestCommandOptions, context
   }
 }
 
-/** The application that has the log locked reads the files, so it needs their full paths, and `/dev/stdin` would be its own. */
-async function ingestBeside(
+/**
+ * Ingests in the application that holds the lock. It reads the files itself, so it needs absolute paths and cannot read this command's
+ * standard input.
+ */
+async function ingestInApplication(
   locked: WalrusError,
   { files = [], ...settings }: IngestOptions,
   options: CommonOptions,
@@ -171,7 +178,7 @@ async function ingestBeside(
     if (state !== undefined) onProgress?.(state)
     if (reject !== undefined) onReject?.(reject)
   }
-  // A link keeps its name, from which the topic and the format may come.
+  // Other symbolic links are not resolved, because the topic and the format may be derived from the link's name.
   const real = files.map((file) => (/^\/(dev|proc)\//.test(resolve(file)) ? realpathSync(file) : resolve(file)))
   return (await besideLock(locked, options, signal))(
     'ingest',

@@ -13,7 +13,7 @@ import { EXIT_OK } from '../exit-code.js'
 import { withLog } from '../log/open-log.js'
 import { flagOf } from '../options/credential-options.js'
 import { countFrom } from '../options/option-values.js'
-import { LineLog } from '../output/output.js'
+import { LineLog } from '../output/line-log.js'
 
 interface KafkaFlags
   extends CommonOptions,
@@ -34,8 +34,8 @@ export function addKafka(program: Command, context: CommandContext, action: Comm
     .option('--advertise <host[:port]>', 'address at which clients reach it, if different')
     .option('--temporary', 'use a new directory, and delete it at the end')
     .option('--auto-create', 'let clients create a topic by using it (the default)')
-    .option('--no-auto-create', 'do not let them')
-    .option('--partitions <count>', 'partitions of a topic whose client names none', countFrom(1, PARTITIONS_MAX), 1)
+    .option('--no-auto-create', 'do not let clients create topics implicitly')
+    .option('--partitions <count>', 'default number of partitions for new topics', countFrom(1, PARTITIONS_MAX), 1)
     .addOption(
       new Option(
         '--offsets-retention-ms <ms>',
@@ -110,7 +110,7 @@ function check(field: string, rule: string, use: () => unknown): void {
   }
 }
 
-/** Deleted when the process exits, which it also does at a second signal. */
+/** The directory is deleted on exit, even if a second signal forces the exit. */
 function temporaryDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), 'walrus-kafka-'))
   process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }))

@@ -12,7 +12,7 @@ export class ReadProgress {
   readonly #reporter: ProgressReporter
   readonly #beganMs = performance.now()
   readonly #limit: number
-  /** By partition: where it ended when the read began, and how many offsets before that are unread. */
+  /** For each partition: its end offset when the read began, and how many offsets before that are still unread. */
   readonly #partitions = new Map<number, { end: number; unread: number }>()
   #records = 0
 
@@ -25,7 +25,7 @@ export class ReadProgress {
     }
   }
 
-  /** So many more records of the partition are read, up to `offsetNext`. */
+  /** Counts `records` more records of the partition, which has now been read up to `offsetNext`. */
   add(partition: number, offsetNext: number, records: number): void {
     const known = this.#partitions.get(partition)
     if (known === undefined || records === 0) return

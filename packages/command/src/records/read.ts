@@ -38,7 +38,7 @@ export function addRead(program: Command, context: CommandContext, action: Comma
     .argument('<topic>')
     .addOption(
       new Option(
-        '--from <place>',
+        '--from <position>',
         'start (the default), end, an offset, or a date such as 2026-01-31T12:00:00Z',
       ).argParser(parseFrom),
     )
@@ -46,7 +46,7 @@ export function addRead(program: Command, context: CommandContext, action: Comma
       new Option('--partition <number>', 'read one partition (default: all)').argParser(parseCount).conflicts('group'),
     )
     .addOption(
-      new Option('--to <place>', 'only the records before this offset in each partition, or before this date')
+      new Option('--to <position>', 'only the records before this offset in each partition, or before this date')
         .argParser(parseTo)
         .conflicts('follow'),
     )
@@ -108,7 +108,7 @@ async function readTopic(name: string, options: ReadOptions, context: CommandCon
   }
 }
 
-/** `beside`: the application that has the log locked. */
+/** `beside` runs operations in the application that holds the lock. */
 function readLog(
   name: string,
   options: ReadOptions,
@@ -139,18 +139,18 @@ function readLog(
     },
     options.group === undefined || beside !== undefined
       ? { readOnly: true, signal, stderr: context.stderr }
-      : { signal, stderr: context.stderr, onEvent: (event) => tellMoved(event, options.group!, context) },
+      : { signal, stderr: context.stderr, onEvent: (event) => reportMovedCursor(event, options.group!, context) },
   )
 }
 
-/** What a group did not come to read is no record, and has no place among them. */
-function tellMoved(event: WalrusEvent, group: string, { stderr }: CommandContext): void {
+/** Reports skipped offsets on standard error, to keep them out of the records on standard output. */
+function reportMovedCursor(event: WalrusEvent, group: string, { stderr }: CommandContext): void {
   if (event.type !== 'cursor-moved' || event.group !== group) return
   const { partition, reason, from, to } = event
   const isBack = to < from
   stderr.line(
     isBack
-      ? `${partition}/${from}  (${reason}: the log ends with ${to - 1}, and the group continues there)`
+      ? `${partition}/${from}  (${reason}: the log ends at offset ${to - 1}, and the group continues after it)`
       : gapAsLine({ partition, gap: reason, from, to }),
   )
 }
@@ -195,7 +195,7 @@ async function printRecords(
     signal,
   })) {
     if (batch.gap !== undefined) {
-      // Values and exports hold nothing but records.
+      // With --values or --format, standard output must contain only records.
       if (options.values || options.format !== undefined) stderr.line(gapAsLine(batch))
       else await stdout.write(`${options.json ? gapAsJson(batch) : gapAsLine(batch)}\n`)
       continue
@@ -212,7 +212,7 @@ async function printRecords(
   }
 }
 
-/** The same for a consumer group: what is printed is handled. */
+/** Like `printRecords`, but for a consumer group. A record counts as handled once it is printed. */
 async function consumeRecords(
   topic: Topic,
   group: string,
@@ -227,18 +227,18 @@ async function consumeRecords(
   if (left === 0) return
   if (from !== undefined && (await topic.stats({ signal })).groups.some((known) => known.group === group)) {
     stderr.line(
-      `--from is ignored where group ${group} already has an offset; use a new group, or leave out --group, to read from there`,
+      `--from is ignored for partitions in which group ${group} already has an offset; use a new group, or leave out --group, to read from there`,
     )
   } else if (from instanceof Date) stderr.line(`group ${group} begins at ${from.toISOString()}`)
   const consumer =
     beside === undefined
       ? topic.consumer(group, { from, to, follow, checkpoint, signal })
-      : await consumerBeside(beside, topic, group, { from, to, checkpoint, signal }, () => left)
+      : await consumerInApplication(beside, topic, group, { from, to, checkpoint, signal }, () => left)
   try {
     for await (const record of consumer) {
       const isWanted = options.redriven || !record.isRedriven
       if (isWanted) await stdout.write(`${stdout.escaped(print(record))}\n`)
-      // The reader has gone away, and may not have received this record.
+      // The pipe is closed, so the reader may not have received this record.
       if (stdout.isClosed) break
       if (!isWanted || --left > 0) continue
       await consumer.commit()
@@ -251,8 +251,8 @@ async function consumeRecords(
 
 const OFFSETS_AT_ONCE = 1000
 
-/** A member of the group in the application. `left`: how many more records will be taken before a commit. */
-async function consumerBeside(
+/** Joins the group inside the application. `left` returns how many more records the command wants. */
+async function consumerInApplication(
   beside: Beside,
   topic: Topic,
   group: string,
@@ -269,7 +269,7 @@ async function consumerBeside(
   return {
     async *[Symbol.asyncIterator]() {
       for (;;) {
-        // Only between two reads, so that all that was printed is committed.
+        // Check for an interrupt only between reads, so that exactly the printed records are committed.
         commits = signal!.aborted
         const places = commits ? [] : await beside('nextOffsets', { id, max: Math.min(left(), OFFSETS_AT_ONCE) })
         if (places.length === 0) return

@@ -45,7 +45,7 @@ export function addStats(program: Command, context: CommandContext, action: Comm
     )
 }
 
-/** On a terminal each look takes the place of the one before. */
+/** On a terminal, each sample overwrites the previous one. */
 async function watchStats(
   topic: string | undefined,
   options: StatsOptions,
@@ -55,10 +55,10 @@ async function watchStats(
   const signal = interruptible()
   const isRemote = options.cluster !== undefined || isUrl(options.dir)
   let rows = 0
-  const show = (look: Look): string => {
-    if (json) return printable(JSON.stringify(look))
-    if (!stdout.isTerminal) return lookLines(look, isRemote).join('\n')
-    const tables = lookTables(look, stdout, isRemote)
+  const show = (sample: Look): string => {
+    if (json) return printable(JSON.stringify(sample))
+    if (!stdout.isTerminal) return lookLines(sample, isRemote).join('\n')
+    const tables = lookTables(sample, stdout, isRemote)
     rows = rowsOf(tables, stdout.columns)
     return tables
   }
@@ -67,11 +67,11 @@ async function watchStats(
     options,
     async (walrus) => {
       if (topic !== undefined) await existingTopic(walrus, topic)
-      let looks = 0
-      for await (const look of watchLog(walrus, { topic, intervalMs: every * 1000, signal })) {
+      let samples = 0
+      for await (const sample of watchLog(walrus, { topic, intervalMs: every * 1000, signal })) {
         const erase = rows > 0 ? `\x1b[${rows}A\x1b[J` : ''
-        await stdout.write(`${show(look)}\n`, erase)
-        if (++looks >= limit || stdout.isClosed) return EXIT_OK
+        await stdout.write(`${show(sample)}\n`, erase)
+        if (++samples >= limit || stdout.isClosed) return EXIT_OK
       }
       return EXIT_INTERRUPTED
     },
@@ -127,13 +127,13 @@ async function showStats(
   })
   stdout.line(rows.length > 0 ? renderTable(head, rows, stdout, 2) : `There are no topics in ${placeOf(options)}`)
   if (store !== undefined)
-    stdout.line(store === null ? 'store: the lag is unknown, because no process writes' : lagText(store))
+    stdout.line(store === null ? 'store: the lag is unknown, because no process is writing' : lagText(store))
   const hasDeliveries = topics.some(({ groups }) => groups.some(({ deliveries }) => deliveries !== undefined))
-  const ofDeliveries = hasDeliveries ? DELIVERY_COLUMNS : []
+  const deliveryColumns = hasDeliveries ? DELIVERY_COLUMNS : []
   const groups = topics.flatMap((topic) => {
     return topic.groups.flatMap(({ group, partitions }) => {
       return partitions.map(({ partition, cursor, lag, deliveries }) => {
-        const numbers = [partition, cursor, lag, ...ofDeliveries.map(([name]) => deliveries?.[name] ?? 0)]
+        const numbers = [partition, cursor, lag, ...deliveryColumns.map(([name]) => deliveries?.[name] ?? 0)]
         return [topic.topic, printable(group), ...numbers.map(count)]
       })
     })
@@ -141,7 +141,7 @@ async function showStats(
   if (groups.length === 0) return EXIT_OK
   stdout.line(
     renderTable(
-      ['topic', 'group', 'partition', 'cursor', 'lag', ...ofDeliveries.map(([, title]) => title)],
+      ['topic', 'group', 'partition', 'cursor', 'lag', ...deliveryColumns.map(([, title]) => title)],
       groups,
       stdout,
       3,

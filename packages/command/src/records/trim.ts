@@ -33,7 +33,7 @@ export function addTrim(program: Command, context: CommandContext, action: Comma
     .description('delete the oldest records of a topic')
     .argument('<topic>')
     .addOption(
-      new Option('--before <place>', 'an offset, a date such as 2026-01-31T12:00:00Z, or end')
+      new Option('--before <position>', 'an offset, a date such as 2026-01-31T12:00:00Z, or end')
         .argParser(parseBefore)
         .makeOptionMandatory(),
     )
@@ -67,7 +67,10 @@ function trimLog(topic: string, options: TrimOptions, stderr: Output): Promise<T
   })
 }
 
-/** A mirrored directory does not open while its store is down, or its disk has no room for the store's note. Other errors are thrown again. */
+/**
+ * Trims the files directly if a mirrored directory cannot be opened, because its store is down or its disk is too full for the store's
+ * note. Rethrows other errors.
+ */
 async function trimInOutage(
   error: unknown,
   directory: string | undefined,
@@ -85,7 +88,7 @@ async function trimInOutage(
   return partitions
 }
 
-/** A node's folder is never opened as a log, because that may append to it. */
+/** A node's folder is never opened as a log, because opening may append to it. */
 async function trimNode(
   directory: string,
   topic: string,

@@ -16,7 +16,7 @@ export function lagText({ lagBytes, lagSeconds }: { lagBytes: number; lagSeconds
   return `store: the bucket lags by ${count(lagBytes)} bytes and ${decimal(lagSeconds)} s`
 }
 
-/** `isRemote`: a cluster's nodes or a bucket's host write, of which a look knows nothing. */
+/** `isRemote`: the writer is a cluster or another host, so its process statistics are unavailable. */
 export function lookTables(
   { topics, process }: Look,
   output: Pick<Output, 'colours' | 'columns'>,
@@ -41,7 +41,7 @@ export function lookTables(
   })
   if (groups.length > 0) parts.push(renderTable(['topic', 'group', 'lag', 'records/s'], groups, output, 2))
   if (isRemote) return parts.join('\n')
-  if (process === null) return [...parts, 'no process writes'].join('\n')
+  if (process === null) return [...parts, 'no process is writing'].join('\n')
   const head = [
     'writer',
     'partitions',
@@ -68,7 +68,7 @@ export function lookTables(
   return [...parts, `process ${process.pid}`, renderTable(head, writers, output)].join('\n')
 }
 
-/** How many rows a text takes on a terminal, where a line that is longer than a row wraps to the next one. */
+/** How many terminal rows a text occupies, including wrapped lines. */
 export function rowsOf(text: string, columns: number | undefined): number {
   const lengths = text.split('\n').map((line) => stripVTControlCharacters(line).length)
   return lengths.reduce((rows, length) => rows + Math.max(Math.ceil(length / (columns || length || 1)), 1), 0)
@@ -92,6 +92,6 @@ export function lookLines({ timeMs, topics, process }: Look, isRemote = false): 
     )
   }
   if (process?.store !== undefined) lines.push(lagText(process.store))
-  if (process === null && !isRemote) lines.push('no process writes')
+  if (process === null && !isRemote) lines.push('no process is writing')
   return lines.map((line) => `${time}  ${line}`)
 }

@@ -5,13 +5,13 @@ import type { PublishedStats, PublishedWriter, TopicStats, Walrus } from '@walru
 import { isWalrusError } from '@walrus-log/core'
 import { existingTopic } from '../log/open-log.js'
 
-/** One look at a log, and what has happened since the look before. */
+/** One sample of a log's statistics, with the rates since the previous sample. */
 export interface Look {
   timeMs: number
-  /** Since the look before; null in the first one, as are all rates. */
+  /** Time since the previous sample. Null in the first sample, as are all rates. */
   seconds: number | null
   topics: WatchedTopic[]
-  /** The process that writes; null where none does. */
+  /** The writing process, or null if there is none. */
   process: WatchedProcess | null
 }
 
@@ -19,7 +19,7 @@ export interface WatchedTopic {
   topic: string
   records: number
   bytes: number
-  /** Acknowledged in a second. */
+  /** Counts acknowledged records. */
   recordsPerSecond: number | null
   bytesPerSecond: number | null
   groups: WatchedGroup[]
@@ -28,14 +28,14 @@ export interface WatchedTopic {
 export interface WatchedGroup {
   group: string
   lag: number
-  /** By which its cursors moved on in a second. */
+  /** The rate at which the group's cursors advanced. */
   recordsPerSecond: number | null
 }
 
 export interface WatchedProcess {
   pid: number
   writers: WatchedWriter[]
-  /** Of a log with an object store. */
+  /** Set if the log has an object store. */
   store?: PublishedStats['store']
 }
 
@@ -53,23 +53,23 @@ export interface WatchedWriter {
   laneFill: number
 }
 
-interface Seen {
+interface Reading {
   atMs: number
   topics: TopicStats[]
   published: PublishedStats | undefined
 }
 
-/** Looks again and again, until the signal is aborted. */
+/** Yields a sample at each interval until the signal is aborted. */
 export async function* watchLog(
   walrus: Walrus,
   options: { topic: string | undefined; intervalMs: number; signal: AbortSignal },
 ): AsyncGenerator<Look, void, undefined> {
   const { topic, intervalMs, signal } = options
-  let before: Seen | undefined
+  let before: Reading | undefined
   for (;;) {
-    const seen = await lookAt(walrus, topic)
-    yield compare(seen, before)
-    before = seen
+    const reading = await takeReading(walrus, topic)
+    yield compare(reading, before)
+    before = reading
     try {
       await pause(intervalMs, undefined, { signal })
     } catch {
@@ -78,7 +78,7 @@ export async function* watchLog(
   }
 }
 
-async function lookAt(walrus: Walrus, only: string | undefined): Promise<Seen> {
+async function takeReading(walrus: Walrus, only: string | undefined): Promise<Reading> {
   const names = only === undefined ? (await walrus.topics()).map(({ name }) => name) : [only]
   const topics: TopicStats[] = []
   for (const name of names) {
@@ -92,12 +92,12 @@ async function lookAt(walrus: Walrus, only: string | undefined): Promise<Seen> {
   return { atMs: performance.now(), topics, published: await walrus.publishedStats() }
 }
 
-/** What was said between two looks, by what the process had said at either of them. */
-export function compare(seen: Seen, before: Seen | undefined): Look {
-  const seconds = before === undefined ? null : (seen.atMs - before.atMs) / 1000
+/** Computes the rates between two readings of the statistics. */
+export function compare(reading: Reading, before: Reading | undefined): Look {
+  const seconds = before === undefined ? null : (reading.atMs - before.atMs) / 1000
   const rate = (now: number, then: number | undefined, over = seconds): number | null =>
     then === undefined || over === null || over <= 0 ? null : Math.max(now - then, 0) / over
-  const topics = seen.topics.map(({ topic, records, bytes, partitions, groups }): WatchedTopic => {
+  const topics = reading.topics.map(({ topic, records, bytes, partitions, groups }): WatchedTopic => {
     const then = before?.topics.find((other) => other.topic === topic)
     const groupsThen = then?.groups ?? []
     return {
@@ -116,7 +116,7 @@ export function compare(seen: Seen, before: Seen | undefined): Look {
       }),
     }
   })
-  const { published } = seen
+  const { published } = reading
   const then = before?.published?.pid === published?.pid ? before?.published : undefined
   const process = published && {
     pid: published.pid,

@@ -14,19 +14,19 @@ import { CLUSTER_DEFAULT, clusterFlags } from '../options/hints.js'
 import { parseAddresses, parseSeconds, parseTopicWord } from '../options/option-values.js'
 
 export interface ClusterOptions {
-  /** Client addresses of some of its nodes. */
+  /** The client addresses of one or more nodes. */
   cluster: readonly Address[]
-  /** Seconds; without it, an answer is waited for as long as there is a connection. */
+  /** In seconds. By default, a command waits as long as the connection stays open. */
   timeout?: number | undefined
   credentials: Credentials
 }
 
-/** The same for the one node that a command has chosen. */
+/** `ClusterOptions` for the one node that a command has chosen. */
 export interface NodeOptions extends Omit<ClusterOptions, 'cluster'> {
   cluster: Address
 }
 
-/** Any node answers within that time what it knows by itself. */
+/** The timeout for a request that a live node can answer from its local state. */
 export const ALIVE_S = 10
 /** After this time, the command says what it is waiting for. */
 export const PATIENCE_MS = 3000
@@ -49,14 +49,14 @@ export function timeoutOption(): Option {
 }
 
 export function addRegister(program: Command, context: CommandContext, action: CommandAction): Command {
-  return ofTopic(program, 'register', 'create a topic in a cluster, unless it exists').action(
+  return topicCommand(program, 'register', 'create a topic in a cluster, unless it exists').action(
     (topic: string, options: ClusterOptions) =>
       action(() => printAnswer(`REGISTER ${topic}`, /^OK$/, options, context)),
   )
 }
 
 export function addPut(program: Command, context: CommandContext, action: CommandAction): Command {
-  return ofTopic(program, 'put', 'append an entry to a topic of a cluster')
+  return topicCommand(program, 'put', 'append an entry to a topic of a cluster')
     .argument('[payload]', 'the entry (default: standard input)')
     .action((topic: string, payload: string | undefined, options: ClusterOptions) =>
       action(async () => {
@@ -67,7 +67,7 @@ export function addPut(program: Command, context: CommandContext, action: Comman
 }
 
 export function addGet(program: Command, context: CommandContext, action: CommandAction): Command {
-  return ofTopic(program, 'get', GET_DESCRIPTION)
+  return topicCommand(program, 'get', GET_DESCRIPTION)
     .summary("consume a topic's next entry, which no other 'get' then receives")
     .option('--json', 'print one JSON object, whose payload is null if there is no new entry')
     .action((topic: string, options: ClusterOptions & { json?: boolean }) =>
@@ -82,7 +82,7 @@ export function addGet(program: Command, context: CommandContext, action: Comman
 }
 
 export function addState(program: Command, context: CommandContext, action: CommandAction): Command {
-  return ofTopic(program, 'state', 'print the segments of a topic of a cluster and their leaders, as JSON').action(
+  return topicCommand(program, 'state', 'print the segments of a topic of a cluster and their leaders, as JSON').action(
     (topic: string, options: ClusterOptions) =>
       action(() => printAnswer(`STATE ${topic}`, JSON_OBJECT, options, context)),
   )
@@ -95,23 +95,23 @@ export function addMetrics(program: Command, context: CommandContext, action: Co
     .action((options: ClusterOptions) => action(() => printAnswer('METRICS', JSON_OBJECT, options, context)))
 }
 
-function ofTopic(program: Command, name: string, description: string): Command {
+function topicCommand(program: Command, name: string, description: string): Command {
   return program.command(name).description(description).addArgument(new Argument('<topic>').argParser(parseTopicWord))
 }
 
 async function printAnswer(
   request: string | Uint8Array,
-  right: RegExp,
+  expected: RegExp,
   options: ClusterOptions,
   context: CommandContext,
 ): Promise<number> {
-  context.stdout.line(context.stdout.escaped(await askOnce(request, right, await chooseNode(options), context)))
+  context.stdout.line(context.stdout.escaped(await askOnce(request, expected, await chooseNode(options), context)))
   return EXIT_OK
 }
 
 /**
- * The first of several nodes that answers. They are probed with a request that changes nothing, so that the real request is sent only
- * once: repeating it at a second node could carry it out twice.
+ * Returns the first node that responds. The probe changes nothing, and the real request is sent only once, because repeating it at a second
+ * node could execute it twice.
  */
 export async function chooseNode(options: ClusterOptions): Promise<NodeOptions> {
   if (options.cluster.length === 1) return { ...options, cluster: options.cluster[0] }
@@ -126,7 +126,7 @@ export async function chooseNode(options: ClusterOptions): Promise<NodeOptions> 
       if (isDenial(error)) denial ??= error
       const isSilent = isWalrusError(error) && error.code === 'UNKNOWN_OUTCOME'
       const [reason] = (error as Error).message.replace(/^[A-Z_]+: /, '').split('; ')
-      reasons.push(isSilent ? `${nameOf(cluster)} is silent` : reason)
+      reasons.push(isSilent ? `${nameOf(cluster)} does not answer` : reason)
     }
   }
   if (denial !== undefined) throw denial
@@ -134,7 +134,7 @@ export async function chooseNode(options: ClusterOptions): Promise<NodeOptions> 
   throw new WalrusError('NOT_CONNECTED', message)
 }
 
-/** Whether the other nodes would refuse too. An untrusted node says nothing about them: its address may have gone to another cluster. */
+/** Whether the other nodes would deny the request too. An untrusted node does not imply that: its address may now belong to another cluster. */
 export const isFinal = (error: unknown): boolean =>
   isDenial(error) && !(isWalrusError(error) && error.code === 'UNTRUSTED_NODE')
 
@@ -142,16 +142,16 @@ function probe({ cluster, credentials, timeout = ALIVE_S }: NodeOptions): Promis
   return askOnce('METRICS', JSON_OBJECT, { cluster, credentials, timeout: Math.min(timeout, ALIVE_S) })
 }
 
-/** Rejects with an `ERR …` answer, and with `NOT_CONNECTED` if the answer does not match `right`. */
+/** Rejects if the reply is `ERR …`, and with `NOT_CONNECTED` if the reply does not match `expected`. */
 async function askOnce(
   request: string | Uint8Array,
-  right: RegExp,
+  expected: RegExp,
   options: NodeOptions,
   context?: CommandContext,
 ): Promise<string> {
   const client = await TextClient.connect(options.cluster, options.credentials)
   try {
-    const answer = await awaitAnswer(client.request(request, right), options, context)
+    const answer = await awaitAnswer(client.request(request, expected), options, context)
     if (answer.startsWith('ERR ')) throw new Error(answer)
     return answer
   } finally {
@@ -165,7 +165,7 @@ export async function awaitAnswer<Answer>(
   { cluster, timeout }: Omit<NodeOptions, 'credentials'>,
   context?: CommandContext,
 ): Promise<Answer> {
-  const told = setTimeout(() => {
+  const notice = setTimeout(() => {
     context?.stderr.line(
       `${nameOf(cluster)} has not answered yet; still waiting ('walrus cluster status${clusterFlags(cluster, context.givenCredentials)}' shows which nodes are down)`,
     )
@@ -177,7 +177,7 @@ export async function awaitAnswer<Answer>(
     limit = setTimeout(() => reject(new WalrusError('UNKNOWN_OUTCOME', message)), timeout * 1000)
   })
   return Promise.race([answer, late]).finally(() => {
-    clearTimeout(told)
+    clearTimeout(notice)
     clearTimeout(limit)
   })
 }

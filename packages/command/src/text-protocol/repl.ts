@@ -20,12 +20,12 @@ export function addRepl(program: Command, context: CommandContext, action: Comma
     .action((options: ClusterOptions) => action(() => repl(options, context)))
 }
 
-/** At a prompt errors are shown, and the next line is another try; from a pipe they end it, or show in the exit code. */
+/** At a prompt, an error is printed and the session continues. In a pipe, an error ends the command or sets its exit code. */
 async function repl(options: ClusterOptions, context: CommandContext): Promise<number> {
   const { stdout, stderr } = context
   const { stdin } = process
   const isInteractive = stdin.isTTY && stdout.isTerminal
-  // Only a prompt connects again, and it must not slip into another cluster then.
+  // Only an interactive session reconnects, and it must not end up in a different cluster.
   const requireCluster = isInteractive ? await clusterCheck(options.credentials) : undefined
   let node!: NodeOptions
   const connect = async (): Promise<TextClient> => {
@@ -44,7 +44,7 @@ async function repl(options: ClusterOptions, context: CommandContext): Promise<n
     const words = line.toString().trim()
     if (['exit', 'quit', 'q'].includes(words)) break
     if (AUTH.test(words)) {
-      // Without TLS the token would cross the network in the clear; with TLS the connection has one already.
+      // Without TLS the token would be sent in clear text. With TLS the connection is already authenticated.
       stderr.line(stderr.colours.red('AUTH was not sent; start the command with --token-file PATH instead'))
       if (prompt === undefined) {
         exitCode = EXIT_USAGE
@@ -72,19 +72,19 @@ async function repl(options: ClusterOptions, context: CommandContext): Promise<n
   return exitCode
 }
 
-/** Readline has just put the newest line first. */
+/** Removes the newest history entry, which readline puts first, if it contains a credential. */
 export function forgetAuth(history: string[]): void {
   if (AUTH.test(history[0] ?? '') || looksSecret(history[0] ?? '')) history.shift()
 }
 
-/** Refuses any cluster but the one that answers first. */
+/** Returns a check that accepts only the cluster that responded first. */
 async function clusterCheck(credentials: Credentials): Promise<(address: Address) => Promise<void>> {
   const { requireSameCluster } = await import('@walrus-log/cluster/internal/net/calls/ask-cluster.js')
   const identity = new ClusterIdentity()
   return (address) => requireSameCluster(address, identity, undefined, credentials)
 }
 
-/** Lines as bytes, since a payload may hold what readline takes for the end of a line, and is checked by the node. */
+/** Splits the input into lines of bytes. Readline would also split at other line separators in a payload, and the node validates the encoding. */
 async function* linesOf(input: NodeJS.ReadableStream): AsyncGenerator<Buffer> {
   let begun = ''
   for await (const text of input.setEncoding('latin1') as AsyncIterable<string>) {

@@ -1,4 +1,4 @@
-// Runs a program as `npm start` does.
+// Runs a program the way `npm start` does.
 
 import { runCommand } from '../../../../scripts/run-command.mjs'
 

@@ -22,9 +22,9 @@ export interface CommandResult {
 
 export interface RunningCommand {
   child: ChildProcess
-  /** What has been written so far. */
+  /** The output so far. */
   output: { stdout: string; stderr: string }
-  /** Resolves when standard error has the text; rejects when the command ends without it. */
+  /** Resolves once standard error contains the text. Rejects if the command exits first. */
   told(text: string | RegExp): Promise<void>
   ended: Promise<CommandResult>
 }
@@ -32,14 +32,14 @@ export interface RunningCommand {
 export interface StartOptions {
   env?: NodeJS.ProcessEnv
   cwd?: string
-  /** Of another build. */
+  /** The entry point of a different build. */
   commandFile?: string | undefined
-  /** So many processes, each of which starts the next one and passes its signals on, stand before the command. */
+  /** The number of nested launcher processes around the command. Each forwards signals to its child. */
   launchersCount?: number
   atEnd?: AtEnd
 }
 
-/** Starts the command in a process group of its own. What it leaves running dies with the test. */
+/** Starts the command in its own process group, which is killed when the test ends. */
 export function startWalrus(commandArguments: string[], options: StartOptions = {}): RunningCommand {
   const { launchersCount = 0, cwd, atEnd = onTestFinished } = options
   const env = { ...process.env, WALRUS_DATA_DIR: undefined, DEBUG: undefined, ...options.env }
@@ -52,15 +52,15 @@ export function startWalrus(commandArguments: string[], options: StartOptions = 
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
     output.stderr += text
   })
-  // A command that ends early leaves its input unread; that shows in its exit code.
+  // A command that exits early does not read its input. Its exit code reveals that.
   child.stdin.on('error', () => {})
   const ended = once(child, 'close').then(([code]) => ({ code: code as number | null, ...output }))
-  // Until it is gone, it may make a file in a directory that is just being removed.
+  // Wait for the exit, or the command might create a file in a directory that is being removed.
   atEnd(async () => {
     try {
       process.kill(-child.pid!, 'SIGKILL')
     } catch {
-      // It has ended.
+      // It has already exited.
     }
     await ended
   })
@@ -78,14 +78,14 @@ export function startWalrus(commandArguments: string[], options: StartOptions = 
   }
 }
 
-/** Runs the command to its end, in a process of its own. */
+/** Runs the command to completion in a child process. */
 export async function walrusProcess(commandArguments: string[], input?: string | Uint8Array): Promise<CommandResult> {
   const { child, ended } = startWalrus(commandArguments)
   child.stdin!.end(input)
   return ended
 }
 
-/** Runs the command to its end: in this process, which takes a fifth of the time, unless it needs a standard input. */
+/** Runs the command to completion. Unless it needs standard input, it runs in this process, which is five times faster. */
 export function walrus(commandArguments: string[], input?: string | Uint8Array): Promise<CommandResult> {
   return input === undefined ? runHere(commandArguments) : walrusProcess(commandArguments, input)
 }

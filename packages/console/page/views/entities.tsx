@@ -24,7 +24,9 @@ export function RunReminder({
   reminder: Reminder
 }): JSX.Element {
   const run = async (): Promise<string> =>
-    (await call('runReminder', { topic, key, name })).isDue ? 'The reminder is due now.' : 'That reminder is gone.'
+    (await call('runReminder', { topic, key, name })).isDue
+      ? 'The reminder is due now.'
+      : 'That reminder no longer exists.'
   const effect = (
     <p>
       The handler{' '}
@@ -35,7 +37,7 @@ export function RunReminder({
       <strong>
         <Text text={key} />
       </strong>{' '}
-      runs now, or as soon as its application does.
+      runs now, or as soon as its application starts.
     </p>
   )
   return <Action label="Run now" title="Run this reminder now?" topic={topic} plan={() => ({ effect, run })} />

@@ -33,7 +33,7 @@ async function planReset(name: Name, given: string): Promise<Plan> {
   const { partitions, members } = await call('planReset', { ...name, to: position(given) })
   const moved = (sign: number): number =>
     partitions.reduce((sum, { from, to }) => sum + Math.max(sign * (to - (from ?? to)), 0), 0)
-  // The offsets that are shown, and not what `end` or a time would mean a moment later.
+  // Reset to the previewed offsets, because `end` or a time could resolve differently a moment later.
   const to = Object.fromEntries(partitions.map(({ partition, to }) => [partition, to]))
   const rows = partitions.map(({ partition, from, to, lag }) => [
     partition,

@@ -11,7 +11,7 @@ import { Tabs } from './topic.js'
 
 type Choice = Omit<InputOf<'redrive'>, 'limit'>
 
-/** Keeps the first view fast however many letters there are. An action counts all. */
+/** Keeps the first view fast however many letters there are. An action's preview counts all of them. */
 const EXAMINED_MAX = 20_000
 const ERRORS_SHOWN = 100
 
@@ -35,10 +35,10 @@ async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan
     effect: (
       <>
         {how === 'redrive' ? (
-          <p>{letters} will be delivered again, each only to the group that has failed it.</p>
+          <p>{letters} will be delivered again, each only to the group that failed it.</p>
         ) : (
           <p>
-            {letters} will never be delivered. The records stay in {choice.topic}, and no redrive takes them.
+            {letters} will never be delivered. The records stay in {choice.topic}, but cannot be redriven.
           </p>
         )}
         {chosen === 1 && first && (
@@ -56,7 +56,7 @@ async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan
         {errors.length > rows.length && <Note>And {counted(errors.length - rows.length, 'other error')}.</Note>}
       </>
     ),
-    // With `ends`, only the letters that were counted here.
+    // `ends` limits the action to the letters in the preview.
     run: async () =>
       how === 'redrive'
         ? `Redrove ${counted((await call('redrive', { ...choice, ends })).redriven, 'dead letter')}.`

@@ -1,4 +1,4 @@
-// The first view, and the lists of all topics and groups.
+// The overview, and the lists of all topics and groups.
 
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
@@ -99,7 +99,7 @@ function Filtered<Item>(props: {
               )}
               {covered < topics.length && (
                 <Note>
-                  Looked at {count(covered)} of {counted(topics.length, 'topic')} so far…
+                  Checked {count(covered)} of {counted(topics.length, 'topic')} so far…
                 </Note>
               )}
             </Card>

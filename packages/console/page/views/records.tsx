@@ -1,4 +1,4 @@
-// A topic's records: the newest, a live tail, a search, and one record by itself.
+// A topic's records: the newest, a live tail, a search, and a single record.
 
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
@@ -141,7 +141,7 @@ function Tail({ topic, partition }: { topic: string; partition: number | undefin
         <span>
           <span class={state.error ? 'dot live bad' : 'dot live good'} /> Live
           {state.skipped > 0 &&
-            `: records come faster than they can be shown, so ${count(state.skipped)} were left out`}
+            `: records arrive faster than they can be shown, so ${count(state.skipped)} were left out`}
         </span>
         <a class="button" href={href('topic', { topic, partition })}>
           Stop
@@ -162,7 +162,7 @@ const ENDS: Record<OutputOf<'search'>['end'], string> = {
   failed: 'Failed.',
 }
 
-/** `earlier`: what the parts of this search have found that are over. */
+/** `earlier` holds the results from before the user last clicked Continue. */
 function Search({ input }: { input: InputOf<'search'> }): JSX.Element {
   const [earlier, setEarlier] = useState<{ records: ShownRecord[]; covered?: OffsetRange[]; attempt: number }>({
     records: [],
@@ -175,7 +175,7 @@ function Search({ input }: { input: InputOf<'search'> }): JSX.Element {
   )
   const records = [...earlier.records, ...(value?.records ?? [])]
   const covered = value?.covered ?? earlier.covered ?? []
-  const goOn = (): void => setEarlier({ records, covered, attempt: earlier.attempt + 1 })
+  const resume = (): void => setEarlier({ records, covered, attempt: earlier.attempt + 1 })
   const ending = isRunning ? 'Searching…' : error ? ENDS.failed : ENDS[value?.end ?? 'cancelled']
   return (
     <>
@@ -192,7 +192,7 @@ function Search({ input }: { input: InputOf<'search'> }): JSX.Element {
           </button>
         )}
         {!isRunning && value?.end !== 'complete' && error?.code !== 'INVALID_ARGUMENT' && (
-          <button type="button" onClick={goOn}>
+          <button type="button" onClick={resume}>
             Continue
           </button>
         )}
@@ -202,7 +202,7 @@ function Search({ input }: { input: InputOf<'search'> }): JSX.Element {
       </div>
       <Failure error={error ?? (value?.error === undefined ? undefined : { message: value.error })} />
       {(records.length > 0 || (!isRunning && value !== undefined)) && (
-        <RecordTable topic={input.topic} records={records} empty="No record matches in what was searched." />
+        <RecordTable topic={input.topic} records={records} empty="None of the searched records match." />
       )}
       {covered.length > 0 && (
         <details>

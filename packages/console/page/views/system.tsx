@@ -125,10 +125,10 @@ export function ClusterView({ all }: Params): JSX.Element {
             partitions.map((each) => ({ ...each, name })),
           )
           const gone = cluster.nodes.filter(({ state }) => state === 'gone').map(({ id }) => id)
-          const isSound = ({ next, behind, replicas }: (typeof partitions)[number]): boolean =>
+          const isHealthy = ({ next, behind, replicas }: (typeof partitions)[number]): boolean =>
             next !== null && behind.length === 0 && !replicas.some((id) => gone.includes(id))
-          const unsound = partitions.filter((each) => !isSound(each))
-          const shown = [...unsound, ...partitions.filter(isSound)].slice(
+          const degraded = partitions.filter((each) => !isHealthy(each))
+          const shown = [...degraded, ...partitions.filter(isHealthy)].slice(
             0,
             all === undefined ? PARTITIONS_SHOWN : undefined,
           )
@@ -143,7 +143,7 @@ export function ClusterView({ all }: Params): JSX.Element {
                   ],
                   ['Majority', cluster.hasMajority ? 'yes' : 'no', !cluster.hasMajority && 'bad'],
                   ['Partitions', count(partitions.length)],
-                  ['Degraded', count(unsound.length), unsound.length > 0 && 'warning'],
+                  ['Degraded', count(degraded.length), degraded.length > 0 && 'warning'],
                 ]}
               />
               <Card title="Nodes">

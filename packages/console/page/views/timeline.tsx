@@ -1,4 +1,4 @@
-// Everything that the log has of one key, the newest first.
+// The timeline of one key, newest first.
 
 import type { JSX } from 'preact'
 import type { Sighting } from '../../dist/index.js'
@@ -113,7 +113,7 @@ export function TimelineView({ key = '' }: Params): JSX.Element {
             <Entry key={index} sighting={sighting} name={key} />
           ))}
         </ol>
-        {timeline.length === 0 && !isRunning && <Note>No record in what was searched has exactly this key.</Note>}
+        {timeline.length === 0 && !isRunning && <Note>None of the searched records has exactly this key.</Note>}
         {omitted > 0 && <Note>{count(omitted)} older ones are left out. Search a topic for this key to see them.</Note>}
       </Card>
     </>

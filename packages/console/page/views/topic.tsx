@@ -1,4 +1,4 @@
-// A topic, with a tab for its records, for those that are scheduled, and for its details.
+// A topic, with tabs for its records, its scheduled records and its details.
 
 import type { JSX } from 'preact'
 import { Action } from '../actions.js'
@@ -10,7 +10,7 @@ import { Await, Card, Figures, Heading, Key, Preview, Table, Text, Time } from '
 import { href, type Params } from '../route.js'
 import { Records } from './records.js'
 
-/** A topic of entities or dead letters has a view of its own, which comes first. */
+/** An entity topic or a dead-letter topic has an extra tab, which comes first. */
 export function Tabs({ topic, current }: { topic: string; current: string }): JSX.Element {
   const kind = useLive().value?.topics.find(({ name }) => name === topic)?.kind ?? 'topic'
   const own = current === 'letters' ? 'dead letters' : current === 'entities' ? 'entities' : kind

@@ -1,4 +1,4 @@
-// A consumer that runs in the application for `walrus read --group`. It hands out offsets, and the command reads their records by itself.
+// A consumer that runs in the application for `walrus read --group`. It returns only offsets, and the command reads the records itself.
 
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
@@ -19,7 +19,7 @@ function consumerOf(id: string): Consumer<unknown> {
 }
 
 export const CONSUMER_OPERATIONS = {
-  /** Its progress is the consumer's id. The consumer lasts as long as this call, so it ends with the command. */
+  /** Reports the consumer's id as progress. The consumer stays open as long as this call, so it closes when the command exits. */
   holdConsumer: operation(
     FOR_COMMANDS,
     {
@@ -50,7 +50,7 @@ export const CONSUMER_OPERATIONS = {
       return null
     },
   ),
-  /** As `consumer.read`: the earlier ones count as handled. */
+  /** As with `consumer.read`, each call marks the previously returned records as handled. */
   nextOffsets: operation(FOR_COMMANDS, { id: text, max: whole }, async (_context, { id, max }) =>
     (await consumerOf(id).read(max)).map(({ partition, offset }) => ({ partition, offset })),
   ),

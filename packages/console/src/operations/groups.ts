@@ -7,7 +7,7 @@ import { holdsLetters, lettersOfGroup, type PendingLetters } from './letters.js'
 import { existingTopic, flag, operation, optionalText, optionalWhole, text, time, whole } from './operation.js'
 
 export interface ListedGroup extends GroupDescription {
-  /** Left out if there are none, or the caller may not read them. */
+  /** Omitted if there are none, or if the caller may not read them. */
   pendingDeadLetters?: PendingLetters[]
 }
 
@@ -79,7 +79,7 @@ async function withLetters(walrus: Walrus, groups: GroupDescription[], signal: A
   const count = async (topic: Topic<unknown>): Promise<void> => {
     if (await holdsLetters(topic, signal)) lists.set(topic.name, (await topic.deadLetters({ limit: 0, signal })).errors)
   }
-  // Another topic that is damaged, or closed to this token, is no reason to withhold the groups.
+  // An unrelated topic that is corrupt, or forbidden to this token, must not fail the listing.
   await forEachTopic(walrus, count, true)
   signal.throwIfAborted()
   return groups.map((group) => {

@@ -10,7 +10,7 @@ const CHOICE = {
   error: optionalText,
   pattern: optionalText,
   key: optionalText,
-  /** The topic in which the letters have failed. */
+  /** The topic in which the records originally failed. */
   source: optionalText,
   group: optionalText,
   partition: optionalWhole,
@@ -42,7 +42,7 @@ export const LETTER_OPERATIONS = {
   ),
 }
 
-/** No setting marks a topic of dead letters, so this looks at the first and the last record. Undefined if it has none yet. */
+/** No setting marks a dead-letter topic, so this inspects the first and last records. Undefined if the topic is empty. */
 export async function holdsLetters(topic: Topic<unknown>, signal?: AbortSignal): Promise<boolean | undefined> {
   if (topic.config.owner != null) return false
   const filled = topic.offsets().find(({ first, next }) => first < next)
@@ -56,7 +56,7 @@ export async function holdsLetters(topic: Topic<unknown>, signal?: AbortSignal):
   return false
 }
 
-/** The dead letters of a group that are neither redriven nor discarded, in one topic. */
+/** How many of a group's dead letters in one topic are neither redriven nor discarded. */
 export interface PendingLetters {
   topic: string
   count: number

@@ -1,5 +1,5 @@
-// What an operation is. The page and the commands run the same ones: in their own process, or in the application's through its console.
-// Input and output are plain JSON.
+// Defines operations. The page and the commands run the same operations, either in their own process or in the application through its
+// console. Input and output are plain JSON.
 
 import type { Topic, Walrus } from '@walrus-log/actors'
 import { checkOptions, isWalrusError, WalrusError } from '@walrus-log/core'
@@ -8,21 +8,21 @@ import * as z from '../schema.js'
 export interface Context {
   walrus: Walrus
   signal: AbortSignal
-  /** Tells the caller of a long operation how far it has come. Unless `isKept`, a value may be dropped for a later one. */
+  /** Reports the progress of a long operation. Unless `isKept` is set, throttling may drop the value. */
   progress(value: unknown, isKept?: boolean): void
 }
 
 export interface Traits {
-  /** It changes the log. A read-only console refuses it. */
+  /** The operation changes the log, so a read-only console rejects it. */
   isAction?: true
-  /** The process that writes the log knows more: members, threads and actors. */
+  /** Best run in the writing process, which also knows the members, threads and actors. */
   prefersWriter?: true
-  /** The page's token is not enough for it. */
+  /** Requires the commands' token. The page's token is rejected. */
   isForCommands?: true
 }
 
 export interface Operation<Input = unknown, Output = unknown> extends Traits {
-  /** Checks the input first. */
+  /** Validates the input first. */
   run(context: Context, input: Input): Promise<Output>
 }
 
@@ -50,13 +50,13 @@ export const wholeUpTo = (most: number, otherwise: number) => z.int().min(0).max
 
 const ISO_TIME = /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d))?$/
 
-/** `new Date` takes 31 February for a day in March, and reads other forms in this process's time zone. */
+/** `new Date` rolls 31 February over into March, and parses other formats in this process's time zone. */
 function isTime(given: string): boolean {
   const day = ISO_TIME.exec(given)?.[1]
   return day !== undefined && !Number.isNaN(Date.parse(given)) && new Date(day).toJSON()?.startsWith(day) === true
 }
 
-/** JSON has no dates, so a time travels as its ISO text. */
+/** JSON has no dates, so a time is sent as an ISO string. */
 export const time = z
   .string()
   .refine(isTime)
@@ -64,7 +64,7 @@ export const time = z
 
 const NAMES_SHOWN_MAX = 50
 
-/** A topic that must be there already. The error lists those that are. */
+/** Opens an existing topic. If it is missing, the error lists the available topics. */
 export async function existingTopic(walrus: Walrus, name: string): Promise<Topic<unknown>> {
   try {
     return await walrus.topic<unknown>(name, { create: false })

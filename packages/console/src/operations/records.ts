@@ -1,4 +1,4 @@
-// Operations on records: browsing, searching, and those that are scheduled.
+// Operations that browse and search records, and manage scheduled records.
 
 import type { LogRecord, Topic } from '@walrus-log/actors'
 import { toBase64, WalrusError } from '@walrus-log/core'

@@ -1,7 +1,7 @@
-// What the console knows of all topics. Each request brings a bounded number of them up to date, so its cost does not grow with the log,
+// The console's cached summary of all topics. Each request refreshes a bounded number of topics, so its cost does not grow with the log,
 // and nothing runs while no page is open.
 //
-// Invariant: `#entries` has the topics of the last listing. One without `sampledMs` was never looked at.
+// Invariant: `#entries` holds the topics of the last listing. An entry without `sampledMs` has never been sampled.
 
 import type { DeadLetterError, GroupDescription, StoreStats, Topic, TopicConfig, Walrus } from '@walrus-log/actors'
 import { REDRIVE_GROUP, systemErrorCode } from '@walrus-log/core'
@@ -11,16 +11,16 @@ import { holdsLetters } from './letters.js'
 export interface Overview {
   timeMs: number
   topics: TopicSummary[]
-  /** How many of them were looked at so far. */
+  /** How many topics have been sampled so far. */
   covered: number
-  /** Of the process that writes, if the log has an object store. */
+  /** The writing process's store statistics, if the log has an object store. */
   store?: StoreStats | undefined
 }
 
 export interface TopicSummary extends Pick<TopicConfig, 'name' | 'partitions' | 'codec'> {
   kind: 'topic' | 'entities' | 'dead letters'
   records?: number
-  /** Records per second between the last two looks. */
+  /** Records per second between the last two samples. */
   rate?: number | undefined
   groups?: GroupSummary[]
   letters?: { pending: number; isComplete: boolean; errors: DeadLetterError[] }
@@ -30,7 +30,7 @@ export interface TopicSummary extends Pick<TopicConfig, 'name' | 'partitions' | 
     overdue: number
     example?: { key: string; name: string; error?: string }
   }
-  /** Why the last look has failed. */
+  /** Why the last sample failed. */
   error?: string | undefined
 }
 
@@ -47,25 +47,25 @@ interface Entry {
   summary: TopicSummary
   topic?: Topic<unknown>
   sampledMs?: number
-  /** The sum of the partitions' ends, and of each group's handled records, at that time. */
+  /** At `sampledMs`: the sum of the partitions' end offsets (key null), and each group's handled records. */
   counts: Map<string | null, number>
   holdsLetters?: boolean | undefined
-  /** What the letters were last counted for. */
+  /** The topic's state when its dead letters were last counted. */
   lettersState?: string
-  /** Reminders and letters are not counted again before. */
+  /** The earliest time at which reminders and dead letters are recounted. */
   countAfterMs: number
 }
 
-/** A request is answered after this time with what is known by then. */
+/** After this time, a request returns the data gathered so far. */
 const ANSWER_MS = 100
-/** Several pages share a round. */
+/** The minimum pause between rounds, so that several pages share one round. */
 const ROUND_MS = 1500
 const LISTING_MS = 5000
-/** A round has so many of the topics that matter most, and so many of the others in turn. */
+/** Each round samples this many of the highest-priority topics, and this many of the others in rotation. */
 const BUSY_TOPICS = 30
 const OTHER_TOPICS = 30
-const LOOKS_AT_ONCE = 8
-/** Counting reads a whole topic, so it takes at most one part in this many of the time. */
+const SAMPLES_AT_ONCE = 8
+/** Counting reads a whole topic, so it is followed by a pause this many times as long. */
 const COUNT_PAUSE_FACTOR = 50
 const LETTERS_EXAMINED_MAX = 2000
 const ERRORS_SHOWN = 20
@@ -89,11 +89,11 @@ export class Survey {
     return surveys.get(walrus)!
   }
 
-  /** `changed`: an action has just changed that topic, so it is counted again first. */
+  /** `changed` names a topic that an action has just changed. It is recounted first. */
   async overview(changed?: string): Promise<Overview> {
     await this.#list()
     const entry = this.#entries.get(changed ?? '')
-    if (entry !== undefined) await this.#look(Object.assign(entry, { countAfterMs: 0 }))
+    if (entry !== undefined) await this.#sample(Object.assign(entry, { countAfterMs: 0 }))
     if (this.#round === undefined && performance.now() - this.#roundEndedMs >= ROUND_MS) this.#round = this.#runRound()
     let timer: NodeJS.Timeout | undefined
     await Promise.race([this.#round, new Promise((resolve) => (timer = setTimeout(resolve, ANSWER_MS)))])
@@ -133,16 +133,16 @@ export class Survey {
       .sort((one, other) => weightOf(other) - weightOf(one))
     const queue = [...busy, ...fresh, ...others.slice(0, OTHER_TOPICS)].values()
     const work = async (): Promise<void> => {
-      for (const entry of queue) await this.#look(entry)
+      for (const entry of queue) await this.#sample(entry)
     }
     this.#store = (await this.#walrus.publishedStats().catch(() => undefined))?.store
-    await Promise.all(Array.from({ length: LOOKS_AT_ONCE }, work))
+    await Promise.all(Array.from({ length: SAMPLES_AT_ONCE }, work))
     this.#round = undefined
     this.#roundEndedMs = performance.now()
   }
 
   /** Never rejects. */
-  async #look(entry: Entry): Promise<void> {
+  async #sample(entry: Entry): Promise<void> {
     const { summary } = entry
     try {
       entry.topic ??= await this.#walrus.topic<unknown>(summary.name, { create: false })
@@ -200,7 +200,7 @@ export class Survey {
       }
     } else if (lettersState !== entry.lettersState) {
       const { pending, isComplete, errors } = await topic.deadLetters({ limit: 0, examineMax: LETTERS_EXAMINED_MAX })
-      // Without this, a topic whose letters are all done with would lose its place in the diagram.
+      // Keep the earlier errors, so that a topic with no pending letters stays connected in the diagram.
       const earlier = errors.length > 0 ? [] : (summary.letters?.errors ?? []).map((error) => ({ ...error, count: 0 }))
       summary.letters = { pending, isComplete, errors: [...errors.slice(0, ERRORS_SHOWN), ...earlier] }
       entry.lettersState = lettersState
@@ -211,7 +211,7 @@ export class Survey {
 
 function weightOf({ summary: { name, kind, groups = [], rate = 0, letters, reminders, error } }: Entry): number {
   const isTroubled = error !== undefined || letters?.pending || reminders?.failing || groups.some(({ lag }) => lag > 0)
-  // Before the first look, only its name can suggest a topic of dead letters.
+  // Before the first sample, only the name can suggest a dead-letter topic.
   const mayMatter = kind !== 'topic' || /dead|dlq|fail/i.test(name)
   return (isTroubled ? 8 : 0) + (rate > 0 ? 4 : 0) + (mayMatter ? 2 : 0) + (groups.length > 0 ? 1 : 0)
 }

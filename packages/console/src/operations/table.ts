@@ -42,13 +42,13 @@ export type OperationName = keyof typeof OPERATIONS
 export type InputOf<Name extends OperationName> = Parameters<(typeof OPERATIONS)[Name]['run']>[1]
 export type OutputOf<Name extends OperationName> = Awaited<ReturnType<(typeof OPERATIONS)[Name]['run']>>
 
-/** What the caller of an operation gives beside its input. */
+/** The arguments of an operation other than its input. */
 export interface Call {
   signal: AbortSignal
   progress: Context['progress']
 }
 
-/** Runs an operation, wherever that has to be done. */
+/** Runs an operation, in this process or another. */
 export type Perform = (name: OperationName, input: unknown, call: Call) => Promise<unknown>
 
 export function operationOf(name: string): Operation {
@@ -69,7 +69,7 @@ type ListedActor = Pick<
   depth: number
 }
 
-/** Parents first. Of a shard's thousands of entities only the first are listed. */
+/** Lists parents first, with only the children that have the fullest mailboxes, since a shard can have thousands of entities. */
 function* flatActors(actors: readonly ActorNode[], depth = 0): Generator<ListedActor> {
   for (const { path, name, thread, state, mailbox, handled, restarts, busyMs, children } of actors) {
     yield { path, name, thread, state, mailbox, handled, restarts, busyMs, depth }

@@ -1,4 +1,4 @@
-// Operations on topics. Those that change one are for the commands only.
+// Operations on topics. Only the commands may call those that change a topic.
 
 import type { AlterOptions, TopicConfig, TopicOptions, Walrus } from '@walrus-log/actors'
 import { checkName, isWalrusError, nameConflict, WalrusError } from '@walrus-log/core'
@@ -7,7 +7,7 @@ import * as z from '../schema.js'
 import { existingTopic, flag, operation, optionalWhole, text, time, whole } from './operation.js'
 
 const CHANGE = { isAction: true, isForCommands: true } as const
-/** The library checks them. */
+/** The library validates the settings. */
 const settings = <Options>() =>
   z.custom<Options>((value) => typeof value === 'object' && value !== null).describe('settings')
 
@@ -30,7 +30,7 @@ export const TOPIC_OPERATIONS = {
       throw new WalrusError('TOPIC_MISMATCH', message, { field: 'topic' })
     },
   ),
-  /** A retention's limits change one by one, and null removes one. */
+  /** Each retention limit is changed separately, and null removes a limit. */
   alterTopic: operation(CHANGE, { topic: text, settings: settings<SettingChanges>() }, async ({ walrus }, input) => {
     const topic = await existingTopic(walrus, input.topic)
     const before = topic.config
@@ -38,13 +38,13 @@ export const TOPIC_OPERATIONS = {
   }),
   deleteTopic: operation(CHANGE, { topic: text }, async ({ walrus }, { topic: name }) => {
     const names = (await walrus.topics().catch(() => [])).map((topic) => topic.name)
-    // A cluster's nodes may have no files of a topic with such a name, and then it cannot be opened.
+    // A topic with a conflicting name may have no files on a cluster's nodes, and then cannot be opened.
     const records =
       names.includes(name) && nameConflict(name, names) !== undefined ? null : await recordsOf(walrus, name)
     await walrus.deleteTopic(name)
     return { records }
   }),
-  /** The files are read by the process that runs it. Its progress is one of ingest's hooks, with the argument. */
+  /** The process that runs the operation reads the files. Each progress value is the argument of one of ingest's hooks. */
   ingest: operation(
     CHANGE,
     { options: settings<IngestOptions>() },
@@ -98,7 +98,7 @@ function changedSettings({ retention, localRetention, ...others }: SettingChange
   }
 }
 
-/** Null where damage keeps the topic from being opened, which is a reason to delete it. */
+/** Null if the topic is too corrupt to open, which must not prevent its deletion. */
 async function recordsOf(walrus: Walrus, name: string): Promise<number | null> {
   try {
     return (await (await existingTopic(walrus, name)).stats()).records
@@ -115,7 +115,7 @@ export function requireTrimPartition(
   if (typeof before !== 'number' || partition !== undefined || partitions === 1) return
   throw new WalrusError(
     'INVALID_ARGUMENT',
-    `topic ${name} has ${partitions} partitions with offsets of their own; say which one is to be trimmed before ${before}: --partition 0 to ${partitions - 1}`,
+    `topic ${name} has ${partitions} partitions, each with its own offsets; choose the one to trim before ${before} with --partition 0 to ${partitions - 1}`,
     { field: 'partition' },
   )
 }

@@ -14,16 +14,16 @@ export interface PageRequest {
 }
 
 export interface RecordPage {
-  /** The newest first. */
+  /** Newest first. */
   records: ShownRecord[]
-  /** By partition: where the page begins, and where it ends. */
+  /** By partition: the offsets at which the page begins and ends. */
   before: Record<string, number>
   after: Record<string, number>
-  /** How many offsets lie before the page, and after the request's `after`. */
+  /** The number of offsets between the request's `after` and the start of the page. */
   older: number
 }
 
-/** About what a page reads. Its first record may be larger. */
+/** The approximate read budget of a page. Its first record may exceed it. */
 const PAGE_BYTES = 8 * 1024 * 1024
 /** In a compacted topic most offsets have no record, so the steps grow. */
 const STEPS_MAX = 12
@@ -38,7 +38,7 @@ export async function readPage(topic: Topic<unknown>, request: PageRequest, sign
   const share = { records: Math.min(limit, Math.ceil((4 * limit) / filled)), bytes: PAGE_BYTES / filled }
   const tails: Tail[] = []
   for (const range of ranges) tails.push(await readTail(topic, range, share, signal))
-  // Only from the end of each partition's list, so that the next page leaves nothing out even if times are out of order.
+  // Always take from the end of a partition's list, so that the next page skips nothing even if timestamps are out of order.
   const page: RecordPage = { records: [], before: {}, after: {}, older: 0 }
   while (page.records.length < limit) {
     const [newest] = tails
@@ -48,7 +48,7 @@ export async function readPage(topic: Topic<unknown>, request: PageRequest, sign
     page.records.push(newest.records.pop()!)
     const range = ranges[tails.indexOf(newest)]
     if (newest.records.length > 0 || newest.readFrom <= range.from || page.records.length === limit) continue
-    // This partition may have more that are newer than the others' records.
+    // This partition may have more records that are newer than those of the other partitions.
     if (newest.bytes >= share.bytes) break
     const rest = { records: limit - page.records.length, bytes: share.bytes }
     Object.assign(newest, await readTail(topic, { ...range, to: newest.readFrom }, rest, signal))

@@ -1,4 +1,4 @@
-// Decides which records a search or `walrus read` wants. A filter is data: nothing in it is evaluated, or read as a regular expression.
+// Record filters for searches and `walrus read`. A filter is plain data, and is never evaluated or used as a regular expression.
 
 import { types } from 'node:util'
 import type { Batch, Codec, LogRecord } from '@walrus-log/actors'
@@ -6,15 +6,15 @@ import { shown, toUtf8, WalrusError } from '@walrus-log/core'
 import * as z from '../schema.js'
 import { attempt, showValue } from './shown.js'
 
-/** A record has to meet all conditions that are given. */
+/** A record must meet all of the given conditions. */
 export type RecordFilter = {
-  /** It has exactly this key. A key that is not text is written in hex, as in `0x00ff`. */
+  /** The record's exact key. Write a binary key in hex, as in `0x00ff`. */
   key?: string | undefined
-  /** Its key, its value or its headers contain this text. Case matters. */
+  /** Text that the record's key, value or headers must contain. Case-sensitive. */
   grep?: string | undefined
-  /** Conditions such as `customer.id=17`: that field of the value, written as text, is what follows the first `=`. */
+  /** Conditions such as `customer.id=17`. The value's field, formatted as text, must equal the text after the first `=`. */
   where?: readonly string[] | undefined
-  /** False leaves out the records that a redrive has appended. Default: true. */
+  /** Set to false to omit the records appended by a redrive. Default: true. */
   redriven?: boolean | undefined
 }
 
@@ -33,16 +33,16 @@ export interface Matcher {
 
 type Test = Matcher['matches']
 
-/** Text that msgpack stores in another form than it is shown in: numbers, dates, literals, bytes, and anything with JSON's punctuation. */
+/** Text whose msgpack encoding differs from its displayed form: numbers, dates, literals, bytes, and anything with JSON punctuation. */
 const NOT_AS_STORED = /["\\{}[\]]|^[\d\s.,:+eTZ-]+$|^(0x[\da-f]*|true|false|null|NaN)$/
 const HEX = /^0x([\da-f]{2})+$/i
 /** A number that a double may not hold exactly. */
 const LONG_NUMBER = /^-?\d[\d.]{15,}$/
 const JSON_STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
-/** How JSON may write a character that needs no escape. */
+/** The escapes that JSON allows for characters that need no escaping. */
 const JSON_ESCAPES = [Buffer.from('\\u'), Buffer.from('\\/')]
 
-/** Times may be out of order, as after a backfill, so no offset is certain to be the last one of a period. */
+/** Timestamps may be out of order, as after a backfill, so a period has no definite last offset. */
 export interface Period {
   fromMs?: number | undefined
   toMs?: number | undefined
@@ -54,7 +54,7 @@ export function matcherOf(
   codec: Codec,
 ): Matcher {
   const tests: Test[] = []
-  /** Of each list, a batch needs to have one. */
+  /** A batch can match only if it contains a needle from every list. */
   const needles: Buffer[][] = []
   if (fromMs !== undefined) tests.push(({ timestamp }) => timestamp >= fromMs)
   if (toMs !== undefined) tests.push(({ timestamp }) => timestamp < toMs)
@@ -95,7 +95,7 @@ export function matcherOf(
 const includes = (bytes: Uint8Array | null, needle: Buffer): boolean =>
   bytes !== null && bytes.length >= needle.length && Buffer.prototype.indexOf.call(bytes, needle) !== -1
 
-/** Python's JSON has `\u00fc` for `ü`, and PHP's `\/` for `/`. Undefined if there are no such escapes. */
+/** Undoes optional escapes: Python writes `\u00fc` for `ü`, and PHP writes `\/` for `/`. Undefined if there are none. */
 function unescaped(bytes: Uint8Array | null): string | undefined {
   if (!JSON_ESCAPES.some((start) => includes(bytes, start))) return undefined
   return toUtf8(bytes!).replace(/\\(?:u[\da-fA-F]{4}|[/\\])/g, (found) =>
@@ -115,7 +115,7 @@ function containing(text: string, mustDecode: boolean): Test {
     const isAsStored = decoded === undefined || /["\\]/.test(text)
     if (decoded?.includes(text) || (isAsStored && includes(bytes, needle))) return true
     const headers = attempt(() => record.headers)
-    // A batch is skipped if its bytes lack the text, so here too only text counts, and no numbers.
+    // Batches are skipped if their bytes lack the text, so for consistency numbers in headers never match.
     return headers != null && hasText(headers, text)
   }
 }
@@ -129,7 +129,7 @@ function hasText(value: unknown, text: string, depth = 0): boolean {
   return parts.some((part) => hasText(part, text, depth + 1))
 }
 
-/** A value that has such a field contains one of these. Undefined if that cannot be told without decoding it. */
+/** Byte sequences, one of which occurs in every matching value. Undefined if a match cannot be ruled out without decoding. */
 function tracesOf(wanted: string, codec: Codec): Buffer[] | undefined {
   const digits = /^(?:-?[1-9])(\d*[1-9])0*$/.exec(wanted)?.[1]
   const number = Number(wanted)
@@ -164,7 +164,7 @@ function having(path: string, wanted: string, codec: Codec, traces: Buffer[] | u
     if (bytes === null) return false
     if (traces?.some((trace) => includes(bytes, trace)) === false) return false
     const value = attempt(() => decode(record))
-    // The header of a CSV file may have dots in it.
+    // A CSV column name may contain dots.
     const direct = memberOf(value, path)
     const field = direct === undefined ? names.reduce(memberOf, value) : direct
     if (typeof field === 'number') return field === number || String(field) === wanted
@@ -175,7 +175,7 @@ function having(path: string, wanted: string, codec: Codec, traces: Buffer[] | u
 
 function memberOf(value: unknown, name: string): unknown {
   if (types.isMap(value)) return value.get(name)
-  // Not an array's length, which is not stored as a field, so that its batch might be skipped.
+  // Excludes an array's length. It is not stored as a field, so `mayMatch` could skip its batch.
   const isOwn = typeof value === 'object' && value !== null && Object.prototype.propertyIsEnumerable.call(value, name)
   return isOwn ? (value as Record<string, unknown>)[name] : undefined
 }

@@ -8,21 +8,21 @@ import { PREVIEW_LENGTH, type Shown, type ShownRecord, showStored, showValue } f
 
 /** Options of `findKey`. */
 export type FindOptions = {
-  /** The most records of each topic. The newest are returned. Default: 100. */
+  /** The maximum number of records per topic. The newest are returned. Default: 100. */
   limit?: number | undefined
-  /** Values are cut at this many characters. Default: 400. */
+  /** Values are truncated to this many characters. Default: 400. */
   lengthMax?: number | undefined
-  /** Called with the result so far, as the search goes on. */
+  /** Called with the result so far as the search progresses. */
   onProgress?: ((found: FoundKey) => void) | undefined
-  /** Ends the search, which resolves to what it has found. */
+  /** Cancels the search, which then resolves to its partial result. */
   signal?: AbortSignal | undefined
 }
 
-/** One thing that has happened to a key, or is going to. */
+/** One entry in a key's timeline, past or future. */
 export type Sighting = {
-  /** When, in milliseconds since 1970. */
+  /** The time, in milliseconds since 1970. */
   timeMs: number
-  /** The topic that has it. */
+  /** The topic in which it was found. */
   topic: string
 } & (RecordSighting | LetterSighting | ReminderSighting | ScheduledSighting)
 
@@ -31,32 +31,32 @@ interface RecordSighting {
   kind: 'record' | 'event'
   /** The record. */
   record: ShownRecord
-  /** The groups whose cursors have not passed it. `each` may have handled it ahead of its cursor. */
+  /** The groups whose cursors have not passed the record. A consumer that uses `each` may already have handled it. */
   waitingFor: string[]
 }
 
 interface LetterSighting {
-  /** A record that a group has given up on. */
+  /** A record that a group has failed to handle. */
   kind: 'dead letter'
-  /** Its `deadLetter` says why. */
+  /** The dead letter. Its `deadLetter` property has the error. */
   record: ShownRecord
   /** False once it is redriven or discarded. */
   isPending: boolean
 }
 
 interface ReminderSighting {
-  /** At its next try. */
+  /** A reminder, placed at the time of its next attempt. */
   kind: 'reminder'
   /** The reminder. */
   reminder: ShownReminder
 }
 
 interface ScheduledSighting {
-  /** A record that is not appended yet, at its due time. */
+  /** A scheduled record, placed at its due time. */
   kind: 'scheduled'
-  /** For `topic.unschedule`. */
+  /** The id to pass to `topic.unschedule`. */
   id: string
-  /** Its value. */
+  /** The record's value. */
   value: Shown | null
 }
 
@@ -68,9 +68,9 @@ export type ShownReminder = Omit<PendingReminder, 'args'> & {
 
 /** A state or an event as plain data. */
 export interface ShownVersion {
-  /** Its offset in the topic of the states or of the events. */
+  /** The offset in the states topic or the events topic. */
   offset: number
-  /** When it was written. */
+  /** When it was written, in milliseconds since 1970. */
   timestamp: number
   /** The version of the definition that wrote it. */
   version: number
@@ -80,37 +80,37 @@ export interface ShownVersion {
 
 /** A `StoredEntity` as plain data. */
 export interface ShownEntity {
-  /** The topic of its type. */
+  /** The topic of the entity type. */
   topic: string
-  /** Its key. */
+  /** The entity's key. */
   key: string
-  /** The partition of that key. */
+  /** The key's partition. */
   partition: number
   /** The newest stored state, if there is one. */
   state: ShownVersion | null
   /** How many events follow that state. */
   eventsAfterState: number
-  /** The last 100 of them. */
+  /** The last 100 of those events. */
   events: ShownVersion[]
-  /** In the order in which they are due. */
+  /** The pending reminders, earliest first. */
   reminders: ShownReminder[]
 }
 
-/** What the log has of one key. */
+/** Everything that the log contains for one key. */
 export interface FoundKey {
   /** The key. */
   key: string
-  /** In time order. */
+  /** The key's records, dead letters, reminders and scheduled records, in time order. */
   timeline: Sighting[]
   /** The entities that have this key. */
   entities: ShownEntity[]
   /** How many topics there are to search. */
   topics: number
-  /** How many of them were searched completely. */
+  /** How many topics were searched completely. */
   topicsSearched: number
   /** How many records were searched. */
   recordsSearched: number
-  /** Older records that were found, and left out because of `limit`. */
+  /** How many older records were found, but omitted because of `limit`. */
   omitted: number
   /** The topics that could not be searched completely, and why. */
   failures: Failure[]
@@ -134,7 +134,7 @@ const findOptions = z.strictObject({
 
 const EVENTS_MAX = 100
 
-/** The three other topics of an entity type are parts of its entities. */
+/** Whether this is one of an entity type's three auxiliary topics, which are not shown separately. */
 export const isOwnPart = ({ owner }: TopicConfig): boolean =>
   owner === 'states' || owner === 'answers' || owner === 'inbox'
 

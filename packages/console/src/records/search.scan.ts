@@ -4,7 +4,7 @@ import type { Batch, Codec, ScanMap } from '@walrus-log/actors'
 import { matcherOf, type Period, type RecordFilter } from './filter.js'
 import { type ShownRecord, showRecord } from './shown.js'
 
-/** Some offsets of one partition. */
+/** A range of offsets in one partition. */
 export interface OffsetRange {
   /** The partition's number, starting at 0. */
   partition: number
@@ -18,16 +18,16 @@ export interface SliceArgs {
   filter: RecordFilter & Period
   codec: Codec
   limit: number
-  /** A slice is read to its end, and only its last matches are kept. Otherwise it ends at `limit`. */
+  /** If set, a slice is read to its end and only its last matches are kept. Otherwise reading stops at `limit`. */
   keepsNewest: boolean
   lengthMax: number
-  /** What an earlier search has covered, in order. */
+  /** The ranges covered by an earlier search, in order. */
   skip: readonly OffsetRange[]
 }
 
 export interface SlicePart {
   covered: OffsetRange
-  /** Offsets that the log has lost. */
+  /** The number of offsets whose records were lost. */
   lost: number
   matches: number
   records: ShownRecord[]
@@ -39,7 +39,7 @@ const searchSlice: ScanMap<unknown, SlicePart> = (batches, { partition, from, to
   const skipped = skip.filter((range) => range.partition === partition && range.from < to && range.to > from)
   if (skipped.some((range) => range.from <= from && range.to >= to)) return part
   const matcher = matcherOf(filter, codec)
-  /** Copies of the last batches that have matches. Showing every match of a busy key would take longer than the search. */
+  /** Copies of the last matching batches. Formatting every match of a busy key would take longer than the search. */
   const kept: { batch: Batch<unknown>; offsets: number[] }[] = []
   let keptMatches = 0
   for (const batch of batches) {

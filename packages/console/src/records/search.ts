@@ -1,4 +1,4 @@
-// Searches a topic on the threads of `walrus.scan`. However it ends, the result says which offsets it has covered.
+// Searches a topic on the threads of `walrus.scan`. The result always reports the offsets covered, even if the search ends early.
 
 import type { ConsumeTo, Topic, Walrus } from '@walrus-log/actors'
 import { checkOptions, isAbortSignal, isDate } from '@walrus-log/core'
@@ -13,41 +13,41 @@ export type { OffsetRange }
 export type SearchOptions = RecordFilter & {
   /** The partition. Default: all partitions. */
   partition?: number | undefined
-  /** Only the records from this offset on in each partition, or those of this time or later. */
+  /** Only the records at or after this offset in each partition, or at or after this time. */
   from?: ConsumeTo | undefined
   /** Only the records before this offset in each partition, or those before this time. With a time, the topic is searched to its end. */
   to?: ConsumeTo | undefined
-  /** Ends once it has this many matches. It may return some more. Default: 100. */
+  /** Stops after this many matches. The result may contain a few more. Default: 100. */
   limit?: number | undefined
   /** Searches to the end, and returns the newest matches up to `limit`. Default: false. */
   newest?: boolean | undefined
-  /** Values are cut at this many characters. Default: 400. */
+  /** Values are truncated to this many characters. Default: 400. */
   lengthMax?: number | undefined
   /** The `covered` of an earlier result, to continue that search. */
   covered?: readonly OffsetRange[] | undefined
-  /** Called with the result so far, whenever a thread has finished some megabytes. */
+  /** Called with the result so far each time a thread has searched a few megabytes. */
   onProgress?: ((result: SearchResult) => void) | undefined
-  /** Ends the search, which resolves to what it has found. */
+  /** Cancels the search, which then resolves to its partial result. */
   signal?: AbortSignal | undefined
 }
 
-/** What a search has found, and where it has looked. */
+/** The matches of a search, and the offsets that it covered. */
 export interface SearchResult {
-  /** The matches, in the order of their times. */
+  /** The matches, in timestamp order. */
   records: ShownRecord[]
-  /** How many matches there were. With `newest` they may be more than `records`. */
+  /** The number of matches. With `newest`, it can exceed the length of `records`. */
   matches: number
-  /** The offsets that were searched, together with the option `covered`. */
+  /** The offsets that were searched, including those of the option `covered`. */
   covered: OffsetRange[]
-  /** How many offsets these are. */
+  /** The number of offsets searched. */
   searched: number
-  /** How many there are to search. */
+  /** The total number of offsets to search. */
   total: number
   /** How many of the searched offsets have lost their records to damage. */
   lost: number
-  /** Why it has ended. Only `'complete'` means that there are no other matches. */
+  /** Why the search ended. Only `'complete'` means that there are no other matches. */
   end: 'running' | 'complete' | 'limit' | 'cancelled' | 'failed'
-  /** With `'failed'`: why. */
+  /** The error's message, if `end` is `'failed'`. */
   error?: string
 }
 
@@ -156,9 +156,9 @@ export async function searchTopic(
 export const byTime = (one: ShownRecord, other: ShownRecord): number =>
   one.timestamp - other.timestamp || one.partition - other.partition || one.offset - other.offset
 
-/** Where the partitions begin and end, also if another process writes them. */
+/** The current offset range of each partition, even if another process is writing. */
 export async function currentOffsets(topic: Topic<unknown>, partition?: number): Promise<OffsetRange[]> {
-  // A read catches up with the writer, and refuses a partition that the topic does not have.
+  // A read catches up with the writer, and rejects an unknown partition.
   await topic.read({ from: 'end', partition }).next()
   return topic
     .offsets()

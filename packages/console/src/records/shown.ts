@@ -1,4 +1,4 @@
-// Turns records and values into plain data for the page and the commands. Nothing is rounded, and what is cut says so.
+// Converts records and values to plain data for the page and the commands. Numbers are never rounded, and truncation is flagged.
 
 import { isUtf8 } from 'node:buffer'
 import { types } from 'node:util'
@@ -8,13 +8,13 @@ import { isError, toUtf8 } from '@walrus-log/core'
 /** A key, a value or headers, as text. */
 export interface Shown {
   /**
-   * `'json'`: as it is stored. `'msgpack'`: like JSON, but with `0x…` for bytes, `Date(…)`, and any value as the key of a map. `'hex'`: bytes
-   * that are not text, or cannot be decoded.
+   * `'json'`: as stored. `'msgpack'`: like JSON, but with `0x…` for bytes, `Date(…)`, and map keys of any type. `'hex'`: bytes that are not
+   * text or cannot be decoded.
    */
   form: 'text' | 'json' | 'msgpack' | 'hex'
   /** The content in that form. */
   text: string
-  /** Set if `text` is only the beginning. */
+  /** Set if `text` is truncated. */
   isCut?: true
 }
 
@@ -22,27 +22,27 @@ export interface Shown {
 export interface ShownRecord {
   /** The record's partition. */
   partition: number
-  /** Its position there. */
+  /** The record's offset. */
   offset: number
   /** Milliseconds since 1970. */
   timestamp: number
-  /** Null if it has none. */
+  /** Null if the record has no key. */
   key: Shown | null
-  /** Null if it has none. */
+  /** Null if the record has no headers. */
   headers: Shown | null
-  /** Null if it has none. */
+  /** Null if the record has no value. */
   value: Shown | null
   /** The size of the value in bytes. */
   bytes: number
-  /** Set if it is a dead letter. */
+  /** Set if the record is a dead letter. */
   deadLetter?: DeadLetter
-  /** Set if it is a dead letter that was redriven. Only the group named here receives it. */
+  /** Set if the record is a redriven dead letter. Only the group named here receives it. */
   redriven?: DeadLetter
 }
 
-/** Characters of a value in a list. */
+/** The maximum length of a value in a list, in characters. */
 export const PREVIEW_LENGTH = 400
-/** Characters of a value that is shown by itself. A page that lays out much more stops responding. */
+/** The maximum length of a value shown on its own. Much longer text freezes the page. */
 export const DETAIL_LENGTH = 100_000
 /** A preview does not decode a larger msgpack value, because a list would block its thread for seconds. */
 const PREVIEW_DECODE_BYTES = 256 * 1024
@@ -67,7 +67,7 @@ export function showRecord(record: LogRecord<unknown>, codec: Codec, lengthMax =
   }
 }
 
-/** Any producer can write such a header, so each part is made what it should be. */
+/** Any producer can write this header, so each field is coerced to its expected type. */
 function letterIn(header: unknown): DeadLetter | undefined {
   const letter = header as Partial<DeadLetter> | null | undefined
   if (typeof letter?.topic !== 'string' || typeof letter.group !== 'string') return undefined
@@ -99,7 +99,7 @@ export function showStored(
 
 export function showBytes(bytes: Uint8Array, lengthMax = PREVIEW_LENGTH, codec: Codec = 'bytes'): Shown {
   let end = Math.min(bytes.length, lengthMax)
-  // Not within a character.
+  // Do not split a UTF-8 sequence.
   for (let back = 0; back < 3 && end < bytes.length && (bytes[end] & 0xc0) === 0x80; back++) end--
   const head = bytes.subarray(0, end)
   const text = isUtf8(head) ? toUtf8(head) : undefined
@@ -115,7 +115,7 @@ function showHex(bytes: Uint8Array, lengthMax: number): Shown {
 const hexOf = ({ buffer, byteOffset, byteLength }: ArrayBufferView): string =>
   Buffer.from(buffer, byteOffset, byteLength).toString('hex')
 
-/** A decoded value. The work ends at `lengthMax`, however large the value is. */
+/** Formats a decoded value. It stops at `lengthMax`, so the cost does not depend on the value's size. */
 export function showValue(value: unknown, lengthMax = PREVIEW_LENGTH): Shown {
   let text = ''
   const ancestors = new Set<unknown>()
@@ -151,7 +151,7 @@ export function showValue(value: unknown, lengthMax = PREVIEW_LENGTH): Shown {
     : { form: 'msgpack', text }
 }
 
-/** Undefined for what has members. */
+/** Undefined for a container, such as an array or an object. */
 function scalarText(value: unknown, lengthMax: number): string | undefined {
   if (typeof value === 'string') return JSON.stringify(value.slice(0, lengthMax))
   if (typeof value !== 'object' || value === null) return Object.is(value, -0) ? '-0' : String(value)

@@ -1,4 +1,4 @@
-// The console as a part of an application's own HTTP server.
+// Mounts the console in an application's own HTTP server.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Walrus } from '@walrus-log/actors'
@@ -8,11 +8,11 @@ import { isKnownHost, Responder, refuse, UNKNOWN_HOST } from './respond.js'
 /** Options of `consoleHandler`. `Request` and `Response` are your framework's. */
 export type ConsoleHandlerOptions<Request = IncomingMessage, Response = ServerResponse> = {
   /**
-   * Called for every request. Only `true` admits it, or `'readOnly'` without the actions. Otherwise the answer is 403, unless the function
-   * has sent one itself, such as a redirect to a login.
+   * Called for every request. Return `true` to admit it, or `'readOnly'` to admit it without actions. Any other result causes a 403, unless
+   * the function has sent its own response, such as a redirect to a login page.
    */
   authorize: (request: Request, response: Response) => Verdict | Promise<Verdict>
-  /** Removes every action. Default: false. */
+  /** Disables all actions. Default: false. */
   readOnly?: boolean | undefined
   /** If given, requests for any other host name are refused. IP addresses and `localhost` are always allowed. */
   allowedHosts?: readonly string[] | undefined
@@ -32,7 +32,7 @@ interface Wrapped<Raw> {
   hijack?(): void
 }
 
-/** See `consoleHandler`, which has checked the options. */
+/** Implements `consoleHandler`, which has already checked the options. */
 export function handlerOf<Request extends object, Response extends object>(
   walrus: Walrus,
   { authorize, readOnly = false, allowedHosts, title }: ConsoleHandlerOptions<Request, Response>,
@@ -48,8 +48,8 @@ export function handlerOf<Request extends object, Response extends object>(
     try {
       verdict = isWelcome && (await authorize(given as Request, givenResponse as Response))
     } catch (error) {
-      // Its message is not for a visitor who may be a stranger.
-      process.emitWarning(`the console's authorize has failed: ${String(error)}`, { code: 'WALRUS_CONSOLE' })
+      // The error's message must not reach an unauthenticated visitor.
+      process.emitWarning(`the console's authorize function threw: ${String(error)}`, { code: 'WALRUS_CONSOLE' })
     }
     if (response.headersSent) return
     reply.hijack?.()

@@ -1,22 +1,22 @@
-// Apart from listen.ts, whose declarations name types that are not published.
+// Separate from listen.ts, whose declarations refer to unpublished types.
 
 /** Options of `listenConsole`. */
 export type ConsoleOptions = {
   /** Default: any free port. */
   port?: number | undefined
-  /** The address to bind. There is no TLS, so prefer a tunnel to another address. Default: `'127.0.0.1'`. */
+  /** The address to bind. There is no TLS, so use a tunnel for remote access. Default: `'127.0.0.1'`. */
   host?: string | undefined
-  /** Removes every action, for commands too. Default: false. */
+  /** Disables all actions, including those of commands. Default: false. */
   readOnly?: boolean | undefined
-  /** Host names that requests may have, beside IP addresses and `localhost`. */
+  /** Host names to accept in addition to IP addresses and `localhost`. */
   allowedHosts?: readonly string[] | undefined
   /** Shown at the top of the page. Default: the log's directory. */
   title?: string | undefined
 }
 
-/** A console that listens. It keeps the process alive until it is closed. */
+/** A listening console. It keeps the process alive until it is closed. */
 export interface ConsoleServer {
-  /** The page. The URL has the token, so treat it as a password. */
+  /** The page's URL. It contains the token, so treat it as a password. */
   readonly url: string
   /** The port that it listens on. */
   readonly port: number

@@ -1,4 +1,4 @@
-// The console on a port of its own. It has two tokens: one in the page's URL, and one that commands find in the log's directory.
+// Serves the console on its own port. It has two tokens: one in the page's URL, and one that commands read from the log's directory.
 
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
@@ -20,7 +20,7 @@ const consoleOptions = z.strictObject({
   host: z.string().min(1).default('127.0.0.1').describe('an address'),
 })
 
-/** How often the console looks whether its log is closed. */
+/** How often the console checks whether its log has been closed. */
 const WATCH_MS = 250
 
 export async function listenConsole(walrus: Walrus, options: ConsoleOptions = {}): Promise<ConsoleServer> {
@@ -60,7 +60,7 @@ export async function listenConsole(walrus: Walrus, options: ConsoleOptions = {}
   return { ...server, close, [Symbol.asyncDispose]: close }
 }
 
-/** Also for `walrus console`, which decides for each operation where it runs. */
+/** Also used by `walrus console`, which decides where each operation runs. */
 export async function serveConsole(
   perform: Perform,
   options: ConsoleOptions,
@@ -75,7 +75,7 @@ export async function serveConsole(
       (token) => given.length === token.length && timingSafeEqual(given, Buffer.from(token)),
     )
     if (!isPage && !isCommand)
-      return refuse(response, 401, 'Open the whole URL that the console has printed. Its token changes at each start.')
+      return refuse(response, 401, 'Open the full URL that the console printed. Its token changes at each start.')
     void responder.respond(request, response, { isReadOnly: readOnly, isCommand })
   })
   try {
@@ -84,7 +84,7 @@ export async function serveConsole(
     const message = `the console cannot listen on port ${port} of ${host} (${(cause as Error).message}); choose another port or address`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'port', cause })
   }
-  // A connection that cannot be accepted, for want of a descriptor, must not end the application.
+  // A failed accept, as when file descriptors run out, must not crash the application.
   server.on('error', () => {})
   const bound = server.address() as AddressInfo
   const address = { '0.0.0.0': '127.0.0.1', '::': '::1' }[bound.address] ?? bound.address

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline'
 import { decodeError, inOrder, LOCK_FILE, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import type { Call } from '../operations/table.js'
 
-/** No topic's name begins with a dot. */
+/** Topic names cannot begin with a dot, so this name is free. */
 const NOTE_FILE = '.console'
 const NOTE_BYTES_MAX = 4096
 
@@ -16,15 +16,15 @@ export interface ConsoleNote {
   pid: number
   url: string
   readOnly: boolean
-  /** The inode of the lock file. A copy of the directory has another, and must not take the note for its own. */
+  /** The inode of the lock file. It differs in a copy of the directory, where the note is therefore ignored. */
   lock: string
 }
 
-/** The consoles of this thread with their notes' files, the oldest first. */
+/** This thread's consoles and their note files, oldest first. */
 const live = new Map<ConsoleNote, string>()
 const oneByOne = inOrder()
 
-/** Resolves to what removes the note. A cluster's log has no directory, and needs none. */
+/** Writes the note, and resolves to a function that removes it. A cluster client has no directory, and needs no note. */
 export async function announce(directory: string, url: string, readOnly: boolean): Promise<() => Promise<void>> {
   const lock = await lockOf(directory)
   if (lock === undefined) return async () => {}
@@ -40,12 +40,12 @@ export async function announce(directory: string, url: string, readOnly: boolean
   return () =>
     oneByOne(async () => {
       live.delete(note)
-      // The next application may have replaced it.
+      // Another application may have replaced the note.
       if ((await readNote(directory))?.url === url) await updateNote(file).catch(() => {})
     })
 }
 
-/** Of several consoles the newest gets the commands, but a read-only one never takes them from one that can run them. */
+/** Commands go to the newest console, but a writable console takes precedence over a read-only one. */
 async function updateNote(file: string): Promise<void> {
   const notes = [...live.keys()].filter((note) => live.get(note) === file)
   const note = notes.findLast(({ readOnly }) => !readOnly) ?? notes.at(-1)
@@ -55,7 +55,7 @@ async function updateNote(file: string): Promise<void> {
   await rename(`${file}.tmp`, file)
 }
 
-/** Tells a log's directory from its copies and restores. */
+/** Distinguishes a log's directory from its copies and restores. */
 export const lockOf = (directory: string): Promise<string | undefined> =>
   stat(path.join(directory, LOCK_FILE), { bigint: true }).then(
     ({ ino }) => String(ino),
@@ -74,7 +74,7 @@ export async function readNote(directory: string): Promise<ConsoleNote | undefin
   }
 }
 
-/** An operation may take any time, so a stalled application is told by a call that takes none. Rejects with `NOT_CONNECTED`. */
+/** Pings the application to detect a stall, since a real operation has no time limit. Rejects with `NOT_CONNECTED`. */
 export async function requireAnswering(note: ConsoleNote, withinMs: number, signal: AbortSignal): Promise<void> {
   const late = new AbortController()
   const timer = setTimeout(() => late.abort(), withinMs)
@@ -126,7 +126,7 @@ export async function callConsole(
     const who = `the console of process ${pid}`
     if (!isConnected)
       throw new WalrusError('NOT_CONNECTED', `${who} cannot be reached (${(cause as Error).message})`, { cause })
-    const message = `${who} has not answered (${(cause as Error).message}), so this may or may not be done; look before you repeat it`
+    const message = `${who} has not answered (${(cause as Error).message}), so the outcome is unknown; check it before you retry`
     throw new WalrusError('UNKNOWN_OUTCOME', message, { cause })
   }
   throw failure

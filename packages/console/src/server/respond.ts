@@ -16,17 +16,17 @@ export interface Access {
   isCommand: boolean
 }
 
-/** What the page is told of its console. */
+/** The settings that the server passes to the page. */
 export interface PageSettings {
   title: string
   isReadOnly: boolean
 }
 
-/** A browser sends no header of ours to another origin without a preflight, which is never answered. */
+/** A browser sends a custom header to another origin only after a preflight, which the console never approves. */
 const CALL_HEADER = 'x-walrus-console'
 const BODY_BYTES_MAX = 1024 * 1024
 const PROGRESS_MS = 200
-/** Each has a thread per core. */
+/** Each search uses one thread per core. */
 const SEARCHES_MAX = 2
 
 const HEADERS = {
@@ -48,7 +48,7 @@ const FILES = new Map([
 const ICON =
   "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'%3E%3Crect width='16' height='16' rx='4' fill='%230d7c86'/%3E%3Cpath d='M5.5 5v7M10.5 5v7' stroke='white' stroke-width='2' stroke-linecap='round'/%3E%3C/svg%3E"
 
-/** The settings are percent-encoded, which leaves nothing that ends an attribute. */
+/** The settings are percent-encoded, so they cannot break out of the attribute. */
 const pageOf = (settings: PageSettings): string => `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -71,7 +71,7 @@ export class Responder {
     this.#title = title
   }
 
-  /** `body`: what a framework has parsed already. Never rejects. */
+  /** `body` is the request body, if a framework has already parsed it. Never rejects. */
   async respond(request: IncomingMessage, response: ServerResponse, access: Access, body?: unknown): Promise<void> {
     try {
       const query = new URLSearchParams(/\?(.*)$/s.exec(request.url ?? '')?.[1])
@@ -86,7 +86,7 @@ export class Responder {
       send(response, 200, file.type, await readFile(file.url))
     } catch (error) {
       if (response.headersSent) response.destroy()
-      else refuse(response, 500, `The console has failed: ${(error as Error).message}`)
+      else refuse(response, 500, `The console failed: ${(error as Error).message}`)
     }
   }
 
@@ -103,15 +103,15 @@ export class Responder {
     const gone = new AbortController()
     response.once('close', () => gone.abort())
     const begin = (status: number): void => {
-      // `no-transform` and the last one keep compressing middleware and nginx from holding the progress back.
+      // `no-transform` and `x-accel-buffering` stop compression middleware and nginx from buffering the progress.
       const unbuffered = { 'cache-control': 'no-store, no-transform', 'x-accel-buffering': 'no' }
       if (!response.headersSent)
         response.writeHead(status, { ...HEADERS, ...unbuffered, 'content-type': 'application/x-ndjson' })
     }
-    let toldMs = Number.NEGATIVE_INFINITY
+    let reportedMs = Number.NEGATIVE_INFINITY
     const progress = (value: unknown, isKept = false): void => {
-      if (!isKept && (performance.now() - toldMs < PROGRESS_MS || response.writableNeedDrain)) return
-      toldMs = performance.now()
+      if (!isKept && (performance.now() - reportedMs < PROGRESS_MS || response.writableNeedDrain)) return
+      reportedMs = performance.now()
       begin(200)
       response.write(line({ progress: value }))
     }
@@ -142,7 +142,7 @@ export class Responder {
   }
 }
 
-/** From Node 24 on, `readline` also ends a line at these two. */
+/** Escapes U+2028 and U+2029, which `readline` treats as line ends since Node 24. */
 const line = (message: object): string =>
   `${JSON.stringify(message).replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029')}\n`
 
@@ -178,13 +178,13 @@ function parse(body: Buffer | string): unknown {
   }
 }
 
-/** The browser's own verdict also holds behind a proxy that rewrites `Host`. A request with neither header is not a browser's. */
+/** Prefers `Sec-Fetch-Site`, which also works behind a proxy that rewrites `Host`. A request with neither header is not from a browser. */
 function isSameOrigin({ headers: { origin, host, 'sec-fetch-site': site } }: IncomingMessage): boolean {
   if (site !== undefined) return site === 'same-origin'
   return origin === undefined || (URL.canParse(origin) && new URL(origin).host === host)
 }
 
-/** Against DNS rebinding, which needs a name that somebody else controls. Any port will do, because a tunnel has its own. */
+/** Prevents DNS rebinding, which needs a host name that an attacker controls. Any port is allowed, because a tunnel uses its own. */
 export function isKnownHost({ headers: { host = '' } }: IncomingMessage, allowed: readonly string[]): boolean {
   const [, bracketed, plain] = /^(?:\[([^\]]+)\]|([^:]+))(?::\d+)?$/.exec(host.toLowerCase()) ?? []
   const name = bracketed ?? plain ?? ''

@@ -4,18 +4,18 @@ import { launchChromium } from '../../../../examples/support/chromium.js'
 import { type Incident, PATIENT, UNLUCKY } from './logs.js'
 import { shared } from './shared.js'
 
-/** Only against what never ends. */
+/** Generous, because it only has to catch hangs. */
 const WAIT_MS = 120_000
 
-/** Runs in the page. It keeps the result of an action, which the page shows only for some seconds. */
+/** Runs in the page. It saves the result of an action, which the page shows for only a few seconds. */
 const WATCH = `
   addEventListener('securitypolicyviolation', (event) => reportError('violated: ' + event.violatedDirective))
   new MutationObserver(() => (window.done = document.querySelector('.toast')?.textContent || window.done))
     .observe(document, { subtree: true, childList: true, characterData: true })`
 
 /**
- * One browser and one tab for a file, because each tab starts a process. A test fails if its page throws, violates its policy, opens an alert, or
- * requests anything from another origin.
+ * Shares one browser and one tab per test file, because each tab starts a process. A test fails if its page throws, violates its content
+ * security policy, opens an alert, or requests anything from another origin.
  */
 export function sharedBrowser(): (url: string, width?: number) => Promise<Page> {
   let origin: string
@@ -47,7 +47,7 @@ export function sharedBrowser(): (url: string, width?: number) => Promise<Page> 
   }
 }
 
-/** Waits until that part of the page, or else its view, has the text. */
+/** Waits until the locator, or the page's main view, shows the text. */
 export async function shows(where: Page | Locator, text: string | RegExp): Promise<void> {
   const read = async () =>
     'goto' in where
@@ -62,12 +62,12 @@ export const button = (within: Page | Locator, name: string): Locator =>
 export const row = (page: Page, card: string, text: string): Locator =>
   page.getByRole('region', { name: card }).getByRole('row').filter({ hasText: text })
 
-/** Opens a view without loading the page again. */
+/** Opens a view without reloading the page. */
 export async function visit(page: Page, view: string): Promise<void> {
   await page.evaluate(`location.hash = ${JSON.stringify(`#/${view}`)}`)
 }
 
-/** Takes an action, whose dialog has to show `effect`, and whose result has to be `done`. */
+/** Performs an action, and checks that its dialog shows `effect` and its result is `done`. */
 export async function act(within: Page | Locator, label: string, effect: string | RegExp, done: string): Promise<void> {
   const page = 'goto' in within ? within : within.page()
   await button('goto' in within ? page.locator('main') : within, label).click()
@@ -77,7 +77,7 @@ export async function act(within: Page | Locator, label: string, effect: string 
   await expect.poll(() => page.evaluate('window.done')).toContain(done)
 }
 
-/** From the overview to the repair, on a log of any kind. */
+/** Walks from the overview to the repair. Works on a local log or a cluster. */
 export async function repairMissingInvoice(page: Page, incident: Incident): Promise<void> {
   const { billing, released, pending, invoiced, reminded, settled } = incident
   const attention = page.getByRole('region', { name: 'Needs attention' })

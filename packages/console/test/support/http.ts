@@ -8,12 +8,12 @@ export interface Answer {
   body: string
 }
 
-/** Unlike `fetch`, it sends the headers as they are given, also `Host`. */
+/** Unlike `fetch`, sends the headers exactly as given, including `Host`. */
 export async function send(
   url: string,
   { method = 'GET', headers = {}, body }: { method?: string; headers?: OutgoingHttpHeaders; body?: string } = {},
 ): Promise<Answer> {
-  // A server that refuses a body may close the connection before it is sent.
+  // A server that rejects a body may close the connection before the body is fully sent.
   const sent = request(url, { method, headers, agent: false }).on('error', () => {})
   const [response] = await once(sent.end(body), 'response')
   return { status: response.statusCode, headers: response.headers, body: await text(response) }

@@ -1,4 +1,4 @@
-// Logs of the assembled package, which is the one that examples/billing imports.
+// Opens logs with the assembled package, because examples/billing imports that package.
 
 import { expect, onTestFinished } from 'vitest'
 import { type Topic, Walrus } from '../../../../dist/index.js'
@@ -6,13 +6,13 @@ import { startBilling, UNLUCKY } from '../../../../examples/billing/billing.js'
 import { type AtEnd, temporaryDirectory } from '../../../cluster/test/support/temporary.js'
 
 export { UNLUCKY }
-/** Its reminder is due in a day, so only an operator can make it run. */
+/** This customer's reminder is due in a day, so only an operator can make it run. */
 export const PATIENT = 'c1@example.org'
 export const DAY_MS = 86_400_000
 
 export async function openLog(atEnd: AtEnd = onTestFinished): Promise<{ walrus: Walrus; dir: string }> {
   const dir = temporaryDirectory(atEnd)
-  // Without a listener, each failure of a reminder is a warning.
+  // Without a listener, each failed reminder would print a warning.
   const walrus = await Walrus.open(dir, { writers: 'inline', onEvent: () => {} })
   atEnd(() => walrus.close())
   return { walrus, dir }
@@ -27,8 +27,8 @@ export async function valuesIn<Value>(topic: Topic<Value>): Promise<Value[]> {
 export type Incident = Awaited<ReturnType<typeof startIncident>>
 
 /**
- * The billing service after its faults. Orders 1001 and 1002 have invoices. 1003 to 1005 are dead letters for want of a tax rate, and 1006
- * and 1007 for want of an amount. The reminder of `UNLUCKY` has failed, and one order of theirs is scheduled.
+ * Starts the billing service and triggers its faults. Orders 1001 and 1002 have invoices. Orders 1003 to 1005 are dead letters without a
+ * tax rate, and 1006 and 1007 are dead letters without an amount. `UNLUCKY` has a failed reminder and one scheduled order.
  */
 export async function startIncident(walrus: Walrus, atEnd: AtEnd = onTestFinished) {
   const billing = await startBilling(walrus)
@@ -50,7 +50,7 @@ export async function startIncident(walrus: Walrus, atEnd: AtEnd = onTestFinishe
     pending: async () => (await dead.deadLetters()).pending,
     invoiced: async () => (await valuesIn(invoices)).map(({ invoice }) => Number(invoice.slice(4))).sort(),
     reminded: async () => (await valuesIn(events)).filter((event) => event?.type === 'reminded').length,
-    /** Resolves once the consumer of the paused group has given up its partitions. */
+    /** Resolves once the consumer of the paused group has released its partitions. */
     async released() {
       await expect.poll(async () => (await orders.describeGroup('invoicing')).members[0].partitions).toEqual([])
     },
