@@ -1,8 +1,6 @@
 // The checks that look at files instead of running them. Each installs and builds what it needs first.
 
-import { spawnSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import { IMPORT_RULES } from './import-rules.mjs'
 import { refuse } from './options.mjs'
 import { build, commandFile, install, packageFolders, readJson, root, runNode } from './prepare.mjs'
@@ -27,16 +25,8 @@ async function checkImports() {
   return problems.length === 0 ? 0 : 1
 }
 
-/** Whether each bug of the museum could be put back: a patch that fits no more proves nothing. */
-function checkMuseum() {
-  const folder = join(root, 'scripts/mutation/museum')
-  const patches = readdirSync(folder).map((name) => join(folder, name))
-  const stale = patches.filter(
-    (file) => spawnSync('git', ['apply', '--check', '-C2', file], { cwd: root }).status !== 0,
-  )
-  for (const file of stale) process.stderr.write(`${relative(root, file)} no longer applies; recreate it\n`)
-  return stale.length === 0 ? 0 : 1
-}
+/** A mutant that no longer fits the code proves nothing. */
+const checkMutants = () => runNode(join(root, 'scripts/mutation/mutants.mjs'), ['--check'])
 
 /** @type {Record<string, (commandArguments: string[]) => Promise<number>>} */
 const checks = {
@@ -54,11 +44,11 @@ const checks = {
       (await runNode(tsc, published))
     return status || runNode(oldest, published)
   },
-  // The imports (import-rules.mjs, biome.json), the museum's patches, and the files that each package.json promises.
+  // The imports (import-rules.mjs, biome.json), the mutants, and the files that each package.json promises.
   rules: async () => {
     await build()
     const status = await biome('lint', '--only=noRestrictedImports', '--only=noImportCycles', '.')
-    return status || (await checkImports()) || checkMuseum() || publint()
+    return status || (await checkImports()) || (await checkMutants()) || publint()
   },
 }
 

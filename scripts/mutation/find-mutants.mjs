@@ -1,7 +1,5 @@
-// Where the storage engine syncs, checks and minds bounds, and where the copies of a partition and Raft peers keep to their rules
-// (lease-rules.mjs, raft-rules.mjs): the places that scripts/mutation/mutants.mjs takes away, one at a time. All are
-// switches in one build: what a place is to be without is chosen by WALRUS_MUTANT, its number, and whether that would have
-// changed anything is noted, which tells the tests that can notice it.
+// Finds the places to mutate in the built code: the engine's syncs, checksum checks and bounds checks, and the code that rules quote.
+// Each place becomes a switch, so one build holds all mutants. WALRUS_MUTANT selects one by its number.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
@@ -10,17 +8,18 @@ import { LEASE_RULES } from './lease-rules.mjs'
 import { RAFT_RULES } from './raft-rules.mjs'
 
 /**
- * `instead`: what stands in the place of a rule. `number`: that of its switch, where several places have one.
+ * `instead`: the code that replaces a rule.
  *
- * @typedef {{ file: string, line: number, what: string, from: number, to: number, kind: Kind, instead?: string, number?: number }} Mutant
+ * @typedef {{ file: string, line: number, what: string, from: number, to: number, kind: Kind, instead?: string }} Mutant
  */
 /**
- * A call that is left out, a condition that refuses no more, a proof that is always given, or a rule in whose place something else stands.
+ * A call that is skipped, a rejecting condition that is always false, a check that is always true, or a rule that is replaced.
  *
  * @typedef {'call' | 'refusal' | 'proof' | 'rule'} Kind
  */
 
-const HANDING_ON = ['compression/compressed-file.js', 'storage/bounded-file-system.js']
+/** These only forward their syncs, and make nothing durable themselves. */
+const FORWARDING = ['compression/compressed-file.js', 'storage/bounded-file-system.js']
 const CHECKED = [
   'cursor/cursor.js',
   'format/batch.js',
@@ -44,7 +43,7 @@ const CHECKED = [
   'log/topics/topic-file.js',
   'log/topics/topic-store.js',
 ]
-/** Checks that are no condition of an `if`. @type {[string, string, Kind][]} */
+/** Checks that are not the condition of an `if`. @type {[string, string, Kind][]} */
 const OTHER_CHECKS = [
   [
     'format/batch.js',
@@ -134,65 +133,67 @@ function operands(text, from, to) {
 /** @param {string} text @param {number} at */
 const lineOf = (text, at) => text.slice(0, at).split('\n').length
 
-/** @param {string} file @param {string} text @returns {Mutant[]} */
-function otherChecksOf(file, text) {
-  return OTHER_CHECKS.filter(([of]) => of === file).map(([, check, kind]) => {
+/** @param {string} file @param {string} text @param {string[]} stale @returns {Mutant[]} */
+function otherChecksOf(file, text, stale) {
+  return OTHER_CHECKS.filter(([of]) => of === file).flatMap(([, check, kind]) => {
     const from = text.indexOf(check)
-    if (from === -1)
-      throw new Error(`${file} has no "${check}" any more; mend the list in scripts/mutation/find-mutants.mjs`)
-    return { file, line: lineOf(text, from), what: `without "${check}"`, from, to: from + check.length, kind }
+    if (from === -1) stale.push(`${file} no longer has "${check}", which find-mutants.mjs quotes`)
+    const to = from + check.length
+    return from === -1 ? [] : { file, line: lineOf(text, from), what: `without "${check}"`, from, to, kind }
   })
 }
 
-/** @param {string} folder @param {[string, string, string, string][]} rules @returns {Mutant[]} */
-export const rulesOf = (folder, rules) =>
-  rules.map(([rule, name, place, instead]) => {
+/**
+ * Finds the code that rules quote. A quote that is not there exactly once is added to `stale`, or thrown if there is no such list.
+ *
+ * @param {string} folder @param {[string, string, string, string][]} rules @param {string[]} [stale] @returns {Mutant[]}
+ */
+export const rulesOf = (folder, rules, stale) =>
+  rules.flatMap(([rule, name, place, instead]) => {
     const file = posix.join(folder, `${name}.js`)
     const text = read(file)
-    const at = text.indexOf(place.replace(/[«»]/g, ''))
-    if (at === -1 || text.includes(place.replace(/[«»]/g, ''), at + 1))
-      throw new Error(`${file} has not one "${place}" any more; mend the list of rules in scripts`)
-    const from = at + place.indexOf('«')
-    const to = at + place.indexOf('»') - 1
+    const [before, ...rest] = text.split(place.replace(/[«»]/g, ''))
+    if (rest.length !== 1) {
+      const problem = `${builtFile(file)} ${text ? `has ${rest.length} matches of` : 'is missing, for'} ${JSON.stringify(place)}`
+      if (stale === undefined) throw new Error(problem)
+      stale.push(folder ? `${rule}: ${problem}` : problem)
+      return []
+    }
+    const from = before.length + place.indexOf('«')
+    const to = before.length + place.indexOf('»') - 1
     return { file, line: lineOf(text, from), what: `without "${rule}"`, from, to, kind: 'rule', instead }
   })
 
 /** @type {Map<string, string>} */
 const texts = new Map()
 
-/** A built file as it is at the first call, whoever builds meanwhile. @param {string} file */
+/** A built file as it was at the first call, or '' if it is missing. @param {string} file */
 function read(file) {
-  const text = texts.get(file) ?? readFileSync(join(root, builtFile(file)), 'utf8')
+  const path = join(root, builtFile(file))
+  const text = texts.get(file) ?? (existsSync(path) ? readFileSync(path, 'utf8') : '')
   texts.set(file, text)
   return text
 }
 
-/** But for those that hand calls on, and make nothing durable by themselves. */
 const filesOfCore = () =>
   readdirSync(join(root, 'packages/core/dist'), { recursive: true, encoding: 'utf8' })
     .map((file) => file.replaceAll('\\', '/'))
-    .filter((file) => file.endsWith('.js') && !file.endsWith('.bundle.js') && !HANDING_ON.includes(file))
+    .filter((file) => file.endsWith('.js') && !file.endsWith('.bundle.js') && !FORWARDING.includes(file))
     .sort()
 
-/** @returns {(Mutant & { nth: number })[]} `nth`: which of those that take the same away from a file, from 1 on */
-export function findMutants() {
-  const mutants = [
+/** The engine's mutants. @param {string[]} stale collects what no longer matches the code @returns {Mutant[]} */
+export function findMutants(stale) {
+  for (const file of new Set([...FORWARDING, ...CHECKED]))
+    if (read(file) === '') stale.push(`${file} is missing, which find-mutants.mjs lists`)
+  return [
     ...filesOfCore().flatMap((file) => syncsOf(file, read(file))),
-    ...CHECKED.flatMap((file) => [...checksOf(file, read(file)), ...otherChecksOf(file, read(file))]),
-    ...rulesOf('replication', LEASE_RULES),
-    ...rulesOf('raft', RAFT_RULES),
+    ...CHECKED.flatMap((file) => [...checksOf(file, read(file)), ...otherChecksOf(file, read(file), stale)]),
+    ...rulesOf('replication', LEASE_RULES, stale),
+    ...rulesOf('raft', RAFT_RULES, stale),
   ]
-  /** @type {Map<string, number>} */
-  const seen = new Map()
-  return mutants.map((mutant) => {
-    const key = `${mutant.file} ${mutant.what}`
-    const nth = (seen.get(key) ?? 0) + 1
-    seen.set(key, nth)
-    return { ...mutant, nth }
-  })
 }
 
-/** What stands around the place, where its number is `number`. @type {Record<Kind, (number: number, instead?: string) => [string, string]>} */
+/** The code before and after a place. @type {Record<Kind, (number: number, instead?: string) => [string, string]>} */
 const SWITCHES = {
   call: (number) => [`(mutantOf(${number}, true) ? void 0 : `, ')'],
   refusal: (number) => [`mutantOf(${number}, (`, '), false)'],
@@ -200,23 +201,21 @@ const SWITCHES = {
   rule: (number, instead) => [`(mutantOf(${number}, true) ? ${instead} : (`, '))'],
 }
 
-/** Most mutants there may be. */
-const MUTANTS_MAX = 1024
-/** Before a file's text: what all files share. */
-const HEAD = `const mutants = (globalThis.walrusMutants ??= { chosen: Number(process.env.WALRUS_MUTANT ?? 0), mattered: new Uint8Array(${MUTANTS_MAX}) });`
-/** Behind it. Notes where a mutant matters, and is one where it was chosen. */
+/** Goes before a file's text: the state that all files share. */
+const HEAD = `const mutants = (globalThis.walrusMutants ??= { chosen: Number(process.env.WALRUS_MUTANT ?? 0), reached: [] });`
+/** Goes after it. Records that the mutant would have made a difference, and applies it if it is the chosen one. */
 const SWITCH = `
 function mutantOf(number, matters, without) {
-  if (matters) mutants.mattered[number] = 1
+  if (matters) mutants.reached[number] = true
   if (mutants.chosen === number) return without ?? true
   return without === undefined ? false : matters
 }
 `
 
 /**
- * The built files with all mutants in them as switches, the first of `mutants` as number 1.
+ * The built files with a switch at each place. Places with the same number are switched together.
  *
- * @param {Mutant[]} mutants
+ * @param {(Mutant & { number: number })[]} mutants
  * @returns {Map<string, string>} by name
  */
 export function withSwitches(mutants) {
@@ -224,9 +223,9 @@ export function withSwitches(mutants) {
   for (const file of new Set(mutants.map((mutant) => mutant.file))) {
     /** @type {[number, string][]} */
     const insertions = []
-    for (const [index, mutant] of mutants.entries()) {
+    for (const mutant of mutants) {
       if (mutant.file !== file) continue
-      const [before, behind] = SWITCHES[mutant.kind](mutant.number ?? index + 1, mutant.instead)
+      const [before, behind] = SWITCHES[mutant.kind](mutant.number, mutant.instead)
       insertions.push([mutant.from, before], [mutant.to, behind])
     }
     let text = read(file)
@@ -236,6 +235,3 @@ export function withSwitches(mutants) {
   }
   return changed
 }
-
-/** @param {Mutant} mutant */
-export const nameOf = ({ file, line, what }) => `${file.replace(/\.js$/, '')}:${line} ${what}`

@@ -1,7 +1,7 @@
-// Mutants that no test can notice, each with the reason. Whoever can write a test for one takes it out of here.
+// Mutants that no test can notice, each with the reason. Remove an entry when you write a test for it.
 
-/** By file, what is taken away, which of several that take the same away, and why nobody can tell. @type {[string, string, number, string][]} */
-const REASONS = [
+/** The file, what is removed, which occurrence of it (from 1), and why no test can tell. @type {[string, string, number, string][]} */
+export const REASONS = [
   [
     'backup/backup-log.js',
     'without fs.syncDirectory(target)',
@@ -59,7 +59,3 @@ const REASONS = [
     'to take null apart throws, which is caught a few lines below and says the same',
   ],
 ]
-
-/** @param {import('./find-mutants.mjs').Mutant & { nth: number }} mutant */
-export const reasonOf = (mutant) =>
-  REASONS.find(([file, what, nth]) => file === mutant.file && what === mutant.what && nth === mutant.nth)?.[3]

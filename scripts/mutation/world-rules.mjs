@@ -1,5 +1,4 @@
-// What scripts/mutation/world-mutants.mjs switches off: the rules of the model of leases, the fixes of faults that nodes have had, and the rules
-// in the folder `rules`.
+// The `rules` suite of `npm run mutants`: the rules of the lease model, the fixes of past bugs in nodes, and the folder `rules`.
 
 import { BALANCING_RULES } from './rules/balancing.mjs'
 import { BANK_RULES } from './rules/bank.mjs'

@@ -1,4 +1,4 @@
-// The rules of balancing, for scripts/mutation/world-mutants.mjs.
+// The rules of balancing.
 
 import { foundIn } from './world-rule.mjs'
 

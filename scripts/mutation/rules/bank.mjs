@@ -1,4 +1,4 @@
-// Faults that the bank's oracle has to notice in its first seeds, for scripts/mutation/world-mutants.mjs.
+// Faults that the bank's oracle has to notice in its first seeds.
 
 import { rule } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules by which a client treats a secured cluster's refusals as final, for scripts/mutation/world-mutants.mjs.
+// The rules by which a client treats a secured cluster's refusals as final.
 
 import { foundIn } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of `consumer.each`, for scripts/mutation/world-mutants.mjs.
+// The rules of `consumer.each`.
 
 import { foundIn } from './world-rule.mjs'
 

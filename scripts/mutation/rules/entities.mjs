@@ -1,4 +1,4 @@
-// The rules of entities' trimming and of a following reader's prefetch, for scripts/mutation/world-mutants.mjs.
+// The rules of entities' trimming and of a following reader's prefetch.
 
 import { inTest, rule } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of entities' versions, ids and turns, for scripts/mutation/world-mutants.mjs.
+// The rules of entities' versions, ids and turns.
 
 import { foundIn } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of admission and authentication, for scripts/mutation/world-mutants.mjs.
+// The rules of admission and authentication.
 
 import { foundIn } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of resetting, deleting and pausing groups, for scripts/mutation/world-mutants.mjs.
+// The rules of resetting, deleting and pausing groups.
 
 import { foundIn } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of the write-ahead log on one host, for scripts/mutation/world-mutants.mjs.
+// The rules of the write-ahead log on one host.
 
 import { inTest, rule } from './world-rule.mjs'
 

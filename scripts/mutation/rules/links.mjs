@@ -1,4 +1,4 @@
-// The rules of dialling and node links, for scripts/mutation/world-mutants.mjs.
+// The rules of dialling and node links.
 
 import { foundIn } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of reminders and deleted entities, for scripts/mutation/world-mutants.mjs.
+// The rules of reminders and deleted entities.
 
 import { foundIn } from './world-rule.mjs'
 

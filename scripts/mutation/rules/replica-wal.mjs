@@ -1,4 +1,4 @@
-// The rules of the write-ahead log in replicas, and of what they gather, for scripts/mutation/world-mutants.mjs.
+// The rules of the write-ahead log in replicas, and of what they gather.
 
 import { inTest, rule } from './world-rule.mjs'
 

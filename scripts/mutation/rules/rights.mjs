@@ -1,4 +1,4 @@
-// The rules of authorization, for scripts/mutation/world-mutants.mjs.
+// The rules of authorization.
 
 import { foundIn } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of batched calls and of the routes to data threads, for scripts/mutation/world-mutants.mjs.
+// The rules of batched calls and of the routes to data threads.
 
 import { foundIn } from './world-rule.mjs'
 

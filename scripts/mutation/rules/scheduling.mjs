@@ -1,4 +1,4 @@
-// The rules of scheduled records, for scripts/mutation/world-mutants.mjs.
+// The rules of scheduled records.
 
 import { foundIn } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of a cluster's security modes (node/securing.ts), for scripts/mutation/world-mutants.mjs.
+// The rules of a cluster's security modes (node/securing.ts).
 
 import { foundIn } from './world-rule.mjs'
 

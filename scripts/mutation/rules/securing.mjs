@@ -1,4 +1,4 @@
-// The rules of securing a running cluster, for scripts/mutation/world-mutants.mjs.
+// The rules of securing a running cluster.
 
 import { foundIn, rule } from './world-rule.mjs'
 

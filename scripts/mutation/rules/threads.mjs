@@ -1,4 +1,4 @@
-// The rules of data threads, for scripts/mutation/world-mutants.mjs.
+// The rules of data threads.
 
 import { inTest, rule } from './world-rule.mjs'
 

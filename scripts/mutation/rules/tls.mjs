@@ -1,4 +1,4 @@
-// The rules of TLS and certificates, for scripts/mutation/world-mutants.mjs. The simulation has no certificates, so tests on real sockets find them.
+// The rules of TLS and certificates. The simulation has no certificates, so tests on real sockets find them.
 
 import { foundIn } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of altering topics, for scripts/mutation/world-mutants.mjs.
+// The rules of altering topics.
 
 import { foundIn } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of tracing, for scripts/mutation/world-mutants.mjs.
+// The rules of tracing.
 
 import { foundIn } from './world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of the write-ahead log in the engine, for scripts/mutation/world-mutants.mjs.
+// The rules of the write-ahead log in the engine.
 
 import { inTest, rule } from './world-rule.mjs'
 

@@ -1,12 +1,11 @@
-// How a rule of scripts/mutation/world-mutants.mjs is written. A place is written as in lease-rules.mjs, with its folder below the `dist` of
-// packages/cluster, actors or core; or it is the name of a rule there.
+// How to write a rule. A place is written as in lease-rules.mjs, with its path below a package's `dist`, or is the name of a rule there.
 
 import { LEASE_RULES } from '../lease-rules.mjs'
 
-/** File, place, and what stands there without the rule. @typedef {[string, string, string]} Place */
+/** The file, the quoted code, and what replaces the part between « and ». @typedef {[string, string, string]} Place */
 /**
- * `test`: the file (see `testFile`) that finds it in place of seeds, and a part of the test's name. `story`: what its seeds
- * run, if not a cluster with clients of the text protocol alone.
+ * `test`: the file (see `testFile`) and a part of the title of the test that finds it. Without a test, seeds of `story` are
+ * run. The default story is a cluster with text-protocol clients.
  *
  * @typedef {'world' | 'securing' | 'programs' | 'bank' | 'store' | 'kafka'} Story
  * @typedef {{ name: string, places: Place[], test?: [string, string], story?: Story }} WorldRule

@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's administration of topics, and those that its simulated clients find, for scripts/mutation/world-mutants.mjs.
+// The rules of the Kafka listener's administration of topics, and those that its simulated clients find.
 
 import { foundIn, rule } from '../world-rule.mjs'
 

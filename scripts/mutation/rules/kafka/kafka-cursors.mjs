@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's committed offsets, for scripts/mutation/world-mutants.mjs.
+// The rules of the Kafka listener's committed offsets.
 
 import { foundIn } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's group protocols, for scripts/mutation/world-mutants.mjs.
+// The rules of the Kafka listener's group protocols.
 
 import { foundIn } from '../world-rule.mjs'
 

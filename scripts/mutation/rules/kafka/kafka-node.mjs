@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's part of a node, for scripts/mutation/world-mutants.mjs.
+// The rules of the Kafka listener's part of a node.
 
 import { foundIn } from '../world-rule.mjs'
 

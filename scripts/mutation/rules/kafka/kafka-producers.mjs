@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's idempotent producers and embedded log, for scripts/mutation/world-mutants.mjs.
+// The rules of the Kafka listener's idempotent producers and embedded log.
 
 import { foundIn } from '../world-rule.mjs'
 

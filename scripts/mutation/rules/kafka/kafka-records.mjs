@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's records, for scripts/mutation/world-mutants.mjs.
+// The rules of the Kafka listener's records.
 
 import { foundIn } from '../world-rule.mjs'
 

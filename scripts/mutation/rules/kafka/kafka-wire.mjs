@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's connections and authentication, for scripts/mutation/world-mutants.mjs.
+// The rules of the Kafka listener's connections and authentication.
 
 import { foundIn } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of the S3 client, for scripts/mutation/world-mutants.mjs.
+// The rules of the S3 client.
 
 import { foundIn } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of stubs and cold reads, for scripts/mutation/world-mutants.mjs.
+// The rules of stubs and cold reads.
 
 import { foundIn } from '../world-rule.mjs'
 

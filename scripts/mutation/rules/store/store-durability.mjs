@@ -1,4 +1,4 @@
-// The rules of durability 'store', for scripts/mutation/world-mutants.mjs.
+// The rules of durability 'store'.
 
 import { inTest, rule } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of mirroring a log to an object store, for scripts/mutation/world-mutants.mjs.
+// The rules of mirroring a log to an object store.
 
 import { foundIn } from '../world-rule.mjs'
 

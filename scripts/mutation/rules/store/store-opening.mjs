@@ -1,4 +1,4 @@
-// The rules of opening a log in a bucket, for scripts/mutation/world-mutants.mjs.
+// The rules of opening a log in a bucket.
 
 import { foundIn } from '../world-rule.mjs'
 

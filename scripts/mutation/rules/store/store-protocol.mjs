@@ -1,4 +1,4 @@
-// The rules of the commit protocol of an object store, for scripts/mutation/world-mutants.mjs.
+// The rules of the commit protocol of an object store.
 
 import { inTest, rule } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of a cluster's object store, for scripts/mutation/world-mutants.mjs.
+// The rules of a cluster's object store.
 
 import { foundIn } from '../world-rule.mjs'
 
