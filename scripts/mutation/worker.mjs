@@ -74,7 +74,8 @@ async function seedRunner() {
   /** A `#` name resolves only inside its own package. @param {string} id */
   const paths = (id) => id.replace(/^#(actors|store)/, (_, name) => pathToFileURL(`packages/${name}/dist`).href)
   const input = Object.fromEntries(Object.entries(STORIES).map(([name, [file]]) => [name, resolve('packages', file)]))
-  await build({ input, platform: 'node', external: [/^#/, /^@walrus-log\//], tsconfig: false, output: { dir, paths } })
+  const [external, transform] = [[/^#/, /^@walrus-log\//], { target: 'es2022' }]
+  await build({ input, platform: 'node', external, transform, tsconfig: false, output: { dir, paths } })
   /** @type {any} */
   const classes = {}
   for (const name in STORIES) Object.assign(classes, await import(pathToFileURL(join(dir, `${name}.js`)).href))
