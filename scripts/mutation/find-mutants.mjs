@@ -77,7 +77,7 @@ function syncsOf(file, text) {
   /** @type {Mutant[]} */
   const mutants = []
   for (const match of text.matchAll(
-    /^[^\n]*?([\w.#!]*\b(?:sync|#syncEntry|syncDirectory|fdatasyncSync|fsyncSync)\([^;\n]*\));/gm,
+    /^[^\n]*?([\w.#!?]*\b(?:sync|#syncEntry|syncDirectory|fdatasyncSync|fsyncSync)\([^;\n]*\));/gm,
   )) {
     if (/^\s*(\/\/|\*)/.test(match[0])) continue
     const from = match.index + match[0].lastIndexOf(match[1])

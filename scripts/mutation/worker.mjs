@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url'
 /** @typedef {import('./runner.mjs').Result} Result */
 
 /** Tells the parent that what follows is the test's doing, and not the runner's. */
-const started = () => process.send?.('started')
+const started = () => void process.send?.('started')
 
 /** Lets a test file report which mutants it reached (find-mutants.mjs). */
 const SETUP = `import { afterAll } from 'vitest'
