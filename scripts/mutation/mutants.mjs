@@ -9,10 +9,11 @@ const { values } = readOptions('Breaks the code in one place at a time, and chec
   only: { type: 'string', default: '', help: 'parts of the names of the mutants to run, separated by commas' },
   jobs: { type: 'number', default: '2', help: 'how many mutants to run at once' },
   seeds: { type: 'number', default: '5000', help: 'how many seeds to try for a rule that names no test' },
+  quick: { type: 'boolean', help: "skip the exhaustive tests for the engine's mutants that all other tests miss" },
   list: { type: 'boolean', help: 'list the mutants, and run nothing' },
   check: { type: 'boolean', help: 'list every stale rule, test title and patch, and run nothing' },
 })
-const options = { jobs: Math.max(Number(values.jobs), 1), seeds: Number(values.seeds), only: values.only }
+const options = { ...values, jobs: Math.max(Number(values.jobs), 1), seeds: Number(values.seeds) }
 await prepare()
 /** @type {Record<string, import('./suites.mjs').Suite>} */
 const SUITES = await import('./suites.mjs')

@@ -13,7 +13,7 @@ import { copyTree, failureOf, inParallel, judge, log, passingMs, run } from './r
  * @import { Entry, Test } from './catalog.mjs'
  * @import { Timed, Verdict } from './runner.mjs'
  * @typedef {(entry: Entry, job: number) => Promise<Verdict | undefined>} Trial
- * @typedef {(entries: Entry[], options: { jobs: number, seeds: number, only: string }) => Promise<Trial>} Suite
+ * @typedef {(entries: Entry[], options: { jobs: number, seeds: number, only: string, quick: boolean }) => Promise<Trial>} Suite
  */
 
 /** The test file or seed that found each mutant last time. It is tried first, which only saves time. */
@@ -69,7 +69,7 @@ const attemptOf = (tree, job, test, number) => (isMutated, limitMs) => {
 const testsOf = (entries) => entries.flatMap(({ test }) => test ?? [])
 
 /** @type {Suite} */
-export async function engine(entries, { jobs, only }) {
+export async function engine(entries, { jobs, only, quick }) {
   const tree = await treeWithSwitches('engine', entries)
   const filesIn = (/** @type {string} */ folder) => readdirSync(join(tree, folder), { recursive: true })
   const all = ENGINE_TESTS.flatMap((folder) => filesIn(folder).map((name) => `${folder}/${name}`))
@@ -93,7 +93,7 @@ export async function engine(entries, { jobs, only }) {
       return (500 + baselineOf(test).ms) / score / (isOwn ? 20 : test.file.includes(`/${dirname(source)}/`) ? 2 : 1)
     }
     const ranked = tests.toSorted((a, b) => rank(a) - rank(b))
-    const thorough = ranked.filter((test) => excuse === undefined && scalable.includes(test))
+    const thorough = ranked.filter((test) => !quick && excuse === undefined && scalable.includes(test))
     const steps = [
       ...ranked.map((test) => ({ ...test, name: test.file })),
       ...thorough.map((test) => ({ ...test, env: THOROUGH, name: `${test.file}, thorough` })),
