@@ -8,14 +8,11 @@ import { LEASE_RULES } from './lease-rules.mjs'
 import { RAFT_RULES } from './raft-rules.mjs'
 
 /**
- * `instead`: the code that replaces a rule.
- *
- * @typedef {{ file: string, line: number, what: string, from: number, to: number, kind: Kind, instead?: string }} Mutant
- */
-/**
- * A call that is skipped, a rejecting condition that is always false, a check that is always true, or a rule that is replaced.
+ * A kind is a call that is skipped, a rejecting condition that is always false, a check that is always true, or a rule that is
+ * replaced by the code in `instead`.
  *
  * @typedef {'call' | 'refusal' | 'proof' | 'rule'} Kind
+ * @typedef {{ file: string, line: number, what: string, from: number, to: number, kind: Kind, instead?: string }} Mutant
  */
 
 /** These only forward their syncs, and make nothing durable themselves. */
