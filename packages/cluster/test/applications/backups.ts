@@ -14,7 +14,7 @@ export const BACKUP_FOLDER = '/data/default'
 /** Runs `walrus backup --cluster` against a bank, always into the same folder. */
 export class Backups {
   readonly disk = new SimulatedDisk()
-  /** What was acknowledged before the last successful backup began. Undefined: none has succeeded. */
+  /** The acknowledgements from before the last successful backup began. Undefined until a backup has succeeded. */
   acknowledged: Acknowledgement[] | undefined
   readonly #bank: SimulatedBank
   #running: Program | undefined
@@ -27,7 +27,6 @@ export class Backups {
     return this.#running !== undefined
   }
 
-  /** Of the running backup. */
   get host(): number | undefined {
     return this.#running?.host
   }
@@ -62,7 +61,6 @@ export class Backups {
     machine.soon(run)
   }
 
-  /** Ends the backup's process. */
   kill(losesPower: boolean): void {
     const program = this.#running
     if (program === undefined) return
@@ -74,7 +72,7 @@ export class Backups {
     if (losesPower) this.disk.losePower(world.random)
   }
 
-  /** Lets time pass until a backup that begins now has ended. */
+  /** Starts a backup, and advances time until it ends. */
   async take(): Promise<void> {
     this.start()
     await this.#bank.world.until('the backup has ended', () => !this.isRunning)

@@ -4,33 +4,32 @@ import type { Backups } from './backups.js'
 import type { Seat, SimulatedBank } from './simulated-bank.js'
 import { isRefusedAsLog, trimByHand, verifyByHand } from './stopped-node.js'
 
-/** What an event of the bank's story happens to. */
 export interface BankScene extends Scene {
   bank: SimulatedBank
   seat: Seat
   backups: Backups
 }
 
-/** As a `WorldEvent`. Names that begin with "application" are about `seat`, the others about `node`. */
+/** Like `WorldEvent`. An event whose name begins with "application" targets `seat`; the others target `node`. */
 export type BankEvent = [name: string, weight: number, action: (scene: BankScene) => unknown]
 
-/** A host restarts its forwarding thread only 8 times a minute. */
+/** Stays below a host's limit of 8 restarts of its forwarding thread per minute. */
 const FORWARDER_DEATHS_MAX = 4
 const forwarderDeaths = new WeakMap<Seat, number>()
 
 const APPLICATION_EVENTS: BankEvent[] = [
   ['application is killed', 3, (scene) => kill(scene, true)],
-  ['application loses its power', 1, (scene) => kill(scene, false)],
+  ['application loses power', 1, (scene) => kill(scene, false)],
   ['application is restarted at once', 2, (scene) => kill(scene, true)()],
   ['application is stopped', 3, stop],
-  ['application stands still', 3, ({ seat }) => seat.process.stall()],
+  ['application is frozen', 3, ({ seat }) => seat.process.stall()],
   ['application blocks its event loop', 1, ({ seat }) => seat.process.stall(true)],
   ['application is cut off', 1.5, (scene) => cut(scene, true)],
   ['application gets no answers', 2.5, (scene) => cut(scene, false)],
   ['application loses its connections', 2, ({ world, seat }) => void world.net.reset(seat.process.host)],
   ['application loses its forwarding thread', 1, killForwarder],
   ['application has slow handlers', 2, slowDown],
-  ['application is joined by a further one', 1.5, ({ bank }) => void bank.start(oneOf(bank.world.random, [0, 1, 2]))],
+  ['application is joined by a new instance', 1.5, ({ bank }) => void bank.start(oneOf(bank.world.random, [0, 1, 2]))],
 ]
 
 /** The trimmed replica counts as a lost disk, so the others must not be removed. */
@@ -42,18 +41,19 @@ const OPERATOR_EVENTS: BankEvent[] = [
   TRIM,
 ]
 
-/** These act on the text protocol's clients or on the nodes' logs, which the story of whole clusters covers. */
-const NOT_OF_THE_BANK = /clients hang up|logs that nobody reads|topic that cannot be|forget --join/
+/** These events target text protocol clients or the nodes' log output, which `WorldStory` covers. */
+const SKIPPED_EVENTS = /clients hang up|logs that nobody reads|topic that cannot be|forget --join/
 
-const NODE_EVENTS: BankEvent[] = EVENTS.filter(([name]) => !NOT_OF_THE_BANK.test(name))
-/** What can happen to a cluster of one node. */
-const OF_ONE_NODE = /^(is killed|loses its power|stands still|is restarted at once|is stopped)$|disk|sees a node join/
+const NODE_EVENTS: BankEvent[] = EVENTS.filter(([name]) => !SKIPPED_EVENTS.test(name))
+/** The events that apply to a single-node cluster. */
+const SINGLE_NODE_EVENTS =
+  /^(is killed|loses its power|stands still|is restarted at once|is stopped)$|disk|sees a node join/
 
-/** The kinds of events of one story. Each story has only a few, so that the rare ones meet. */
+/** Chooses a story's kinds of events. Each story uses only a few, so that rare ones coincide. */
 export function chooseEvents(random: Random, count: number, nodes: number): BankEvent[] {
   const all = [...APPLICATION_EVENTS, ...OPERATOR_EVENTS, ...NODE_EVENTS]
   const isPossible = (event: BankEvent): boolean =>
-    nodes > 1 || (event !== TRIM && (!NODE_EVENTS.includes(event) || OF_ONE_NODE.test(event[0])))
+    nodes > 1 || (event !== TRIM && (!NODE_EVENTS.includes(event) || SINGLE_NODE_EVENTS.test(event[0])))
   const kinds = Array.from({ length: count }, () => chosen(random, all.filter(isPossible)))
   return kinds.includes(TRIM) ? kinds.filter(([name]) => !/is removed|is drained/.test(name)) : kinds
 }
@@ -87,16 +87,16 @@ function stop({ bank, seat }: BankScene): (() => void) | undefined {
   }
 }
 
-/** If only the answers are cut off, they are lost with the connections at the end, so requests that were done are sent again. */
+/** If only the replies are cut off, the connections are reset at the end, so that completed requests are sent again. */
 function cut({ world, seat }: BankScene, isBothWays: boolean): () => void {
   const { net, nodes, clock } = world
   const own = seat.process.host
-  const ways = nodes.flatMap(({ host }) => [`${host}>${own}`, ...(isBothWays ? [`${own}>${host}`] : [])])
-  for (const way of ways) net.cut.add(way)
+  const links = nodes.flatMap(({ host }) => [`${host}>${own}`, ...(isBothWays ? [`${own}>${host}`] : [])])
+  for (const link of links) net.cut.add(link)
   return () => {
     if (!isBothWays) net.reset(own)
     clock.after(0, () => {
-      for (const way of ways) net.cut.delete(way)
+      for (const link of links) net.cut.delete(link)
     })
   }
 }

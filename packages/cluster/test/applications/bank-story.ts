@@ -9,12 +9,12 @@ import { SimulatedBank, type SimulatedBankOptions } from './simulated-bank.js'
 import { withProcesses } from './simulated-process.js'
 
 const HEALED_MS = 60_000
-/** A story costs its virtual time, so few are long. */
+/** A story's cost grows with its virtual time, so few are long. */
 const LONG_SHARE = 1 / 40
 
-/** Of the stories with a backup; in the others the bank continues on the adopted one. */
+/** The share of stories with a backup that restore it. The others continue on the adopted backup. */
 const RESTORE_SHARE = 1 / 5
-/** A single node costs a third, and is enough for most faults of applications. */
+/** A single node costs a third as much as three, and is enough for most application faults. */
 const SIZES = [1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 4]
 
 function chooseOptions(random: Random): SimulatedBankOptions {
@@ -49,12 +49,12 @@ async function tradeAndFinish(bank: SimulatedBank): Promise<void> {
   await bank.finish()
 }
 
-/** The bank on a cluster, while its applications and the nodes fail. Afterwards it has to finish its work, and satisfy the oracle. */
+/** Runs the bank on a cluster while applications and nodes fail. Afterwards the bank must finish its work and satisfy the oracle. */
 export class BankStory {
   readonly world: World
   readonly counts = new Map<string, number>()
-  /** End the faults that last. */
-  readonly #mends = new Set<() => void>()
+  /** Each function ends an active fault. */
+  readonly #activeFaults = new Set<() => void>()
   readonly #isLong: boolean
   #bank!: SimulatedBank
   #backups!: Backups
@@ -88,7 +88,7 @@ export class BankStory {
     })
   }
 
-  /** The backup has to be one moment of the bank, and the bank has to continue from it without skipping or repeating anything. */
+  /** The backup must be a consistent snapshot, from which the bank continues without skipping or repeating anything. */
   async #continueOnBackup(): Promise<void> {
     this.world.say('THE BACKUP IS ADOPTED')
     const world = this.world.successor()
@@ -100,7 +100,7 @@ export class BankStory {
     this.#count('(backups adopted)')
   }
 
-  /** Only plain topics can be restored, so a new bank begins with the deposits. */
+  /** Only plain topics can be restored, so a new bank starts from the deposits. */
   async #continueOnRestore(adopted: SimulatedBank): Promise<void> {
     const topics = await adopted.inspect('the topics are listed', (walrus) => walrus.topics())
     if (!topics.some(({ name }) => name === 'deposits')) return
@@ -151,16 +151,16 @@ export class BankStory {
     for (let count = this.#isLong ? 8 + below(random, 8) : 2 + below(random, 3); count > 0; count--) {
       this.#bank.wake()
       await world.pass(random() * this.#roundMs * 5)
-      const mend = this.#happen(oneOf(random, kinds))
+      const endFault = this.#inject(oneOf(random, kinds))
       const lastsMs = random() * oneOf(random, this.#isLong ? [100, 2000, 15_000, 45_000] : [100, 2000, 10_000])
-      if (mend !== undefined) world.clock.after(lastsMs, mend)
+      if (endFault !== undefined) world.clock.after(lastsMs, endFault)
       await world.pass(random() * oneOf(random, [10, 300, 2000]))
     }
-    if (this.#isLong || random() < 0.2) await world.pass(45_000, () => this.#mends.size === 0)
+    if (this.#isLong || random() < 0.2) await world.pass(45_000, () => this.#activeFaults.size === 0)
   }
 
   /** Returns the function that ends the fault, if it lasts. */
-  #happen([name, , action]: BankEvent): (() => void) | undefined {
+  #inject([name, , action]: BankEvent): (() => void) | undefined {
     const { world } = this
     const { random, nodes } = world
     const bank = this.#bank
@@ -176,33 +176,33 @@ export class BankStory {
     const end = action({ world, node, other, topics, clients: [], bank, seat, backups: this.#backups })
     bank.updateAddresses()
     if (typeof end !== 'function') return undefined
-    const mend = (): void => {
-      if (!this.#mends.delete(mend)) return
+    const endFault = (): void => {
+      if (!this.#activeFaults.delete(endFault)) return
       world.say(`OVER: ${what}`)
       end()
       bank.updateAddresses()
     }
-    this.#mends.add(mend)
-    return mend
+    this.#activeFaults.add(endFault)
+    return endFault
   }
 
   async #heal(): Promise<void> {
     const { world } = this
-    world.say('NOTHING FAILS ANY MORE')
+    world.say('THE FAULTS END')
     world.isCalm = true
-    for (const mend of this.#mends) mend()
+    for (const endFault of this.#activeFaults) endFault()
     for (const node of world.nodes) start(world, node)
-    const isThere = ({ node, isExcluded, isLost }: WorldNode): boolean =>
+    const isUp = ({ node, isExcluded, isLost }: WorldNode): boolean =>
       isExcluded || isLost || (node !== undefined && node.obstacle !== 'this node is stopping')
-    const areThere = (): boolean => {
-      // Its log tells the operator to name another member.
+    const areUp = (): boolean => {
+      // The node's log advises the operator to join through another member.
       for (const node of world.nodes.filter(({ isMisled }) => isMisled && world.serving.length > 0)) {
         world.kill(node, false)
         world.start(node)
       }
-      return world.commands === 0 && world.nodes.every(isThere)
+      return world.commands === 0 && world.nodes.every(isUp)
     }
-    await world.until('all nodes serve, and all commands have ended', areThere, HEALED_MS)
+    await world.until('all nodes serve, and all commands have ended', areUp, HEALED_MS)
     this.#bank.updateAddresses()
   }
 }

@@ -4,19 +4,19 @@ import { maybeSecured, runStory } from '../world/run-story.js'
 import { BankStory } from './bank-story.js'
 
 describe('a bank on a cluster, while its applications and the nodes fail', () => {
-  it('neither makes nor loses money, and gives each acknowledged transfer its receipt', { timeout: 0 }, async () => {
+  it('conserves money, and writes a receipt for each acknowledged transfer', { timeout: 0 }, async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 20, only: 'bank.test' }, async (seed, counts, trace) => {
       await runStory((say) => maybeSecured(seed, new BankStory(seed, say)), counts, trace)
     })
     expect(failed).toEqual([])
   })
 
-  it('tells the same story each time for one seed', async () => {
-    const tell = async (): Promise<string[]> => {
+  it('produces the same story on every run of a seed', async () => {
+    const linesOf = async (): Promise<string[]> => {
       const lines: string[] = []
       await new BankStory(2, (line) => lines.push(line)).run()
       return lines
     }
-    expect(await tell()).toEqual(await tell())
+    expect(await linesOf()).toEqual(await linesOf())
   })
 })

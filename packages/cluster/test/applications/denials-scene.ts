@@ -10,7 +10,7 @@ import { seedsOf } from '../programs/programs.js'
 import { World } from '../world/world.js'
 import { SimulatedProcess, withProcesses } from './simulated-process.js'
 
-/** A call that is repeated until its time limit outlasts the story. */
+/** So long that a call which retries until its timeout fails the story. */
 const TIMEOUT_MS = 3_600_000
 const AT_ONCE_MS = 1000
 
@@ -23,7 +23,7 @@ export class Scene {
     return this.world.at(this.world.serving[0])
   }
 
-  /** Also writes it to the file that has its name. */
+  /** Also writes the token to `/<file>`. */
   async createToken(name: string, rights: Partial<Rights>, file = name): Promise<string> {
     const random = (count: number) => randomBytes(this.world.random, count)
     const token = makeToken(name, caKeyOf(this.#secret), random)
@@ -42,7 +42,7 @@ export class Scene {
     await this.world.settled('it is revoked', this.#operator.revokeToken(name, false))
   }
 
-  /** Runs a step of an application, and lets time pass until it is done. */
+  /** Starts a client process. The returned function runs a step in it, and advances time until the step is done. */
   client(credentials: Credentials = this.world.credentials, seeds = seedsOf(this.world)) {
     const { world } = this
     const process = new SimulatedProcess({ world, seeds, timeoutMs: TIMEOUT_MS, wakeMs: () => 0.1, credentials })
@@ -55,7 +55,7 @@ export class Scene {
     return this.client({ tokenFile: `/${name}` })
   }
 
-  /** Lets time pass until `work` is done, and requires that to be prompt. */
+  /** Awaits `work`, and asserts that it takes less than `AT_ONCE_MS` of virtual time. */
   async atOnce<Result>(work: Promise<Result>): Promise<Result> {
     const { clock } = this.world
     const sinceMs = clock.nowMs()
@@ -65,11 +65,11 @@ export class Scene {
   }
 }
 
-export const story = (nodes: number, tell: (scene: Scene) => Promise<void>) => (): Promise<void> =>
+export const story = (nodes: number, run: (scene: Scene) => Promise<void>) => (): Promise<void> =>
   withProcesses(async () => {
     const scene = new Scene()
     await scene.world.grow(nodes)
-    await tell(scene)
+    await run(scene)
   })
 
 /** Resolves to the error, or to 'done'. */

@@ -29,42 +29,42 @@ const counter = (options: object = {}) =>
   })
 
 test(
-  'a client without a token, with an unknown one or with that of another cluster is refused at once',
+  "a client with no token, an unknown token or another cluster's token is refused at once",
   story(3, async (scene) => {
     const { world } = scene
     const unknown = makeToken('app', caKeyOf(world.credentials.secret!))
     const foreign = makeToken('app', caKeyOf(world.makeSecret()))
-    const nobody = { host: addressOf(world.program().host), port: CLIENT_PORT }
+    const unusedAddress = { host: addressOf(world.program().host), port: CLIENT_PORT }
     for (const [credentials, code] of [
       [{}, 'UNAUTHENTICATED'],
       [{ token: unknown }, 'UNAUTHENTICATED'],
       [{ tokenFile: '/missing' }, 'UNAUTHENTICATED'],
       [{ token: foreign }, 'UNTRUSTED_NODE'],
     ] as const) {
-      const run = scene.client(credentials, [nobody, ...seedsOf(world)])
+      const run = scene.client(credentials, [unusedAddress, ...seedsOf(world)])
       expect(await scene.atOnce(run((walrus) => endOf(walrus.topics())))).toMatchObject({ code })
     }
   }),
 )
 
 test(
-  'a stranger at one address does not keep a client from its cluster',
+  'a client reaches its cluster although one seed address belongs to another cluster',
   story(1, async (scene) => {
     const { world } = scene
     const token = await scene.createToken('app', {})
     const own = seedsOf(world)
-    const stranger = world.add(true, { files: new Map([[SECRET_FILE, world.makeSecret()]]) })
-    await world.until('the stranger serves', () => stranger.node !== undefined)
-    const run = scene.client({ token }, [{ host: addressOf(stranger.host), port: CLIENT_PORT }, ...own])
+    const otherCluster = world.add(true, { files: new Map([[SECRET_FILE, world.makeSecret()]]) })
+    await world.until('the other cluster serves', () => otherCluster.node !== undefined)
+    const run = scene.client({ token }, [{ host: addressOf(otherCluster.host), port: CLIENT_PORT }, ...own])
     expect(await scene.atOnce(run((walrus) => walrus.topics()))).toEqual([])
   }),
 )
 
 test(
-  'the refusal of one leader is final for its partitions, while the other nodes are still connected',
+  'a refusal by one leader is final for its partitions, while the client stays connected to the other nodes',
   story(3, async (scene) => {
     const { world } = scene
-    // Once the nodes hear each other, each gets one partition.
+    // Once the nodes are connected to each other, each gets one partition.
     await world.pass(2000)
     const run = await scene.application('app', { produce: ['t'] })
     const topic = await run((walrus) => walrus.topic<number>('t', { codec: 'json', partitions: 3, copies: 1 }))
@@ -73,7 +73,7 @@ test(
     world.files.set('/app', makeToken('app', caKeyOf(world.credentials.secret!)))
     world.kill(world.nodes[2], false)
     world.start(world.nodes[2])
-    await world.until('it serves again', () => world.serving.length === 3)
+    await world.until('the node serves again', () => world.serving.length === 3)
     const ends = await run(appendAll)
     expect(ends.filter((end) => end !== 'done')).toMatchObject([UNAUTHENTICATED])
   }),
@@ -105,7 +105,7 @@ test(
     const newcomer = scene.client({ tokenFile: '/app' })
     expect(await scene.atOnce(newcomer((walrus) => endOf(open(walrus, 't'))))).toMatchObject(untrusted)
 
-    // What answers at the address of a node that is down may be a stranger, so calls wait for the failover.
+    // Another cluster may have reused the address of a node that is down, so calls wait for the failover.
     world.kill(world.nodes[0], false)
     await world.pass(100)
     expect(await run(appendAll)).toEqual(['done', 'done', 'done'])
@@ -113,13 +113,13 @@ test(
 )
 
 test(
-  'the first refusal of a runner of entities, or of a sender, names the one grant that it needs',
+  'the first refusal of a client that runs or messages entities names the one grant that it needs',
   story(1, async (scene) => {
     const run = await scene.application('app', {})
     const start = (walrus: Walrus) => walrus.entities(counter(), { topic: 'k', partitions: 1 })
     const refusal = forbidden('--entities k to run these entities, or instead with --ask k to send')
     expect(await run((walrus) => endOf(start(walrus)))).toMatchObject(refusal)
-    // Now it may open the first topic, but not create it.
+    // The client may now open the first topic, but not create it.
     await scene.grant('app', { consume: ['k'] })
     expect(await run((walrus) => endOf(start(walrus)))).toMatchObject(refusal)
     await scene.grant('app', entityRights({ entities: ['k'] }))
@@ -143,7 +143,7 @@ test(
     expect(await run(() => endOf(entities.delete('a')))).toMatchObject(forbidden('--ask k'))
     expect(await run(() => entities.get('a').ask.add())).toBe(2)
     const client = new Client(scene.world, undefined, { token: scene.world.files.get('/app') })
-    expect(await scene.world.settled('it is refused', client.ask('PUT k.inbox x'))).toMatch(/^ERR FORBIDDEN/)
+    expect(await scene.world.settled('the request is refused', client.ask('PUT k.inbox x'))).toMatch(/^ERR FORBIDDEN/)
     await scene.grant('app', entityRights({ ask: ['k'] }))
     await run(() => entities.delete('a'))
     expect(await run(() => entities.get('a').ask.add())).toBe(1)
@@ -151,7 +151,7 @@ test(
 )
 
 test(
-  'a forbidden append is refused at once beside a permitted one, and its producer continues after a grant',
+  'a forbidden append fails at once without affecting a permitted one, and its producer continues after a grant',
   story(3, async (scene) => {
     await scene.client()((walrus) => open(walrus, 'theirs'))
     const run = await scene.application('app', { produce: ['own'], consume: ['theirs'] })
@@ -206,14 +206,14 @@ test(
     await scene.revoke('app')
     const inDoubt = { code: 'UNKNOWN_OUTCOME', cause: UNAUTHENTICATED }
     expect(await scene.atOnce(run(() => Promise.all(sent)))).toMatchObject([inDoubt, inDoubt])
-    // Its next record would have the sequence of one that may be stored.
+    // The producer's next record would reuse the sequence of a record that may be stored.
     await scene.createToken('renewed', { admin: ['t'] }, 'app')
     expect(await run(() => endOf(producer.append(2)))).toMatchObject(inDoubt)
   }),
 )
 
 test(
-  'an append whose connection is lost stays in doubt if the search for its leader is denied',
+  'an append whose connection is lost has an unknown outcome if the leader lookup is denied',
   story(1, async (scene) => {
     const { world } = scene
     const run = await scene.application('app', { produce: ['t'] })
@@ -229,7 +229,7 @@ test(
 )
 
 test(
-  'a grant is invisible to everything that waits, and a revocation ends all of it',
+  'a grant does not disturb waiting readers, consumers and subscriptions, and a revocation ends them all',
   story(3, async (scene) => {
     const { world } = scene
     const rights = { produce: ['t'], consume: ['t'], group: ['g*'] }
@@ -246,7 +246,7 @@ test(
         valuesOf(topic, true),
         loop(),
         topic.consumer('g-each').each(() => {}),
-        // It has no partition.
+        // This second member gets no partition.
         topic.consumer('g-each').each(() => {}),
         subscription.ended.then(({ error }) => Promise.reject(error)),
       ]
@@ -271,7 +271,7 @@ test(
 )
 
 test(
-  'a reader that was refused while it did not wait gets records again after a renewal',
+  'a reader that was refused while idle receives records again after the token is renewed',
   story(1, async (scene) => {
     const rights = { produce: ['t'], consume: ['t'] }
     const run = await scene.application('app', rights)
@@ -288,10 +288,10 @@ test(
 )
 
 test(
-  'each way to read names the right that is missing',
+  'every way of reading names the missing right when it is denied',
   story(3, async (scene) => {
     await scene.client()(async (walrus) => {
-      // Enough for a reader to ask the followers.
+      // Enough records that a reader fetches from the followers.
       for (const name of ['t', 'readable', 'hidden'])
         await (await open(walrus, name)).producer().appendBatch(new Array(1000).fill(1))
     })
@@ -358,7 +358,7 @@ test(
 )
 
 test(
-  'a journaled actor that is denied ends at once, and one that may not trim warns',
+  'a journaled actor stops at once when it is denied, and warns if it only lacks the right to trim',
   story(1, async (scene) => {
     const run = await scene.application('app', { produce: ['journal.a'], consume: ['journal.a'] })
     const warnings: unknown[] = []
@@ -377,7 +377,7 @@ test(
 )
 
 test(
-  'entities need their rights to run, and a sender is told at once when it has lost its own',
+  'entities need their rights to run, and a sender fails at once when its token is revoked',
   story(1, async (scene) => {
     const run = await scene.application('app', { admin: ['k', 'k.*'] })
     const start = (walrus: Walrus) => walrus.entities(counter(), { topic: 'k', partitions: 1 })
@@ -393,7 +393,7 @@ test(
     await scene.world.pass(1000)
     expect(await scene.atOnce(send(() => endOf(add())))).toMatchObject(UNAUTHENTICATED)
 
-    // It can send, but cannot read the answer.
+    // This token can send, but cannot read the answer.
     await scene.createToken('deaf', { produce: ['k.*'] }, 'sender')
     expect(await send(() => endOf(add()))).toMatchObject({ code: 'UNKNOWN_OUTCOME', cause: { code: 'FORBIDDEN' } })
     await scene.grant('deaf', { consume: ['k.answers'] })
@@ -402,7 +402,7 @@ test(
 )
 
 test(
-  'a subscription that may not send to its entities ends, and makes no dead letter',
+  'a subscription that may not send to its entities fails without writing a dead letter',
   story(1, async (scene) => {
     await scene.client()(async (walrus) => {
       await walrus.entities(counter(), { topic: 'k', partitions: 1 })
@@ -427,8 +427,10 @@ test(
     const { machine } = world.program()
     const cluster = new ClusterDestination(machine, seedsOf(world), 30_000, undefined, undefined, { token })
     const backUp = () => backupCluster({ machine, cluster, target: '/backup', verify: true })
-    expect(await world.settled('it is refused', endOf(backUp()))).toMatchObject(forbidden("--operate --consume '*'"))
+    expect(await world.settled('the request is refused', endOf(backUp()))).toMatchObject(
+      forbidden("--operate --consume '*'"),
+    )
     await scene.grant('app', { consume: ['*'] })
-    expect(await world.settled('it is made', backUp())).toMatchObject({ topics: 2 })
+    expect(await world.settled('the backup ends', backUp())).toMatchObject({ topics: 2 })
   }),
 )

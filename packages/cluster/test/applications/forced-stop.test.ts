@@ -20,14 +20,14 @@ const counterOf = (stuck?: Stuck) =>
   })
 
 test.each<Stuck>(['a handler', 'onStart'])(
-  'if %s outlasts the stop of its process, the messages of other processes go to the next keeper',
+  'if %s is stuck when its process stops, the next owner of the shard receives the messages of other processes',
   (stuck) =>
     withProcesses(async () => {
       const world = new World(1)
       await world.grow(1)
       const [first, second, sender] = [1, 2, 3].map(() => new SimulatedProcess(settingOf(world, 8000)))
       const done = <Result>(process: SimulatedProcess, use: (walrus: Walrus) => Promise<Result>): Promise<Result> =>
-        world.settled('it is done', process.run(use))
+        world.settled('the call completes', process.run(use))
       const options = { topic: 'counters', partitions: 1 }
       await done(first, (walrus) => walrus.entities(counterOf(stuck), options))
       const counters = await done(sender, (walrus) => walrus.entities(counterOf(), { ...options, threads: 0 }))

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { addressOf, CLIENT_PORT, World } from '../world/world.js'
 import { SimulatedProcess, withProcesses } from './simulated-process.js'
 
-test('a job does not wait for ever for a live consumer that keeps its records', () =>
+test('a job does not wait forever for records that a live consumer holds', () =>
   withProcesses(async () => {
     const world = new World(1)
     await world.grow(1)

@@ -1,4 +1,4 @@
-// A subscription whose entities run in its own thread.
+// Tests of a subscription whose entities run in the same thread.
 
 import { defineJournaledActor, type SubscribedRecord, type Walrus } from '@walrus-log/actors'
 import { expect, test } from 'vitest'
@@ -9,7 +9,7 @@ import { SimulatedProcess, withProcesses } from './simulated-process.js'
 
 const OPTIONS = { topic: 'lists', partitions: 1 }
 
-/** Keeps the values from 0 up, and ignores the others. */
+/** Stores non-negative values, and ignores the others. */
 const list = defineJournaledActor<
   { onRecords(records: SubscribedRecord<number>[]): void; add(value: number): void; values(): number[] },
   number[],
@@ -29,7 +29,7 @@ async function scene() {
   await world.grow(3)
   const [here, there] = [1, 2].map(() => new SimulatedProcess(settingOf(world, 8000)))
   const done = <Result>(process: SimulatedProcess, use: (walrus: Walrus) => Promise<Result>): Promise<Result> =>
-    world.settled('it is done', process.run(use))
+    world.settled('the call completes', process.run(use))
   const running = await done(here, (walrus) => walrus.entities(list, OPTIONS))
   const lists = await done(here, (walrus) => walrus.entities(list, { ...OPTIONS, threads: 0 }))
   const source = await done(here, (walrus) => walrus.topic<number>('source', { codec: 'json' }))
@@ -55,7 +55,7 @@ async function scene() {
   }
 }
 
-test('its records skip the inbox, and only those without an event are answered through the log', () =>
+test('records for entities in the same thread skip the inbox, and are answered through the log only if they persist no event', () =>
   withProcesses(async () => {
     const { append, untilHandled, endOf, values } = await scene()
     // The first message learns the shard's epoch through the log.
@@ -75,8 +75,8 @@ test("a record does not overtake its thread's earlier messages to the key", () =
   withProcesses(async () => {
     const { here, lists, append, untilHandled, values } = await scene()
     for (const round of numbers(0, 20)) {
-      const told = here.run(async () => lists.get('a').tell.add(2 * round))
-      await Promise.all([append([2 * round + 1]), told])
+      const sent = here.run(async () => lists.get('a').tell.add(2 * round))
+      await Promise.all([append([2 * round + 1]), sent])
       await untilHandled(round + 1)
     }
     expect(await values()).toEqual(numbers(0, 40))

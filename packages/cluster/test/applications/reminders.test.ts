@@ -7,7 +7,7 @@ import { SimulatedProcess, withProcesses } from './simulated-process.js'
 interface Alarm {
   set(afterMs: number): void
   ring(dueMs: number): void
-  /** How late each ring was. */
+  /** How late each reminder fired, in milliseconds. */
   delays(): number[]
 }
 
@@ -27,7 +27,7 @@ test.each(['is killed', 'closes'])('reminders and deletions follow their shard w
     await world.grow(3)
     const [first, second] = [1, 2].map(() => new SimulatedProcess(settingOf(world, 8000)))
     const done = <Result>(process: SimulatedProcess, use: (walrus: Walrus) => Promise<Result>): Promise<Result> =>
-      world.settled('it is done', process.run(use))
+      world.settled('the call completes', process.run(use))
     const options = { topic: 'alarms', partitions: 2, idleMs: 500 }
     const patient = { timeout: 60_000 }
     const keys = ['a', 'b', 'c', 'd', 'deleted']

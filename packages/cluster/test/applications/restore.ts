@@ -20,8 +20,8 @@ export async function loadTopic(topic: Topic): Promise<Source> {
 }
 
 /**
- * Restores the deposits of the `former` bank into the running cluster of `world`. The first run is killed and a node is restarted, so
- * the second run has to find out where to continue. Returns a new bank, which has to book each of these deposits once.
+ * Restores the deposits of the `former` bank into the running cluster of `world`. The first run is killed and a node is restarted, so the
+ * second run must work out where to resume. Returns a new bank, which must book each of these deposits once.
  */
 export async function restoreBank(world: World, former: SimulatedBank, deposits: Source): Promise<SimulatedBank> {
   const { random, net } = world

@@ -24,7 +24,7 @@ const stateOf = (world: World) =>
     pending: (await mails.stats()).scheduled,
   }))
 
-test('a rescue of the schedule repeats no record that was appended, and the others are appended when they are due', () =>
+test('a rescue of the schedule topic repeats no appended record, and pending records are appended when due', () =>
   withProcesses(async () => {
     const world = new World(1)
     await world.grow(3)

@@ -48,7 +48,7 @@ async function clusterOf(nodes: number, seed = 1): Promise<World> {
   return world
 }
 
-test.each([1])('records are scheduled, cancelled and appended once through failovers (seed %i)', (seed) =>
+test.each([1])('records are scheduled, cancelled and appended exactly once across failovers (seed %i)', (seed) =>
   withProcesses(async () => {
     const world = await clusterOf(3, seed)
     await withMails(world, (mails) => mails.schedule(0, { afterMs: 0 }))
@@ -66,7 +66,7 @@ test.each([1])('records are scheduled, cancelled and appended once through failo
       const before = wanted.length
       await world.until('more are scheduled', () => wanted.length > before + 10)
       const node = await schedulerOf(world)
-      // What the node does from now on is never heard of by the client.
+      // From now on, the node's replies do not reach the client.
       world.net.cut.add(`${node.host}>${process.host}`)
       await world.pass(30 * world.random())
       world.kill(node, round % 2 === 0)
@@ -83,7 +83,7 @@ test.each([1])('records are scheduled, cancelled and appended once through failo
   }),
 )
 
-test('a backup has each record either appended or pending, and the cluster that adopts it appends the rest', () =>
+test('each scheduled record in a backup is either appended or pending, and the adopting cluster appends the pending ones', () =>
   withProcesses(async () => {
     const world = await clusterOf(1)
     await withMails(world, (mails) => Promise.all(numbers(0, 100).map((n) => mails.schedule(n, { afterMs: 20 * n }))))

@@ -9,19 +9,19 @@ import { seedsOf } from '../programs/programs.js'
 import type { World } from '../world/world.js'
 import { SimulatedProcess } from './simulated-process.js'
 
-/** How long the bank may take to finish its work once nothing fails any more. */
+/** How long the bank may take to finish its work after the last fault. */
 const FINISH_MS = 120_000
-/** A teller notices only after a pause that trading has stopped. */
+/** Caps the pauses of tellers, which notice that trading has stopped only after a pause. */
 const PAUSE_MS_FINISHING = 50
 
 export interface SimulatedBankOptions {
   bank: BankOptions
-  /** Of `Cluster.connect`. */
+  /** Passed to `Cluster.connect`. */
   timeoutMs: number
-  /** Of each application. */
+  /** Tellers per application. */
   tellers: number
   pauseMsMax: number
-  /** Begins the names of its applications, which must differ from those before a restore. */
+  /** Prefix for application names, which must differ from those used before a restore. */
   prefix?: string
 }
 
@@ -35,19 +35,19 @@ export interface Seat {
   isStopping: boolean
 }
 
-/** The applications of a bank on a simulated cluster, with everything that they were told. */
+/** A bank's applications on a simulated cluster, and all acknowledgements that they received. */
 export class SimulatedBank {
   readonly world: World
   readonly options: SimulatedBankOptions
   /** The running application of each seat. */
   readonly seats = new Map<number, Seat>()
   readonly acknowledged: Acknowledgement[] = []
-  /** Deposits that were booked before an operator gave up their partition. */
+  /** Deposits that were booked before an operator discarded their partition. */
   depositsGivenUp: Books['deposits'] = []
-  /** How long a call of the consumer that writes receipts takes. */
+  /** How long the receipt consumer's handler takes per call. */
   workMs: (seat: number) => number = () => 0
   readonly #setting: Setting
-  /** End the pauses of tellers. */
+  /** Each function ends a teller's pause. */
   readonly #wakes = new Set<() => void>()
   #isFinishing = false
   #inspector: SimulatedProcess | undefined
@@ -58,12 +58,12 @@ export class SimulatedBank {
     this.#setting = { world, seeds: seedsOf(world), timeoutMs: options.timeoutMs, wakeMs: () => 0 }
   }
 
-  /** A further process that is connected to the cluster. */
+  /** Starts another process that is connected to the cluster. */
   connect(): SimulatedProcess {
     return new SimulatedProcess(this.#setting)
   }
 
-  /** Tells all processes where the nodes are now, as DNS would. */
+  /** Updates the node addresses of all processes, as DNS would. */
   updateAddresses(): void {
     this.#setting.seeds.splice(0, Number.POSITIVE_INFINITY, ...seedsOf(this.world))
   }
@@ -89,10 +89,10 @@ export class SimulatedBank {
         random: world.random,
         work: () => this.workMs(number) > 0 && pause(machine, this.workMs(number)),
         pause: (ms) => this.#pause(process, ms),
-        onAcknowledged: (told) => {
+        onAcknowledged: (acknowledgement) => {
           if (process.isOver) return
-          world.say(`  application ${process.host} is told ${JSON.stringify(told)}`)
-          this.acknowledged.push(told)
+          world.say(`  application ${process.host} receives ${JSON.stringify(acknowledgement)}`)
+          this.acknowledged.push(acknowledgement)
         },
         onFault,
       })
@@ -120,7 +120,7 @@ export class SimulatedBank {
     })
   }
 
-  /** Has every teller take its next step now, so that a fault finds requests in flight. */
+  /** Wakes every teller, so that a fault hits requests in flight. */
   wake(): void {
     for (const wake of this.#wakes) wake()
     this.#wakes.clear()
@@ -144,13 +144,13 @@ export class SimulatedBank {
     this.kill(seat)
   }
 
-  /** Lets time pass until all applications run. */
+  /** Advances time until all applications are running. */
   async untilStarted(): Promise<void> {
     const started = [...this.seats.values()].map(({ started }) => started)
     await this.world.settled('all applications run', Promise.all(started), FINISH_MS)
   }
 
-  /** Lets time pass until `use` has succeeded in a process that runs no application. */
+  /** Runs `use` in a separate process, and advances time until it succeeds. */
   inspect<Result>(what: string, use: (walrus: Walrus) => Promise<Result>): Promise<Result> {
     this.#inspector ??= this.connect()
     const { connected } = this.#inspector
@@ -168,7 +168,7 @@ export class SimulatedBank {
     return this.world.settled(what, Promise.all(calls), FINISH_MS)
   }
 
-  /** Stops trading, waits until the consumers have done their work, and has the oracle check the result. */
+  /** Stops trading, waits for the consumers to finish, and checks the result with the oracle. */
   async finish(): Promise<ReturnType<typeof checkFinished>> {
     const { world, acknowledged } = this
     await this.untilStarted()
@@ -192,7 +192,7 @@ export class SimulatedBank {
           this.options.bank.dueMsMax !== undefined &&
           (await this.readBooks()).deposits.length > books.deposits.length
         )
-          left = 'a further order has been appended'
+          left = 'another order has been appended'
         if (left === undefined) return checkFinished(books, acknowledged, answers)
       }
       if (world.clock.nowMs() > endMs) throw new Error(`the bank does not finish: ${left}`)

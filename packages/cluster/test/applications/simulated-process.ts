@@ -5,17 +5,17 @@ import { ConnectedProgram, type Setting } from '../programs/connected-program.js
 import { ticks } from '../world/program.js'
 import type { World } from '../world/world.js'
 
-/** Enough for a lane to have more batches in flight than a leader remembers offsets for. */
+/** Large enough that a lane can have more batches in flight than the leader caches offsets for. */
 const LANE_BYTES_MAX = 64 * 1024 * 1024
-/** Of timers that an actor system needs to close. */
+/** Rounds of timers that an actor system needs to close. */
 const RELEASE_ROUNDS = 3
 
 /** The processes of the running story, and the world in which the latest one was started. */
 let story: { processes: SimulatedProcess[]; world?: World } | undefined
 
 /**
- * Runs a story that has `SimulatedProcess`es. An uncaught error or a warning in any of them fails the story. Afterwards, all of them are
- * released and time is real again.
+ * Runs a story that uses `SimulatedProcess`. An uncaught error in any process fails the story, and warnings go to its trace. Afterwards,
+ * all processes are released and real time is restored.
  */
 export async function withProcesses(run: () => Promise<void>): Promise<void> {
   const current: NonNullable<typeof story> = { processes: [] }
@@ -42,8 +42,8 @@ export async function withProcesses(run: () => Promise<void>): Promise<void> {
 }
 
 /**
- * An application's process, with the `Walrus` that `Cluster.connect` returns. All of the package's code runs as it is: consumers,
- * subscriptions, the actor system, journals and entities. Actors run in its main thread.
+ * An application process, with the `Walrus` that `Cluster.connect` returns. Consumers, subscriptions, the actor system, journals and
+ * entities all run unmodified. Actors run in the main thread.
  */
 export class SimulatedProcess {
   readonly connected: ConnectedProgram
@@ -66,7 +66,7 @@ export class SimulatedProcess {
     return this.connected.program.isOver
   }
 
-  /** Calls `use` in the main thread. This is the only way in, because timers belong to the thread whose event is being handled. */
+  /** Calls `use` in the main thread. Always enter the process this way, because timers belong to the thread whose event is being handled. */
   run<Result>(use: (walrus: Walrus) => Promise<Result>): Promise<Result> {
     return new Promise((resolve) => {
       this.connected.program.machine.soon(() => {
@@ -78,7 +78,7 @@ export class SimulatedProcess {
     })
   }
 
-  /** SIGKILL, or the end after `close`. Without power, its connections stay open at the nodes. */
+  /** SIGKILL, or the exit after `close`. After a power loss, the nodes still see its connections as open. */
   kill(hasPower = true): void {
     for (const thread of [this.connected.program, this.connected.forwarder]) {
       thread.isOver = true
@@ -86,7 +86,7 @@ export class SimulatedProcess {
     }
   }
 
-  /** SIGSTOP, or with `isMainOnly` a blocked event loop. Returns the function that ends it. */
+  /** Simulates SIGSTOP, or with `isMainOnly` a blocked event loop. Returns a function that resumes the process. */
   stall(isMainOnly = false): () => void {
     const { program, forwarder } = this.connected
     const threads = isMainOnly ? [program] : [program, forwarder]
@@ -96,7 +96,7 @@ export class SimulatedProcess {
     }
   }
 
-  /** Frees its memory after the story. The code that this wakes up gets only its immediate timers, which suffice to close everything. */
+  /** Frees the process's memory after the story. Only immediate timers still fire, which is enough to close everything. */
   async release(): Promise<void> {
     const due: (() => void)[] = []
     const after = (ms: number, action: () => void) => {

@@ -9,7 +9,7 @@ export const NO_LOCK = () => ({ release() {} })
 
 const folderOf = ({ id }: WorldNode): string => `/data/node-${id}`
 
-/** `walrus trim --before end`. Returns whether it was done: topics of journals and entities are refused. */
+/** Runs `walrus trim --before end`. Returns false if the trim is refused, as it is for journal and entity topics. */
 export function trimByHand(world: World, node: WorldNode, topic: string): boolean {
   try {
     trimStoppedNode({ fs: node.disk, lock: NO_LOCK }, { directory: folderOf(node), topic, before: 'end' })
@@ -22,14 +22,14 @@ export function trimByHand(world: World, node: WorldNode, topic: string): boolea
   }
 }
 
-/** `walrus verify`. Returns what it has found. */
+/** Runs `walrus verify`, and returns its findings. */
 export function verifyByHand(world: World, node: WorldNode): string[] {
   const reports = [...verifyLog({ fs: node.disk, directory: folderOf(node), nowMs: Math.floor(world.clock.nowMs()) })]
   const findings = reports.flatMap((report) => [report, ...report.partitions]).flatMap(({ findings }) => findings)
   return findings.map(({ file, what }) => `${file}: ${what}`)
 }
 
-/** Every other command that writes, and `Walrus.open`, passes this check first. Returns whether it refuses the folder. */
+/** Whether the folder fails the check that `Walrus.open` and all other writing commands run first. */
 export function isRefusedAsLog(node: WorldNode): boolean {
   try {
     requireNoNodeFolder(node.disk, folderOf(node))

@@ -34,7 +34,7 @@ async function trade(bank: SimulatedBank, rounds: number): Promise<void> {
   }
 }
 
-/** Appends a deposit of another amount for each account, or for those in a range. */
+/** Appends one deposit for each account in the range, each with a different amount. */
 async function depositForAll(bank: SimulatedBank, prefix: string, from = 0, to = bank.options.bank.accounts) {
   const indexes = Array.from({ length: to - from }, (_, index) => from + index)
   await bank.inspect('the deposits are stored', async (walrus) => {
@@ -52,10 +52,10 @@ async function leaderOf(world: World, topic: string): Promise<WorldNode> {
 }
 
 describe('the bank', () => {
-  test('keeps its balances when the states of idle accounts are sent again, and acknowledged without offsets', () => {
+  test('keeps its balances when the states of idle accounts are resent and acknowledged without offsets', () => {
     const entities = { idleMs: 1000, awakeMax: 100, replayMax: 1000 }
     return onBank({ accounts: 60, paddingBytes: 2000, entities }, async (bank, world) => {
-      // Five accounts are passivated first. So many states follow theirs that the leader forgets where they are.
+      // Five accounts are passivated first. Enough states follow that the leader forgets the offsets of these five.
       await depositForAll(bank, 'first', 0, 5)
       await world.pass(400)
       await depositForAll(bank, 'first', 5)
@@ -76,7 +76,7 @@ describe('the bank', () => {
     onBank({ partitions: 2 }, async (bank, world) => {
       bank.workMs = () => 20_000
       await trade(bank, 3)
-      // The second application is to get a partition in which calls are still running, and leaves before they end.
+      // The second application is due to receive a partition whose handlers are still running, and leaves before they finish.
       const second = bank.start(1, 0)
       await bank.untilStarted()
       await world.pass(500)
@@ -100,7 +100,7 @@ describe('the bank', () => {
       for (const topic of ['accounts', 'deposits', 'accounts.dead']) leaders.push(await leaderOf(world, topic))
       const leader = leaders.find((node) => node !== coordinator)!
       const third = world.nodes.find((node) => node !== coordinator && node !== leader)!
-      // The first application's partition cannot be granted without its only replica. Then the majority is gone too.
+      // The first application's partition cannot be granted while its only replica is down. Then the majority is lost too.
       world.kill(leader, false)
       bank.kill(bank.seats.get(0)!)
       await world.pass(8000)
@@ -116,21 +116,21 @@ describe('the bank', () => {
     onBank({ copies: 2 }, async (bank, world) => {
       await world.settled('the application has stopped', bank.stop(bank.seats.get(0)!))
       await depositForAll(bank, 'waiting')
-      await world.until('all is well', () => world.settled('the status', isWell(world, { copiesMin: 2 })))
+      await world.until('the cluster is healthy', () => world.settled('the status', isWell(world, { copiesMin: 2 })))
       const { topics } = await world.settled('the status', world.at(world.serving[0]).status())
       const { copies } = topics.find(({ name }) => name === 'deposits')!.partitions[0]
-      const [whole, trimmed] = copies.map((id) => world.nodes[id - 1])
-      for (const node of [whole, trimmed]) world.kill(node, false)
+      const [intact, trimmed] = copies.map((id) => world.nodes[id - 1])
+      for (const node of [intact, trimmed]) world.kill(node, false)
       expect(trimByHand(world, trimmed, 'deposits')).toBe(true)
       expect(trimByHand(world, trimmed, 'accounts')).toBe(false)
       world.start(trimmed)
       await world.pass(6000)
-      world.start(whole)
+      world.start(intact)
       bank.start(0)
       expect(await bank.finish()).toMatchObject({ deposits: BANK.accounts })
     }))
 
-  test('books new deposits after an adoption in which its committed offsets lay beyond the end', () =>
+  test('books new deposits after an adoption that left its committed offsets beyond the end', () =>
     onBank({}, async (bank, world) => {
       await depositForAll(bank, 'old')
       await bank.finish()
@@ -141,13 +141,13 @@ describe('the bank', () => {
       backups.disk.removeTree(`${BACKUP_FOLDER}/deposits/0`)
       const adopted = await adoptBank(world.successor(), bank, backups, true)
       adopted.depositsGivenUp = deposits
-      // The producer is back first, and fills the partition beyond the old offsets.
+      // The producer returns first, and fills the partition beyond the old offsets.
       for (const prefix of ['new', 'newer']) await depositForAll(adopted, prefix)
       adopted.start(0, 0)
       expect(await adopted.finish()).toMatchObject({ deposits: deposits.length + 2 * BANK.accounts })
     }))
 
-  test('is at one moment in each backup that is made while it trades', () =>
+  test('is consistent in every backup that is taken while it trades', () =>
     onBank({}, async (bank, world) => {
       const backups = new Backups(bank)
       for (let round = 0; round < 4; round++) {
@@ -163,7 +163,7 @@ describe('the bank', () => {
       }
     }))
 
-  test('is backed up although a trim overtakes the cut', () =>
+  test("can be backed up although a trim passes the backup's cut", () =>
     onBank({}, async (bank, world) => {
       const scratch = await bank.inspect('there are records', async (walrus) => {
         const topic = await walrus.topic('scratch', { codec: 'utf8' })
@@ -172,7 +172,7 @@ describe('the bank', () => {
       })
       const backups = new Backups(bank)
       backups.start()
-      // The backup writes its first file when it has the cut.
+      // The backup writes its first file once it has taken the cut.
       await world.pass(10_000, () => backups.disk.exists(BACKUP_FOLDER) && backups.disk.list(BACKUP_FOLDER).length > 0)
       for (const node of world.nodes) world.net.cut.add(`${backups.host}>${node.host}`)
       await bank.inspect('the topic is trimmed', () => scratch.trim({ before: 'end' }))

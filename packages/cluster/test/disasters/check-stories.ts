@@ -4,7 +4,7 @@ import { runStory } from '../world/run-story.js'
 
 type StoryClass = new (seed: number, say: (line: string) => void) => ReturnType<Parameters<typeof runStory>[0]>
 
-/** No seed fails, and a run of at least `seeds` seeds meets each kind of disaster. */
+/** Asserts that no seed fails, and that a run of at least `seeds` seeds covers each case listed below. */
 export async function checkStories(Story: StoryClass, only: string, seeds: number): Promise<void> {
   const { failed, counts } = await runSeeds({ from: 1, seeds, only }, async (seed, counts, trace) => {
     await runStory((say) => new Story(seed, say), counts, trace)

@@ -17,7 +17,7 @@ import { ReadModel, type Scheduled, SurvivingGroup, SurvivingRecords } from './l
 export const START_DATE_MS = Date.UTC(2027, 0, 1)
 const DUE_MS_MAX = 6000
 const RETRY_MS = 200
-/** A dead member of the newer protocol keeps its partitions for 45 s. */
+/** With the newer group protocol, a dead member keeps its partitions for 45 s. */
 const CAUGHT_UP_MS = 120_000
 const STORE_ERRORS = ['STORE_UNAVAILABLE', 'STORE_FENCED']
 
@@ -86,7 +86,7 @@ export class Clients {
     this.#addresses = addresses
   }
 
-  /** Opens the topic in a new process, which takes the place of the former one. Resolves once the topic is open. */
+  /** Opens the topic in a new process, which replaces the previous one. Resolves once the topic is open. */
   attach(application: Application): Promise<void> {
     return application.run(async (walrus) => {
       const open = () => walrus.topic<string>(TOPIC, { ...this.#options, codec: 'utf8' })
@@ -100,7 +100,7 @@ export class Clients {
     })
   }
 
-  /** Starts Kafka's clients. Any former ones are killed, and the new members resume at their groups' commits. */
+  /** Starts the Kafka clients, after killing any previous ones. The new members resume at their groups' committed offsets. */
   startKafka(): void {
     const { random } = this.#world
     for (const client of [this.#producer, ...this.#members]) client?.brokers.kill()
@@ -115,14 +115,14 @@ export class Clients {
     this.#producer.brokers.start(this.#produce(this.#producer))
   }
 
-  /** Has all clients do something now, so that a fault meets their requests. */
+  /** Wakes all clients, so that a fault hits requests in flight. */
   wake(): void {
     for (const wake of this.#wakes.splice(0)) wake()
     for (const member of this.#members)
       member.brokers.program.machine.after(this.#world.random() * 200, () => member.wake())
   }
 
-  /** Lets time pass, and wakes the clients once in each round. */
+  /** Advances time, and wakes the clients once per round. */
   async work(rounds: number, pauseMsMax = 1000): Promise<void> {
     for (let round = 0; round < rounds; round++) {
       this.wake()
@@ -130,14 +130,14 @@ export class Clients {
     }
   }
 
-  /** Call it once a disaster is over. The log may grow past the old positions before `thaw` lets their consumers return. */
+  /** Call after a disaster. The log may grow past the old positions before `thaw` resumes the frozen consumers. */
   async resume(thaw: () => void): Promise<void> {
     await this.work(below(this.#world.random, 8), 50)
     thaw()
     await this.#world.settled('old ids are cancelled', this.#cancelDoubtful())
   }
 
-  /** Freezes some of Kafka's members. Returns the function that lets them continue with the positions they had. */
+  /** Freezes some Kafka group members. Returns a function that resumes them at their old positions. */
   freezeMembers(): () => void {
     const frozen = this.#members.filter(() => this.#world.random() < 0.4).map(({ brokers }) => brokers.program)
     for (const program of frozen) program.isStopped = true
@@ -156,7 +156,7 @@ export class Clients {
     })
   }
 
-  #rest(client: Pick<Application, 'pause'>, msMax: number): Promise<void> {
+  #idle(client: Pick<Application, 'pause'>, msMax: number): Promise<void> {
     const { random } = this.#world
     return new Promise((resolve) => {
       this.#wakes.push(() => void client.pause(random() * 20).then(resolve))
@@ -169,7 +169,7 @@ export class Clients {
   }
 
   async #produce(producer: KafkaProducer): Promise<void> {
-    for (await producer.open(); this.#isProducing; await this.#rest(producer.brokers, 3000))
+    for (await producer.open(); this.#isProducing; await this.#idle(producer.brokers, 3000))
       producer.send(this.#anyPartition(), 1 + below(this.#world.random, 4))
   }
 
@@ -194,7 +194,7 @@ export class Clients {
         }
       } catch (error) {
         if (!isWalrusError(error) || error.code !== 'LOG_DIVERGED') throw error
-        this.#world.say(`  the read model is told ${error.message}`)
+        this.#world.say(`  the read model receives ${error.message}`)
         this.#setting.count('(read models rewound)')
         if (topic === this.#topic) model.rewind(error.partition!, error.offset!, error.resumeAt!)
       }
@@ -202,7 +202,7 @@ export class Clients {
   }
 
   async #append(application: Application, topic: Topic<string>): Promise<void> {
-    for (; this.#isProducing; await this.#rest(application, 4000)) {
+    for (; this.#isProducing; await this.#idle(application, 4000)) {
       const [value, partition] = [`native:${this.#count++}`, this.#anyPartition()]
       const sent = this.records.send(value, value, partition)
       const producer = topic.producer({ partition })
@@ -216,7 +216,7 @@ export class Clients {
 
   async #schedule(application: Application, topic: Topic<string>): Promise<void> {
     const { random } = this.#world
-    for (; this.#isProducing; await this.#rest(application, 3000)) {
+    for (; this.#isProducing; await this.#idle(application, 3000)) {
       const pending = this.records.scheduled.filter(({ sent }) => sent.outcome === 'acknowledged').slice(-5)
       if (pending.length > 0 && random() < 0.25) await this.#cancel(topic, oneOf(random, pending))
       else await this.#scheduleOne(topic, random() * oneOf(random, [500, DUE_MS_MAX]))
@@ -236,19 +236,19 @@ export class Clients {
     const { outcome } = sent
     sent.outcome = 'unknown'
     const isCancelled = await topic.unschedule(id!).catch(unlessOutage)
-    this.#world.say(`  unscheduling ${value} (${id}) gives ${isCancelled}`)
+    this.#world.say(`  unscheduling ${value} (${id}) returns ${isCancelled}`)
     if (isCancelled !== undefined) sent.outcome = isCancelled ? 'refused' : outcome
     if (isCancelled) this.#setting.count('(records unscheduled)')
   }
 
-  /** Call it when nothing fails any more. Lets the clients finish, and checks the invariants. */
+  /** Call after the last fault. Lets the clients finish, and checks the invariants. */
   async finish(): Promise<void> {
     const world = this.#world
     const [application, topic] = [this.#application, this.#topic]
-    const inspect = <Result>(what: string, look: () => Promise<Result>): Promise<Result> =>
+    const inspect = <Result>(what: string, call: () => Promise<Result>): Promise<Result> =>
       world.settled(
         what,
-        application.run(() => insist(application, look)),
+        application.run(() => insist(application, call)),
       )
     this.#isProducing = false
     this.wake()

@@ -19,16 +19,16 @@ import { BACKUP, STORE_URL, WorldStore } from '../world/world-store.js'
 import { Clients, START_DATE_MS } from './clients.js'
 import type { Checkpoint, Loss } from './ledger.js'
 
-/** The faults that keep the members and their disks. */
+/** Faults that remove no member and destroy no disk. */
 const KINDS = /dies at|with all others|restarted|is stopped|lose messages|fails at times|is cut from/
 const FAULTS = [...OUTAGES, ...EVENTS.filter(([name]) => KINDS.test(name))]
 const TIMEOUT_MS = 8000
-/** A node that is `up` has everything that was committed so long before. */
+/** A node that is `up` has every record that was committed at least this long ago. */
 const REPLICATED_MS = 1500
 
 const DISASTERS = ['adopted backup', 'rescue', 'adopted survivor', 'adopted backup', 'rescue'] as const
 
-/** How many nodes a story may begin with. A story's cost grows with them. */
+/** The initial cluster sizes to choose from. Larger clusters cost more to simulate. */
 const SIZES = { 'adopted backup': [1, 1, 1, 3], rescue: [3, 3, 3, 3, 3, 5], 'adopted survivor': [3] }
 
 /**
@@ -43,7 +43,7 @@ export class ClusterStory {
   readonly #hasFaults: boolean
   readonly #store: WorldStore
   readonly #clients: Clients
-  readonly #mends = new Set<() => void>()
+  readonly #activeFaults = new Set<() => void>()
   #process: SimulatedProcess | undefined
 
   constructor(seed: number, trace?: (line: string) => void) {
@@ -53,7 +53,7 @@ export class ClusterStory {
     world.clock.startDateMs = START_DATE_MS
     this.#disaster = DISASTERS[seed % DISASTERS.length]
     this.#hasFaults = random() < 0.7
-    // The clients could not follow if all nodes moved.
+    // The clients would lose the cluster if all nodes changed their addresses.
     world.move = () => {}
     world.flags.kafkaPort = KAFKA_PORT
     ways.leaseEntriesMax = oneOf(random, [10, 1000, 1000])
@@ -81,7 +81,7 @@ export class ClusterStory {
       await this.#clients.resume(thaw)
       await this.#clients.work(2)
       if (random() < 0.3) await this.#disturb()
-      // The runbook's last step for a rescue. Until then the application has worked with the partitions' former ends.
+      // The runbook's last step for a rescue. Until this restart, the application uses the partitions' old end offsets.
       if (this.#disaster === 'rescue') await this.#startApplication()
       await this.#clients.finish()
       if (this.#store.objects().length > 0) this.#count('(stories with cold segments)')
@@ -96,7 +96,7 @@ export class ClusterStory {
     return this.world.settled('the topic is open', this.#clients.attach(application))
   }
 
-  /** A few faults of the nodes and the store, all of which end. */
+  /** Injects a few temporary faults into the nodes and the store. */
   async #disturb(): Promise<void> {
     if (!this.#hasFaults) return
     const { world } = this
@@ -111,16 +111,16 @@ export class ClusterStory {
       world.say(`EVENT: node ${node.id} ${name}`)
       this.#count(name)
       const end = action({ world, node, other: oneOf(random, nodes), topics: [], clients: [] })
-      const mend = (): void => void (this.#mends.delete(mend) && typeof end === 'function' && end())
-      this.#mends.add(mend)
-      world.clock.after(random() * oneOf(random, [500, 5000]), mend)
+      const endFault = (): void => void (this.#activeFaults.delete(endFault) && typeof end === 'function' && end())
+      this.#activeFaults.add(endFault)
+      world.clock.after(random() * oneOf(random, [500, 5000]), endFault)
       await this.#clients.work(1, 2500)
     }
     world.say('THE FAULTS END')
-    for (const mend of this.#mends) mend()
+    for (const endFault of this.#activeFaults) endFault()
     bucket.heal()
     for (const node of nodes) if (!node.isExcluded) start(world, node)
-    await this.#untilWell()
+    await this.#untilHealthy()
   }
 
   readonly #storeOutage: WorldEvent = [
@@ -134,12 +134,12 @@ export class ClusterStory {
     },
   ]
 
-  #untilWell(copiesMin = 1): Promise<void> {
+  #untilHealthy(copiesMin = 1): Promise<void> {
     const { world } = this
-    const isSo = async (): Promise<boolean> =>
+    const isHealthy = async (): Promise<boolean> =>
       world.nodes.every(({ node, isExcluded }) => isExcluded || node !== undefined) &&
       world.settled('the status', isWell(world, { copiesMin }))
-    return world.until('all nodes are up, and all replicas have caught up', isSo)
+    return world.until('all nodes are up, and all replicas have caught up', isHealthy)
   }
 
   #destroy(nodes: readonly WorldNode[]): void {
@@ -149,7 +149,7 @@ export class ClusterStory {
     }
   }
 
-  /** Each disaster returns the function that thaws the consumers which it has frozen. */
+  /** Each disaster returns a function that resumes the consumers that it froze. */
   readonly #strike = {
     'adopted backup': () => this.#adoptBackup(),
     rescue: () => this.#rescue(),
@@ -198,7 +198,7 @@ export class ClusterStory {
     world.add(false, { disk, host: lost[0].host })
     await world.until('the adopted node serves', () => world.serving.length === 1)
     if (random() < 0.3) for (const { host } of lost.slice(1)) world.add(false, { host })
-    // A native client stays with its first cluster. Kafka's clients do not notice that this is another one.
+    // A native client is bound to its first cluster, whereas Kafka clients do not notice the change.
     await this.#startApplication()
     if (random() < 0.1) this.#clients.startKafka()
     return thaw
@@ -224,7 +224,7 @@ export class ClusterStory {
     }
   }
 
-  /** One replica is down for a while. Then the other two lose their files, or in a larger cluster are lost altogether. */
+  /** One replica is down for a while. Then the other two lose their files or, in a larger cluster, are lost entirely. */
   async #rescue(): Promise<() => void> {
     const { world } = this
     const { random } = world
@@ -239,18 +239,18 @@ export class ClusterStory {
     for (const node of keepsNodes ? world.nodes : [late]) start(world, node)
     await world.until('the late node serves', () => late.node !== undefined)
     await world.until('every partition has a leader', () => this.#rescueStuck())
-    // The lost nodes come back after all, with the former history.
+    // The lost nodes return, with the old history.
     for (const node of others) start(world, node)
     if (random() < 0.3) await this.#startApplication()
     return thaw
   }
 
-  /** Stops one replica of the topic, which has `checkpoint`, while the others go on. */
+  /** Stops one replica of the topic while the others continue. The stopped replica has everything in `checkpoint`. */
   async #leaveBehind(): Promise<{ late: WorldNode; others: WorldNode[]; checkpoint: Checkpoint }> {
     const { world } = this
     const checkpoint = this.#clients.records.checkpoint()
     await world.pass(REPLICATED_MS)
-    await this.#untilWell(3)
+    await this.#untilHealthy(3)
     const { copies } = (await this.#partitions()).find(({ topic }) => topic === TOPIC)!
     const replicas = copies.map((id) => world.nodes[id - 1])
     const late = oneOf(world.random, replicas)
@@ -267,7 +267,7 @@ export class ClusterStory {
     )
   }
 
-  /** Does what `walrus cluster rescue` does for each partition without a leader. Resolves to true if there is none. */
+  /** Runs `walrus cluster rescue` on each partition without a leader. Resolves to true if there was none. */
   async #rescueStuck(): Promise<boolean> {
     const { world } = this
     await world.pass(1000)
@@ -290,7 +290,7 @@ export class ClusterStory {
   }
 }
 
-/** The operator accepts the loss as the node's error advises, or it would not start. */
+/** Also removes the topics' markers, as the node's error advises. Otherwise the node would refuse to start. */
 export function loseTopics({ id, disk }: WorldNode, topics: readonly string[]): void {
   const folder = `/data/node-${id}`
   for (const topic of topics) disk.removeTree(`${folder}/${topic}`)

@@ -13,9 +13,9 @@ import type { Checkpoint } from './ledger.js'
 import { type Computer, MirroredProcess, type Surroundings } from './mirrored-process.js'
 
 const DISASTERS = ['lost host', 'fenced writer', 'restored backup', 'power failure', 'kill'] as const
-/** About as many calls to the disk as a process makes until it serves. */
+/** Roughly the number of disk calls that a process makes before it serves. */
 const OPENING_CALLS = 600
-/** After an opening has taken so long, the store stops failing. */
+/** The store stops failing once opening the log has taken this long. */
 const FAULTY_OPENING_MS = 20_000
 type HostDisaster = (typeof DISASTERS)[number]
 
@@ -87,7 +87,7 @@ export class HostStory {
       const thaw = this.#clients.freezeMembers()
       world.say(`DISASTER: ${disaster}`)
       await this.#strike(disaster, checkpoint)
-      // The next disaster may come before the bucket has heard of this one. A restored log has a new prefix, which must not be empty then.
+      // The next disaster may strike before this one is recorded in the bucket. Not after a restore, whose new prefix would still be empty.
       const isLast = index === this.#disasters.length - 1
       if (!isLast && disaster !== 'restored backup' && random() < 0.3) {
         this.#cutOff = this.#process.computer
@@ -106,7 +106,7 @@ export class HostStory {
     if (segments.some((name) => isStubFile(fs, path.join(partition, name)))) this.#count('(stories with cold segments)')
   }
 
-  /** `stored` is in the bucket. Resolves once a new process serves. */
+  /** `stored` is a checkpoint that the bucket covers. Resolves once a new process serves. */
   async #strike(disaster: HostDisaster, stored: Checkpoint): Promise<void> {
     const { world } = this
     const durability = this.#durability
@@ -142,7 +142,7 @@ export class HostStory {
     return { folder, disk, prefix, bootMs: this.world.clock.dateMs() }
   }
 
-  /** Starts a process after a disaster. The first attempt may be killed after any of its calls to the disk. */
+  /** Starts a process after a disaster. The first attempt may be killed after any disk call. */
   async #recover(computer: Computer): Promise<void> {
     const { world } = this
     if (world.random() < 0.3) {
@@ -159,7 +159,7 @@ export class HostStory {
 
   async #start(computer: Computer, recovery?: 'tail'): Promise<void> {
     const process = new MirroredProcess(this.#around, computer)
-    // A request that fails makes an opening wait for the lease again, and this store has no client that retries it.
+    // After a failed request, opening waits for the lease again, and the simulated store has no retrying client.
     const healing = this.world.clock.after(FAULTY_OPENING_MS, () => this.#around.bucket.heal())
     await this.world.settled('the log opens', process.start(recovery), 2 * FAULTY_OPENING_MS)
     healing.cancel()
@@ -167,7 +167,7 @@ export class HostStory {
     try {
       await this.world.settled('the topic opens', this.#clients.attach(process))
     } catch (error) {
-      // Mode 'strict' cannot always tell lost pages from damage. The guide says what to do then.
+      // Mode 'strict' cannot always distinguish lost pages from corruption. The guide advises mode 'tail' in that case.
       const mayHaveLostPages = this.#durability === 'os' && this.#disasters.includes('power failure')
       if (!mayHaveLostPages || recovery !== undefined || (error as { code?: string }).code !== 'SEGMENT_CORRUPT')
         throw error
@@ -178,7 +178,7 @@ export class HostStory {
     this.world.say(`${computer.folder} serves, after ${computer.disk.calls} calls to its disk`)
   }
 
-  /** Resolves to a checkpoint that the bucket has. */
+  /** Waits until the bucket has everything acknowledged so far, and returns that checkpoint. */
   async #stored(): Promise<Checkpoint> {
     const checkpoint = this.#clients.records.checkpoint()
     const isStored = (): Promise<boolean> =>

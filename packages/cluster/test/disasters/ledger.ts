@@ -1,11 +1,11 @@
-// What clients were told, and which of it must still hold after the log has been shortened.
+// Tracks the outcomes that clients received, and which of them must still hold after the log is shortened.
 
 import { GroupLedger, RecordLedger, type Sent, type Values } from '../kafka/simulation/ledger.js'
 
-/** The outcomes that were known at one moment. A history that includes this moment must keep them. */
+/** The outcomes known at one moment. Any history that includes that moment must preserve them. */
 export type Checkpoint = ReadonlyMap<Sent, Sent['outcome']>
 
-/** What a disaster may have taken, beside everything after its checkpoint. */
+/** Describes losses beyond the records after a disaster's checkpoint. */
 export interface Loss {
   /** The partitions end at different moments, so the append of a scheduled record may be lost while the schedule remembers it. */
   isTorn?: boolean
@@ -19,7 +19,7 @@ export interface Scheduled {
 }
 
 /**
- * A record is stored exactly once if it was acknowledged, and never if it was refused or cancelled. If a disaster may have taken that
+ * A record is stored exactly once if it was acknowledged, and never if it was refused or cancelled. If a disaster may have undone that
  * outcome, the record is stored at most once. No two scheduled records ever get the same id.
  */
 export class SurvivingRecords extends RecordLedger {
@@ -74,7 +74,7 @@ export class SurvivingRecords extends RecordLedger {
 
 const UNKNOWN = { outcome: 'unknown', offset: undefined } as const
 
-/** Offsets are used again, so commits may go back and an offset may have several values. The group must still get every record. */
+/** Offsets are reused, so commits may move backwards and an offset may have several values. The group must still receive every record. */
 export class SurvivingGroup extends GroupLedger {
   readonly #handled = new Set<string>()
 
@@ -92,10 +92,10 @@ export class SurvivingGroup extends GroupLedger {
     return () => {}
   }
 
-  /** Names the records that no member has got at their offsets, if there are any. */
+  /** Describes the records that no member has received at their offsets, if any. */
   faultIn(partitions: readonly Values[]): string | undefined {
     const missing = namesOf(partitions).filter((record) => !this.#handled.has(record))
-    return missing.length === 0 ? undefined : `group ${this.name} has not got ${missing.slice(0, 5).join(', ')}`
+    return missing.length === 0 ? undefined : `group ${this.name} has not received ${missing.slice(0, 5).join(', ')}`
   }
 }
 
@@ -111,7 +111,7 @@ export class ReadModel {
   apply(batch: Iterable<{ offset: number; value: string }> & { partition: number; position: string }): void {
     const values = this.#partitions[batch.partition] ?? []
     for (const { offset, value } of batch) {
-      if (offset < values.length) throw new Error(`the read model gets ${batch.partition}/${offset} again`)
+      if (offset < values.length) throw new Error(`the read model received ${batch.partition}/${offset} twice`)
       values[offset] = value
     }
     this.#partitions[batch.partition] = values

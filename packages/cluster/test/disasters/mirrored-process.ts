@@ -29,7 +29,7 @@ export interface Computer {
   /** Its folder in `DISKS`. The log is in `data`. */
   readonly folder: string
   readonly disk: SimulatedDisk
-  /** Of its log in the bucket. */
+  /** The log's prefix in the bucket. */
   readonly prefix: string
   bootMs: number
 }
@@ -38,14 +38,14 @@ export interface Surroundings {
   world: World
   hosts: SimulatedHosts
   bucket: SimulatedBucket
-  /** The address that Kafka's clients know. It moves to each new process; open connections stay with the former one. */
+  /** The address that Kafka clients know. It moves to each new process, while open connections stay with the old one. */
   serviceHost: number
 }
 
 /** A process that opens a log with a store and serves it to Kafka's clients: `Walrus.open` and `listenKafka` on a simulated computer. */
 export class MirroredProcess implements Application {
   readonly computer: Computer
-  /** Its disk, with the stubs read from the bucket. */
+  /** The computer's disk, with stubs read from the bucket. */
   readonly fs: FileSystem
   readonly program: Program
   isFenced = false
@@ -101,7 +101,7 @@ export class MirroredProcess implements Application {
     else this.#around.world.say(`${this.computer.folder}: ${JSON.stringify(event)} ${event.error ?? ''}`)
   }
 
-  /** What `store-thread.ts` does. */
+  /** Simulates `store-thread.ts`. */
   async #openStore({ directory, onEvent, onSettled }: StoreRequest, link: LogLink): Promise<OpenStore> {
     const { disk: fs, prefix, folder, bootMs } = this.computer
     const { machine: clock } = this.program
@@ -155,7 +155,7 @@ export class MirroredProcess implements Application {
     }
   }
 
-  /** What `listener.worker.ts` does. */
+  /** Simulates `listener.worker.ts`. */
   async #listenKafka(): Promise<void> {
     const { world, serviceHost } = this.#around
     const { machine: clock } = this.program

@@ -1,4 +1,4 @@
-// Logs that copy their live state forward and then trim their start, rescued from a replica that lacks the copies.
+// Some logs copy their live state forward and then trim their start. These tests rescue them from a replica that lacks the copied state.
 
 import { defineJournaledActor, type Topic, type Walrus } from '@walrus-log/actors'
 import { CURSOR_TOPIC, SCHEDULE_TOPIC } from '@walrus-log/core'
@@ -50,7 +50,7 @@ async function clusterFor(topic: string, { hasStore = false } = {}) {
     statusAt,
     untilWell,
     rescue,
-    /** Stops `late`, and repeats `churn` until the log is trimmed well past its end, which is returned. */
+    /** Stops `late`, and repeats `churn` until the log is trimmed well past that replica's end offset. Returns the end offset. */
     async leaveBehind(churn: Parameters<typeof run>[0]): Promise<number> {
       await untilWell()
       await world.pass(2000)
@@ -102,7 +102,7 @@ async function commitOften(mails: Topic<number>): Promise<void> {
   await consumer.close()
 }
 
-/** The node's replica answers as that of an earlier version does. */
+/** Previews a rescue while the node's replica replies like an earlier version. */
 async function previewAtEarlierVersion(world: World, node: WorldNode) {
   const { methods } = node.node!.parts.reads
   const { copyHere } = methods
@@ -115,7 +115,7 @@ async function previewAtEarlierVersion(world: World, node: WorldNode) {
   return plan
 }
 
-test('a rescue of the cursors keeps those that the replica had, although a trim has passed its end', () =>
+test("a rescue of the cursor topic keeps the replica's cursors, although the log was trimmed past its end", () =>
   withProcesses(async () => {
     const cluster = await clusterFor(CURSOR_TOPIC)
     await cluster.run((mails) => takeOne(mails, 'idle', 1))
@@ -137,7 +137,7 @@ test('a rescue of the cursors keeps those that the replica had, although a trim 
     expect(await cluster.run((mails) => takeOne(mails, 'new', 3))).toBe(3)
   }))
 
-test('a rescue from a replica that was starting over warns, and a group without a cursor skips nothing', () =>
+test('a rescue from a replica that was being refilled warns, and a group without a cursor skips nothing', () =>
   withProcesses(async () => {
     const cluster = await clusterFor(CURSOR_TOPIC)
     const { world, late } = cluster
@@ -155,15 +155,15 @@ test('a rescue from a replica that was starting over warns, and a group without 
     expect(plan).toMatchObject({ node: late.id, mayLoseOlder: true, outdated: [] })
     await cluster.rescue(plan.end)
     expect(await cluster.run((mails) => takeOne(mails, 'idle', 2))).toBe(1)
-    const ofNewTopic = await cluster.run(async (_mails, walrus) => {
+    const firstOfNewTopic = await cluster.run(async (_mails, walrus) => {
       const topic = await walrus.topic<number>('newer', { codec: 'json' })
       await append(topic, [1])
       return takeOne(topic, 'idle', 2)
     })
-    expect(ofNewTopic).toBe(2)
+    expect(firstOfNewTopic).toBe(2)
   }))
 
-test('followers apply a trim of the cursors once they have the copies, also if nothing more is written', () =>
+test('followers apply a trim of the cursor topic once they have the copied cursors, even without further writes', () =>
   withProcesses(async () => {
     const cluster = await clusterFor(CURSOR_TOPIC)
     await cluster.run(commitOften)
@@ -222,7 +222,7 @@ test('a rescue of a journal keeps the state that the replica had', () =>
     expect(await cluster.run(countOf)).toBe(22)
   }))
 
-/** A journal in a cluster with a store, which was trimmed before `late` stopped, and has grown since. */
+/** A journal in a cluster with a store. The journal was trimmed before `late` stopped, and has grown since. */
 async function journalWithStore() {
   const cluster = await clusterFor('journal.counter', { hasStore: true })
   const firstNow = async () => (await cluster.statusAt(cluster.world.nodes[0])).first
@@ -285,15 +285,16 @@ test('with a store, a journal is trimmed although one replica always lags', () =
     expect(await cluster.run(countOf)).toBe(20 * 22)
   }))
 
-test('with a store, a journal is trimmed again once its replica is back, and warns until then', () =>
+test('with a store, a journal warns while a replica is down, and is trimmed again once it returns', () =>
   withProcesses(async () => {
-    // `withProcesses` restores it.
+    // `withProcesses` restores `process.emitWarning`.
     const warn = vi.fn()
     process.emitWarning = warn
     const cluster = await journalWithStore()
     const { world } = cluster
     const application = new SimulatedProcess(settingOf(world, 60_000, () => 0.1))
-    const done = <Result>(use: (walrus: Walrus) => Promise<Result>) => world.settled('it is done', application.run(use))
+    const done = <Result>(use: (walrus: Walrus) => Promise<Result>) =>
+      world.settled('the call completes', application.run(use))
     const actor = await done((walrus) => walrus.spawn(onVirtualTime(counter), { name: 'counter' }))
     for (const _ of numbers(0, 2)) {
       expect(warn).not.toHaveBeenCalled()

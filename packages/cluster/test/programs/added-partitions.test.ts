@@ -8,24 +8,24 @@ import { World } from '../world/world.js'
 import { ConnectedProgram } from './connected-program.js'
 import { settingOf } from './programs.js'
 
-/** It maps to the second of two partitions. */
+/** A key that maps to the second of two partitions. */
 const key = [...'abcdefgh'].find((text) => partitionOfKey(Buffer.from(text), 2) === 1)
 
-/** Three nodes, and three programs that have opened a topic of one partition. */
+/** Three nodes, and three clients that have opened a topic with one partition. */
 async function scene() {
   const world = new World(1)
   while (world.nodes.length < 3) world.add()
   await world.until('all nodes serve', () => world.serving.length === 3)
   const programs = Array.from({ length: 3 }, () => new ConnectedProgram(settingOf(world, 30_000)))
   for (const { log } of programs) onTestFinished(() => log.kill())
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   const codeOf = (promise: Promise<unknown>): Promise<string> => done(promise.then(() => 'done', systemErrorCode))
   const [admin, one, other] = await done(Promise.all(programs.map((program) => program.open('jobs'))))
   const open = programs[0].open.bind(programs[0])
   return { world, open, admin, one, other, done, codeOf, node: world.at(world.nodes[0]) }
 }
 
-test('a producer that was fenced before a partition was added cannot write there', async () => {
+test('a producer that was fenced before a partition was added cannot write to the new partition', async () => {
   const { world, admin, one, other, done, codeOf } = await scene()
   const zombie = one.producer({ producerId: 'p' })
   await done(zombie.append('first'))
@@ -36,7 +36,7 @@ test('a producer that was fenced before a partition was added cannot write there
   expect((await done(admin.stats())).partitions[1].next).toBe(0)
 })
 
-test('a producer that is opened by a program that knows too few partitions fences in all', async () => {
+test('a producer fences its predecessor in all partitions, even if its client has an outdated partition count', async () => {
   const { one, other, done, codeOf } = await scene()
   await done(one.alter({ partitions: 2 }))
   const zombie = one.producer({ producerId: 'p' })
@@ -46,7 +46,7 @@ test('a producer that is opened by a program that knows too few partitions fence
   expect(await codeOf(zombie.append('late', { key }))).toBe('PRODUCER_FENCED')
 })
 
-test('a program that only appends learns of an added partition', async () => {
+test('a client that only appends learns of an added partition', async () => {
   const { world, admin, one, done } = await scene()
   const producer = one.producer({ producerId: 'p' })
   await done(producer.append('first'))
@@ -59,7 +59,7 @@ test('a program that only appends learns of an added partition', async () => {
   expect(partitions.at(-1)).toBe(1)
 })
 
-test('groups that began at the end read an added partition from its first record, running or not', async () => {
+test('running and stopped groups that started at the end read an added partition from its first record', async () => {
   const { admin, one, other, done } = await scene()
   const [running, stopped] = [one.consumer('running', { from: 'end' }), other.consumer('stopped', { from: 'end' })]
   await done(Promise.all([running.lag(), stopped.lag()]))
@@ -70,14 +70,14 @@ test('groups that began at the end read an added partition from its first record
     expect(await done(consumer.read({ wait: true }))).toMatchObject([{ partition: 1, offset: 0 }])
 })
 
-test("a read through a program's old handle has what was acknowledged in an added partition", async () => {
+test('a read through an old topic handle returns the records of an added partition', async () => {
   const { admin, one, done } = await scene()
   await done(admin.alter({ partitions: 2 }))
   await done(admin.producer().append('job', { key }))
   expect((await done(one.read().next())).value).toMatchObject({ partition: 1 })
 })
 
-test('a member of an older client is told to restart', async () => {
+test('a group member on an older client fails with TOPIC_MISMATCH once a partition is added', async () => {
   const { admin, one, node, world, done, codeOf } = await scene()
   await done(one.consumer('first').lag())
   const coordinator = world.at(world.nodes[(await done(node.whereIs('__cursors'))).holders[0] - 1])
@@ -89,7 +89,7 @@ test('a member of an older client is told to restart', async () => {
   expect(await codeOf(coordinator.attend({ ...member, shares: [] }))).toBe('TOPIC_MISMATCH')
 })
 
-test('no partition is added while an older node is in the cluster, nor to the cursors', async () => {
+test('partitions cannot be added to the cursor topic, or while the cluster has an older node', async () => {
   const refreshes = vi.spyOn(Metadata.prototype, 'refresh')
   onTestFinished(() => refreshes.mockRestore())
   const { admin, node, done, codeOf } = await scene()
@@ -114,7 +114,7 @@ test('a node that was down gets its replica of an added partition', async () => 
   expect(new TopicStore(absent.disk, '/data/node-3').get('jobs')).toMatchObject({ partitions: 2, initialPartitions: 1 })
 })
 
-test('a restored topic still opens with its number of partitions from before it grew', async () => {
+test('a restored topic can still be opened with its original partition count', async () => {
   const { admin, done, open } = await scene()
   await done(admin.alter({ partitions: 2 }))
   await done(admin.producer().append('job', { key }))

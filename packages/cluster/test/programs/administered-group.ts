@@ -7,37 +7,39 @@ import { seedsOf, settingOf } from './programs.js'
 
 const PARTITIONS = [0, 1]
 const TOPIC = { partitions: PARTITIONS.length }
-/** Resets go to the beginning of a block of so many offsets, and consumers never leave a block. */
+/** Offsets per block. Resets go to the start of a block, and consumers never leave their block. */
 const BLOCK = 10
 const BLOCKS = 8
-/** The block of a group that is deleted, or has begun since. */
+/** The block of a group that is deleted, or has restarted since its deletion. */
 const DELETED = 0
 const NOT_DONE = ['GROUP_ACTIVE', 'UNKNOWN_GROUP', 'NO_QUORUM', 'NOT_CONNECTED']
 
-/** A time in which the group is certainly paused: from the reply to a pause until the operator asks for its end. */
+/** A period in which the group is certainly paused: from the reply to a pause until the operator requests its end. */
 interface Pause {
   isOver: boolean
-  /** By partition, as the resumption was asked for. Undefined if a change was in doubt then, or has been asked for since. */
+  /** The cursors by partition when the resume was requested. Undefined if a change was in doubt then, or has been requested since. */
   cursors?: number[] | undefined
 }
 
 /**
- * An operator resets, deletes, pauses and resumes a group, while its consumers come, commit, go and are cut off, beside all that happens to the nodes.
+ * An operator resets, deletes, pauses and resumes a group. Meanwhile its consumers join, commit, leave and are cut off, and nodes fail.
  *
- * What has to hold: the cursors of all partitions are in one block. It is that of the last change that resolved, or of a later one with an
- * unknown outcome. So a change is atomic and durable, a refused one does nothing, and no late commit undoes one. The same holds
- * for whether the group is paused. A consumer that starts during a pause gets no record until its end, and then neither repeats a record
- * before the cursors nor skips one.
+ * Invariants:
+ * - The cursors of all partitions are in one block: that of the last successful change, or of a later change with an unknown outcome.
+ *   So a change is atomic and durable, a refused change has no effect, and a late commit cannot undo a change.
+ * - The same holds for whether the group is paused.
+ * - A consumer that starts during a pause receives no record until the pause ends. It then neither repeats a record before the
+ *   cursors nor skips one.
  */
 export class AdministeredGroup implements Load {
-  /** How the operator's calls have ended. */
+  /** The outcomes of the operator's calls. */
   readonly outcomes: string[] = []
   readonly #setting: Setting
   readonly #operator: ConnectedProgram
   readonly #workers: ConnectedProgram[] = []
   readonly #done: Promise<void>
   readonly #consumed: Promise<void>[] = []
-  readonly #mends: (() => void)[] = []
+  readonly #activeFaults: (() => void)[] = []
   #block = DELETED
   #blocksInDoubt: number[] = []
   #isPaused = false
@@ -45,7 +47,7 @@ export class AdministeredGroup implements Load {
   #pause: Pause | undefined
   #pauseLast: Pause | undefined
   #cursors: number[] = []
-  /** `partition/offset` of the records that were read since the last reset in a pause. */
+  /** `partition/offset` of each record read since the last reset during a pause. */
   readonly #delivered = new Set<string>()
   #wakeOperator = (): void => {}
   #isRunning = true
@@ -78,7 +80,7 @@ export class AdministeredGroup implements Load {
         const isDeletion = world.random() < (this.#isPaused ? 0.1 : 0.3)
         await this.#change(topic, isDeletion ? DELETED : 1 + (this.outcomes.length % (BLOCKS - 1)))
       }
-      await this.#look(topic)
+      await this.#checkGroup(topic)
     }
   }
 
@@ -94,7 +96,7 @@ export class AdministeredGroup implements Load {
     if (outcome === 'UNKNOWN_OUTCOME') this.#pausesInDoubt.push(isPaused)
     else if (outcome === 'paused' || outcome === 'resumed') [this.#isPaused, this.#pausesInDoubt] = [isPaused, []]
     else if (!NOT_DONE.includes(outcome)) await call
-    // A deletion that comes late ends the pause.
+    // A deletion that takes effect late would end the pause.
     if (outcome === 'paused' && !this.#blocksInDoubt.includes(DELETED)) this.#pause = { isOver: false }
   }
 
@@ -122,7 +124,7 @@ export class AdministeredGroup implements Load {
     else if (!NOT_DONE.includes(outcome)) await call
   }
 
-  async #look(topic: Topic): Promise<void> {
+  async #checkGroup(topic: Topic): Promise<void> {
     const [group] = await this.#operator.insist(() => topic.groups())
     const blocks = group?.partitions.map(({ cursor }) => Math.floor(cursor / BLOCK)) ?? [DELETED]
     const possible = [this.#block, ...this.#blocksInDoubt]
@@ -137,7 +139,7 @@ export class AdministeredGroup implements Load {
     this.#isPaused = isPaused
   }
 
-  /** The first record of a consumer that has started in that pause. */
+  /** Checks the first record of a consumer that started during `pause`. */
   #checkFirst(pause: Pause, { partition, offset }: { partition: number; offset: number }): void {
     if (!pause.isOver) throw new Error(`record ${partition}/${offset} was delivered in a pause`)
     const cursor = pause === this.#pauseLast ? pause.cursors?.[partition] : undefined
@@ -147,7 +149,7 @@ export class AdministeredGroup implements Load {
       throw new Error(`the group continues at ${partition}/${offset} after a pause with its cursor at ${cursor}`)
   }
 
-  /** By one short-lived consumer after the other. One that starts in a pause stays for its end. */
+  /** Runs a series of short-lived consumers. A consumer that starts during a pause waits for the pause to end. */
   async #consume(worker: ConnectedProgram): Promise<void> {
     const { random } = this.#setting.world
     const topic = await worker.open('ledger', TOPIC)
@@ -173,7 +175,7 @@ export class AdministeredGroup implements Load {
     }
   }
 
-  /** Something is about to happen to a node: a change is under way then, and a consumer may be cut off for longer than its session. */
+  /** Called before a node fault. Starts a change, and may cut a consumer off for longer than its session timeout. */
   wake(): void {
     const { world } = this.#setting
     const { random, net } = world
@@ -182,13 +184,13 @@ export class AdministeredGroup implements Load {
     if (this.#workers.length === 0 || random() < 0.5) return
     const { host } = oneOf(random, this.#workers).program
     world.say(`EVENT: program ${host} is cut from all nodes`)
-    const ways = world.nodes.map((node) => `${host}>${node.host}`)
-    const mend = (): void => {
-      for (const way of ways) net.cut.delete(way)
+    const links = world.nodes.map((node) => `${host}>${node.host}`)
+    const endFault = (): void => {
+      for (const link of links) net.cut.delete(link)
     }
-    for (const way of ways) net.cut.add(way)
-    this.#mends.push(mend)
-    world.clock.after(6000 + random() * 6000, mend)
+    for (const link of links) net.cut.add(link)
+    this.#activeFaults.push(endFault)
+    world.clock.after(6000 + random() * 6000, endFault)
   }
 
   #findNodes(): void {
@@ -198,14 +200,14 @@ export class AdministeredGroup implements Load {
   async end(): Promise<void> {
     this.#isRunning = false
     this.#findNodes()
-    for (const mend of this.#mends) mend()
+    for (const endFault of this.#activeFaults) endFault()
     await this.#done
     await Promise.all(this.#consumed)
   }
 
   async check(): Promise<void> {
     this.#findNodes()
-    await this.#look(await this.#operator.open('ledger', TOPIC))
+    await this.#checkGroup(await this.#operator.open('ledger', TOPIC))
     for (const { log } of [this.#operator, ...this.#workers]) log.kill()
   }
 }

@@ -4,7 +4,7 @@ import { append } from './connected-program.js'
 import { batchWith, networkScene } from './network-scene.js'
 import { watchCalls } from './stub-node.js'
 
-// The call `appendMany`, at whole nodes.
+// Tests of the `appendMany` call against complete nodes.
 
 const PARTITIONS = 8
 
@@ -21,7 +21,7 @@ async function scene(size = 1, timeoutMs = 30_000) {
 
 const all = (offset: number): number[] => Array(PARTITIONS).fill(offset)
 
-test('batches for many partitions share one call, and a single one needs none of it', async () => {
+test('batches for many partitions share one appendMany call, and a single batch uses appendAll', async () => {
   const { producers, appendToAll, done } = await scene()
   const calls = watchCalls()
   expect(await done(appendToAll('a'))).toEqual(all(0))
@@ -30,7 +30,7 @@ test('batches for many partitions share one call, and a single one needs none of
   expect([calls('appendMany').length, calls('appendAll').length]).toEqual([1, 1])
 })
 
-test('a client falls back to appendAll at a node that was rolled back, and returns after its upgrade', async () => {
+test('a client falls back to appendAll when a node is rolled back, and uses appendMany again after the upgrade', async () => {
   const { world, client, topic, appendToAll, done } = await scene()
   let isOld = false
   const calls = watchCalls((name) => (isOld && ['appendMany', 'leaders'].includes(name) ? 'unknown' : name))
@@ -63,7 +63,7 @@ test("a backup's write hold delays the batches of a shared call", async () => {
   expect(await done(appended)).toEqual(all(0))
 })
 
-test('slow replication keeps a shared call alive', async () => {
+test('a shared call does not time out while slow replication makes progress', async () => {
   const { world, appendToAll, done } = await scene(3, 5000)
   await done(appendToAll('first'))
   const [from, ...others] = world.nodes
@@ -77,7 +77,7 @@ test('slow replication keeps a shared call alive', async () => {
   expect(sent).not.toEqual([])
 })
 
-test('a part that is refused does not affect the others', async () => {
+test('a refused part of appendMany does not affect the other parts', async () => {
   const { node, id, done } = await scene()
   const batch = batchWith(10)
   const parts = [batch, batch, Buffer.alloc(batch.length), batch]
@@ -88,7 +88,7 @@ test('a part that is refused does not affect the others', async () => {
   expect(ends.map(({ next }) => next)).toEqual([1, 0, 1])
 })
 
-test('a call whose arguments do not fit one another appends nothing', async () => {
+test('an appendMany call with inconsistent arguments appends nothing', async () => {
   const { node, id, done } = await scene()
   const batch = batchWith(10)
   const { length } = batch
@@ -119,7 +119,7 @@ test('a call whose arguments do not fit one another appends nothing', async () =
   expect(await done(node.ends(keys[0], null))).toMatchObject({ next: 0 })
 })
 
-test('a node names the leaders of the partitions that it knows, and refuses to name too many', async () => {
+test('a node returns the leaders of known partitions, and refuses a request for too many', async () => {
   const { node, id, done } = await scene()
   expect(await done(node.leaders([`${id}/3`, `${id}/${PARTITIONS}`, '', 'unknown/0']))).toEqual([
     { holder: 1, followers: [], lease: 1 },

@@ -11,7 +11,7 @@ import { networkScene } from './network-scene.js'
 
 const REFUSAL = { code: 'RECORD_TOO_LARGE', message: expect.stringContaining(`limit of ${CLUSTER_BATCH_BYTES_MAX}`) }
 
-test("a client refuses a batch above the cluster's limit at once, and its producer goes on", async () => {
+test("a client refuses a batch above the cluster's limit at once, and the producer stays usable", async () => {
   const { topic, done } = await networkScene(1, 3000)
   const producer = topic.producer()
   await expect(
@@ -20,7 +20,7 @@ test("a client refuses a batch above the cluster's limit at once, and its produc
   expect(await done(append(producer, 'small'))).toBe(0)
 })
 
-test('a node refuses a batch that fits its frame, and might fit no frame to a replica', async () => {
+test("a node refuses a batch that fits the request's frame but may be too large to replicate", async () => {
   const { world, leader, topic, done } = await networkScene(1, 3000)
   const node = world.at(leader)
   const { id } = await done(node.whereIs('jobs'))
@@ -30,7 +30,7 @@ test('a node refuses a batch that fits its frame, and might fit no frame to a re
   expect(await done(append(topic.producer(), 'small'))).toBe(0)
 })
 
-test("a client's calls queue behind its largest batch", () => {
+test('a client can queue another call after a batch of the maximum size', () => {
   const socket = Object.assign(new Duplex({ read() {}, write() {} }), { setNoDelay() {}, setKeepAlive() {} })
   const hello = { ...VERSIONS, node: 0, generation: 0, disk: '', cluster: '' }
   const events = { onHello: () => undefined } as unknown as LinkEvents

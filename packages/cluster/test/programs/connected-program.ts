@@ -17,29 +17,29 @@ export type Topic = Awaited<ReturnType<ForwardedLog['topic']>>
 export type Producer = ReturnType<Topic['producer']>
 type Watcher = Pick<ForwardedLogOptions, 'onShares' | 'onReleased'>
 
-/** What a story's programs have in common. */
+/** Settings shared by a story's clients. */
 export interface Setting {
   world: World
-  /** As by a name whose addresses are kept up to date. */
+  /** Updated in place, like the addresses of a DNS name. */
   seeds: Address[]
   timeoutMs: number
-  /** By default those of the world, when the program starts. */
+  /** Defaults to the world's credentials at the time the client starts. */
   credentials?: Credentials
-  /** How long a thread takes to notice what another one has done. */
+  /** How long a thread takes to wake up after another thread signals it. */
   wakeMs: () => number
   laneBytesMax?: number
-  /** How its threads wait on shared memory. By default the world looks at the word after each event. */
+  /** How threads wait on shared memory. By default, the world checks the word after each event. */
   waitWhile?: SimulatedThread['machine']['waitWhile']
 }
 
-/** A process that uses the cluster as `Cluster.connect` has it do. Each of its threads is a `Program` on its host. */
+/** A client process, set up as by `Cluster.connect`. Each of its threads is a `Program` on the same host. */
 export class ConnectedProgram {
-  /** Its main thread. */
+  /** The main thread. */
   readonly program: Program
   readonly log: ForwardedLog
-  /** That of its present forwarding thread. */
+  /** The destination of the current forwarding thread. */
   destination!: ClusterDestination
-  /** Its present forwarding thread. */
+  /** The current forwarding thread. */
   forwarder!: Program
   readonly #setting: Setting
 
@@ -91,14 +91,14 @@ export class ConnectedProgram {
     return pause(this.program.machine, ms)
   }
 
-  /** Calls again where the time limit has passed, or an error has one of the `codes`. Any other error is a fault. */
+  /** Retries after a timeout, or after an error with one of `codes`. Rethrows any other error. */
   async insist<Result>(call: () => Promise<Result>, ...codes: string[]): Promise<Result> {
     for (;;) {
       try {
         return await call()
       } catch (error) {
         if (!isWalrusError(error) || !['NO_QUORUM', 'NOT_CONNECTED', ...codes].includes(error.code)) throw error
-        this.#setting.world.say(`  program ${this.program.host} is told ${error.message}`)
+        this.#setting.world.say(`  program ${this.program.host} retries after ${error.message}`)
       }
     }
   }
@@ -107,7 +107,7 @@ export class ConnectedProgram {
     return this.insist(() => this.log.topic(topic, request))
   }
 
-  /** What a reader without `follow` gets, by offset; nothing where an offset has no record. */
+  /** Reads the partition to its end. Returns the values by offset, with holes for offsets without a record. */
   read(topic: Topic, partition: number, ...codes: string[]): Promise<(string | undefined)[]> {
     return this.insist(
       async () => {
@@ -121,7 +121,7 @@ export class ConnectedProgram {
   }
 }
 
-/** Appends a batch of one record. Resolves to its offset, which is -1 where it is not known, or to the refusal. */
+/** Appends a batch of one record. Resolves to its offset (-1 if unknown), or to the error. */
 export const append = (producer: Producer, value: string): Promise<number | Error> =>
   producer.appendBatch([value]).then(
     ([{ offset }]) => offset,

@@ -5,7 +5,7 @@ import { networkScene } from './network-scene.js'
 import { settingOf } from './programs.js'
 import { watchCalls } from './stub-node.js'
 
-// The call `follow`, which waits at the end of a partition and returns the new batches.
+// Tests of the `follow` call, which waits at the end of a partition and returns the new batches.
 
 async function scene(size = 1, threads = 1, rename?: (name: string) => string) {
   const base = await networkScene(size, 30_000, threads)
@@ -34,7 +34,7 @@ test.each([
   ['another process', 0],
   ['the same process', 0],
   ['the same process', 1],
-])('readers and consumers at the end need no read for the records of %s: thread %i', async (who, thread) => {
+])('caught-up readers and consumers receive the records of %s without read calls: thread %i', async (who, thread) => {
   const { world, topic, elsewhere, key, calls, done } = await scene(3, 2)
   await world.moveAll(key, thread)
   const producer = who === 'the same process' ? topic.producer() : elsewhere
@@ -52,11 +52,11 @@ test.each([
   const before = calls('read').length
   for (const value of numbered(20)) await pass(value)
   expect(readers).toEqual(Array(2).fill(['first', 'second', ...numbered(20)]))
-  // The kept batches expire once a second, which may cost each of the three a read.
+  // Cached batches expire once a second, which may cost each of the three readers one read call.
   expect(calls('read').length - before).toBeLessThanOrEqual(3)
 })
 
-test('batches are not fetched for a reader that has stopped pulling, and again once it has caught up', async () => {
+test('fetching stops while a reader does not pull, and resumes once it has caught up', async () => {
   const { world, client, topic, elsewhere, calls, done } = await scene()
   const values = follow(topic)
   await world.pass(500)
@@ -73,7 +73,7 @@ test('batches are not fetched for a reader that has stopped pulling, and again o
   expect(calls('follow').length).toBeGreaterThan(paused)
 })
 
-test('batches that were requested before a reader has started are not used, because a rescue may lie between', async () => {
+test('a reader does not use batches requested before it started, because a rescue may have happened since', async () => {
   const { world, client, topic, elsewhere, calls, done } = await scene()
   const values = follow(topic)
   await world.pass(500)
@@ -88,7 +88,7 @@ test('batches that were requested before a reader has started are not used, beca
   expect(calls('read')).toHaveLength(2)
 })
 
-test('a client uses ends and read at a node of an earlier release, and tries follow again later', async () => {
+test('a client falls back to ends and read on a node of an earlier release, and retries follow later', async () => {
   let isOld = true
   const rename = (name: string): string => (isOld && name === 'follow' ? 'unknown' : name)
   const { world, topic, elsewhere, calls, done } = await scene(1, 1, rename)
@@ -108,7 +108,7 @@ test('a client uses ends and read at a node of an earlier release, and tries fol
   expect([values.at(-1), calls('read').length]).toEqual(['new', reads])
 })
 
-test('an answer has all new batches or none, and never more than 64 KiB', async () => {
+test('a follow reply contains all new batches or none, and never more than 64 KiB', async () => {
   const { topic, node, key, done } = await scene()
   const producer = topic.producer()
   for (const value of ['a', 'b']) await done(append(producer, value))
@@ -120,7 +120,7 @@ test('an answer has all new batches or none, and never more than 64 KiB', async 
   expect(await done(node.follow(key, 2, 2 ** 30))).toEqual({ first: 0, next: 3 })
 })
 
-test('an answer has no trimmed records', async () => {
+test('a follow reply contains no trimmed records', async () => {
   const { topic, node, key, done } = await scene()
   const producer = topic.producer()
   for (const value of ['a', 'b']) await done(append(producer, value))
@@ -143,7 +143,7 @@ test('a record that only the leader has is not returned', async () => {
   expect(values).toEqual(['a'])
 })
 
-test('a thousand waiting calls all get the new end, and only as many get batches as a connection has room for', async () => {
+test("a thousand waiting calls all receive the new end offset, and batches only up to the connection's limit", async () => {
   const { world, client, topic, elsewhere, done } = await scene()
   const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
   const followed = Promise.all(Array.from({ length: 1000 }, () => client.destination.follow(place, 0, 65_536)))
@@ -156,19 +156,19 @@ test('a thousand waiting calls all get the new end, and only as many get batches
   expect(bytes).toBeLessThanOrEqual(17 * 1024 * 1024)
 })
 
-test('a read that a leader never answers moves to the next leader with the lease', async () => {
+test('a read that the leader never answers is retried at the next leader when the lease moves', async () => {
   const { world, client, topic, leader, elsewhere, key, done } = await scene(3, 2)
   await done(append(elsewhere, 'a'))
   await world.moveAll(key, 1)
-  const holderNow = async () => (await done(world.at(leader).leaders([key])))[0]!.holder
-  const old = world.nodes[(await holderNow()) - 1]
+  const leaderNow = async () => (await done(world.at(leader).leaders([key])))[0]!.holder
+  const old = world.nodes[(await leaderNow()) - 1]
   const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
   await done(client.destination.ends(place))
   world.hangThread(old.program!.threads[0])
   let answers = 0
   for (const call of [client.destination.read(place, 0, 1000, 1), client.destination.follow(place, 0, 1000)])
     void call.then(() => answers++)
-  await world.until('the lease has moved', async () => (await holderNow()) !== old.id)
+  await world.until('the lease has moved', async () => (await leaderNow()) !== old.id)
   await world.pass(1500)
   expect(answers).toBe(2)
 })

@@ -11,10 +11,10 @@ import { AdministeredGroup } from './administered-group.js'
 import { ConnectedProgram } from './connected-program.js'
 import { settingOf } from './programs.js'
 
-// A pause waits for its members with the thread's own timers.
+// `pauseGroup` waits for the members on the thread's own timers.
 beforeEach(installVirtualTime)
 
-test('resets, deletions and pauses are atomic and last, whatever fails', { timeout: 0 }, async () => {
+test('group resets, deletions and pauses are atomic and durable under random faults', { timeout: 0 }, async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 10, only: 'group-admin' }, async (seed, counts, trace) => {
     const story = maybeSecured(seed, new WorldStory(seed, trace))
     let load: AdministeredGroup | undefined
@@ -35,22 +35,22 @@ async function scene() {
   await world.until('all nodes serve', () => world.serving.length === 3)
   const [operator, worker] = [0, 1].map(() => new ConnectedProgram(settingOf(world, 30_000)))
   for (const { log } of [operator, worker]) onTestFinished(() => log.kill())
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   const topic = await done(operator.open('jobs'))
   await done(topic.producer().appendBatch(['a', 'b', 'c']))
   const consumer = (await done(worker.open('jobs'))).consumer('g', { checkpoint: 'manual' })
   expect(await done(consumer.read())).toHaveLength(3)
   const coordinator = async (): Promise<WorldNode> =>
     world.nodes[(await done(world.serving[0].node!.parts.reads.partitionStatus('__cursors', 0))).holder - 1]
-  const ways = world.nodes.map((node) => `${worker.program.host}>${node.host}`)
+  const links = world.nodes.map((node) => `${worker.program.host}>${node.host}`)
   const cutWorker = (isCut: boolean): void => {
-    for (const way of ways) world.net.cut[isCut ? 'add' : 'delete'](way)
+    for (const link of links) world.net.cut[isCut ? 'add' : 'delete'](link)
   }
   const key = { group: 'g', topic: 'jobs', createdMs: topic.config.createdMs }
   return { world, operator, topic, consumer, done, coordinator, cutWorker, key }
 }
 
-test('a new coordinator resets no group whose member has not reached it yet', async () => {
+test('a new coordinator does not reset a group whose member has not reconnected yet', async () => {
   const { world, topic, done, coordinator, cutWorker } = await scene()
   cutWorker(true)
   world.kill(await coordinator(), false)
@@ -61,7 +61,7 @@ test('a new coordinator resets no group whose member has not reached it yet', as
   expect(await done(outcome)).toBe('GROUP_ACTIVE')
 })
 
-test('a deleted group stays deleted through a late commit, a shorter cursor log and a failover', async () => {
+test('a deleted group stays deleted after a late commit, a trim of the cursor log and a failover', async () => {
   const { world, operator, topic, consumer, done, coordinator, key } = await scene()
   await done(consumer.close())
   const [{ cursors }] = await done(operator.destination.groups('jobs'))
@@ -80,7 +80,7 @@ test('a deleted group stays deleted through a late commit, a shorter cursor log 
   expect(await done(topic.consumer('g').read())).toHaveLength(3)
 })
 
-test('a pause outlasts its coordinator, and the next one resets the group only when its members have released it', async () => {
+test('a pause survives a coordinator failover, and a reset succeeds only once the members have released their partitions', async () => {
   const { world, topic, consumer, done, coordinator, cutWorker } = await scene()
   expect(await done(topic.pauseGroup('g'))).toMatchObject({ isPaused: true, members: [{ partitions: [0] }] })
   cutWorker(true)
@@ -99,7 +99,7 @@ test('a pause outlasts its coordinator, and the next one resets the group only w
   expect(await done(next)).toMatchObject([{ offset: 1 }, { offset: 2 }])
 })
 
-test('a pause that is durable resolves, although the cluster is lost while it waits for the members', async () => {
+test('a durable pause resolves even if the cluster goes down while it waits for the members', async () => {
   const { world, topic, done } = await scene()
   const paused = topic.pauseGroup('g')
   await world.pass(1000)
@@ -107,10 +107,10 @@ test('a pause that is durable resolves, although the cluster is lost while it wa
   expect(await done(paused)).toMatchObject({ isPaused: true, members: [{ partitions: [0] }] })
 })
 
-test("a deleted group leaves the nodes' metrics", async () => {
+test("a deleted group disappears from the nodes' metrics", async () => {
   const { world, topic, consumer, done } = await scene()
   const measured = async () => {
-    // It also asks the real file system, for which no simulated time passes.
+    // `measure` also queries the real file system, which takes no simulated time.
     const [metrics] = await Promise.all([Promise.all(world.nodes.map(({ node }) => node!.measure())), world.pass(100)])
     return metrics.flat().flatMap(({ name, values }) => (name === 'walrus_group_lag_records' ? values : []))
   }
@@ -120,7 +120,7 @@ test("a deleted group leaves the nodes' metrics", async () => {
   expect(await measured()).toEqual([])
 })
 
-test('a node refuses changes that the library would not send', async () => {
+test('a node refuses invalid group changes that the library would never send', async () => {
   const { operator, consumer, done, key } = await scene()
   await done(consumer.close())
   const cursor = { partition: 0, generation: 1, offset: 1 }

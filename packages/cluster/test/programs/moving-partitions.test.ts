@@ -2,11 +2,11 @@ import { expect, test } from 'vitest'
 import { append } from './connected-program.js'
 import { networkScene } from './network-scene.js'
 
-// A client of whole nodes, while its partition changes threads and leaders.
+// Tests of a client against complete nodes, while its partition changes threads and leaders.
 
 const STEP_MS = 20
 
-/** A producer that appends at each step without waiting, and notes how long its slowest record takes. */
+/** A producer that appends at each step without waiting, and records its highest latency. */
 async function scene() {
   const base = await networkScene(3, 30_000, 3)
   const { world, client, topic, done } = base
@@ -20,18 +20,18 @@ async function scene() {
       outcomes.push(outcome.finally(() => (slowestMs = Math.max(slowestMs, world.clock.nowMs() - sinceMs))))
     }
   }
-  /** All records so far are acknowledged, and stored once and in order. Returns the time of the slowest. */
+  /** Asserts that all records so far are acknowledged, and stored once and in order. Returns the highest latency. */
   const requireAll = async (): Promise<number> => {
-    const told = await done(Promise.all(outcomes))
-    expect(told.filter((outcome) => outcome instanceof Error)).toEqual([])
-    const values = (await done(client.read(topic, 0))).slice(0, told.length)
-    expect(values).toEqual(told.map((_, index) => `record ${index}`))
+    const results = await done(Promise.all(outcomes))
+    expect(results.filter((outcome) => outcome instanceof Error)).toEqual([])
+    const values = (await done(client.read(topic, 0))).slice(0, results.length)
+    expect(values).toEqual(results.map((_, index) => `record ${index}`))
     return slowestMs
   }
   return { ...base, produce, requireAll }
 }
 
-test('a producer hardly notices that its partition moves from thread to thread', async () => {
+test('appends wait less than a second while their partition moves between threads', async () => {
   const { world, produce, requireAll } = await scene()
   void produce()
   for (const thread of [1, 2, 1]) {
@@ -44,12 +44,12 @@ test('a producer hardly notices that its partition moves from thread to thread',
 })
 
 test.each(['refuses', 'drops'] as const)(
-  'a producer loses no time at a firewall that %s connections to threads',
+  'a producer is not delayed by a firewall that %s connections to thread ports',
   async (how) => {
     const { world, produce, requireAll } = await scene()
     await world.moveAll('jobs/0', 1)
     for (const { host } of world.nodes) world.net.closedThreadPorts.set(host, how)
-    // By then the nodes have ended their unused connections to threads.
+    // Long enough for the nodes to close their idle connections to threads.
     await world.pass(35_000)
     const { stopped } = world.net.atThreadPorts
     void produce()
@@ -61,7 +61,7 @@ test.each(['refuses', 'drops'] as const)(
   },
 )
 
-test('a producer goes on within seconds when a firewall begins to drop the connections to threads', async () => {
+test('a producer recovers within seconds when a firewall starts dropping connections to thread ports', async () => {
   const { world, produce, requireAll } = await scene()
   void produce()
   await world.moveAll('jobs/0', 1)

@@ -28,10 +28,10 @@ export async function networkScene(size: number, timeoutMs: number, dataThreads 
   const client = new ConnectedProgram(settingOf(world, timeoutMs))
   world.program = startProgram
   onTestFinished(() => client.log.kill())
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise, 300_000)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise, 300_000)
   const topic = await done(client.open('jobs'))
   const leader = world.nodes[(await done(world.serving[0].node!.parts.reads.partitionStatus('jobs', 0))).holder - 1]
-  /** Stops the client's process, as SIGSTOP does, and returns what continues it. */
+  /** Stops the client's process, as SIGSTOP does. Returns a function that resumes it. */
   const freeze = (): (() => void) => {
     const stopped = threads.map((program) => ({ id: 0, program }) as WorldNode)
     for (const thread of stopped) world.pause(thread)
@@ -42,7 +42,7 @@ export async function networkScene(size: number, timeoutMs: number, dataThreads 
   return { world, lines, client, host: client.program.host, topic, leader, done, freeze }
 }
 
-/** The first batch of a producer without a name, with one record of that size. */
+/** The first batch of an unnamed producer, with one record of `valueBytes`. */
 export function batchWith(valueBytes: number): Uint8Array {
   const origin = { producerId: 2 ** 52 + 2 ** 51 + 2 ** 50 + 1, producerEpoch: 0, sequenceFirst: 0, timestampMs: 1 }
   const { region, length } = encodeBatch([{ value: Buffer.alloc(valueBytes, 'x') }], origin)

@@ -8,7 +8,7 @@ import { RAFT_PORT } from '../world/sockets.js'
 import { addressOf, World } from '../world/world.js'
 import { helloOf, watchDials } from './stub-node.js'
 
-// How messages between replicas find the data threads of another node, and share writes.
+// Tests of how replication messages are routed to another node's data threads, and how they share socket writes.
 
 const THREAD = { port: 7001, key: 'secret' }
 const FED: NodeMessage = {
@@ -63,7 +63,7 @@ async function scene(senderOptions: Partial<LinksOptions> = {}) {
   return { world, one, other, thread, sender, main, routes, arrived, refusals, reached, warnings, dials, send }
 }
 
-test("messages go to a thread's port once it has greeted, and return when the replica has left it", async () => {
+test("messages go to a thread's port after the handshake, and back to the main port when the replica leaves the thread", async () => {
   const { routes, reached, send } = await scene()
   routes.set('t/0', THREAD)
   expect(await send(3)).toEqual([RAFT_PORT, THREAD.port, THREAD.port])
@@ -72,7 +72,7 @@ test("messages go to a thread's port once it has greeted, and return when the re
   expect(await send(3)).toEqual([THREAD.port, RAFT_PORT, RAFT_PORT])
 })
 
-test('a thread takes nothing from a caller without its key, and does not greet it', async () => {
+test('a thread neither greets nor accepts messages from a caller without its key', async () => {
   const { world, one, other, arrived, reached, refusals } = await scene()
   for (const key of [undefined, 'secreT', 'longer than the key', 7]) {
     const socket = one.machine.net.connect({ host: addressOf(other.host), port: THREAD.port })
@@ -91,7 +91,7 @@ test('a thread takes nothing from a caller without its key, and does not greet i
   expect([arrived, reached, refusals]).toEqual([[], [], []])
 })
 
-test('a refusal by a stranger at the port of a thread does not exclude the node', async () => {
+test("a refusal from an unknown process at a thread's port does not exclude the node", async () => {
   const { other, routes, refusals, warnings, send } = await scene()
   const refusal = encodeMessage({ refused: 'you are removed', isFinal: true })
   const stranger = other.machine.net.createServer((socket) => socket.on('error', () => {}).end(refusal))
@@ -101,7 +101,7 @@ test('a refusal by a stranger at the port of a thread does not exclude the node'
   expect([refusals, warnings]).toEqual([[], [2]])
 })
 
-test('messages return to the main port when a thread falls silent', async () => {
+test('messages go back to the main port when a thread stops responding', async () => {
   const { thread, routes, send } = await scene()
   routes.set('t/0', THREAD)
   await send(3)
@@ -110,7 +110,7 @@ test('messages return to the main port when a thread falls silent', async () => 
   expect(await send(2)).toEqual([RAFT_PORT, RAFT_PORT])
 })
 
-test("a data thread's messages do not show that its node is alive", async () => {
+test('messages from a data thread do not count as proof that its node is alive', async () => {
   const { main, dials, send } = await scene({ key: 'of the sender' })
   expect(await send(1)).toEqual([RAFT_PORT])
   expect(main.silentMs(1)).toBe(Number.POSITIVE_INFINITY)
@@ -136,7 +136,7 @@ test('a route is announced once a second, and never to a node that has not asked
   }
 })
 
-test('malformed routes are ignored, and a node cannot make another one dial without bound', async () => {
+test('malformed routes are ignored, and announced routes cause a bounded number of connection attempts', async () => {
   const { world, main, dials, one, send } = await scene()
   const announce = (partition: unknown, route: unknown): boolean =>
     main.send(1, { to: 'route', partition, route } as NodeMessage)
@@ -152,7 +152,7 @@ test('malformed routes are ignored, and a node cannot make another one dial with
   expect(dials(7002)).toHaveLength(256)
 })
 
-test("a turn's first message leaves at once, and the others share one write", async () => {
+test("a turn's first message is sent at once, and the others share one write", async () => {
   const { world, sender, dials } = await scene()
   const writes: number[] = []
   const socket = dials(RAFT_PORT)[1]

@@ -41,7 +41,7 @@ test('a client does not follow an advertised address into another cluster', asyn
   expect(await topicsOf(own)).toEqual(['jobs'])
 })
 
-test("a client refuses another cluster's node that has taken its node's address, and goes on when its own is back", async () => {
+test("a client refuses another cluster's node at its own node's address, and recovers when its own node returns", async () => {
   const { client, other, topic, done, topicsOf, swap } = await twoClusters()
   const producer = topic.producer()
   await swap()
@@ -56,7 +56,7 @@ test("a client refuses another cluster's node that has taken its node's address,
   expect(client.destination.meetsOtherCluster).toBe(false)
 })
 
-test('the successor of a forwarding thread finds the cluster after the only given node is gone', async () => {
+test('a restarted forwarding thread finds the cluster after the only seed node has stopped', async () => {
   const { world, done } = await networkScene(3, 3000)
   const [given] = world.nodes
   const { memory } = new ClusterIdentity()
@@ -69,7 +69,7 @@ test('the successor of a forwarding thread finds the cluster after the only give
   expect(await done(start().topics())).toMatchObject([{ name: 'jobs' }])
 })
 
-test('the successor of a forwarding thread keeps to the cluster of its predecessor', async () => {
+test('a restarted forwarding thread stays bound to the same cluster', async () => {
   const { world, own, done, swap } = await twoClusters()
   const seeds = [clientAddress(own)]
   const { memory } = new ClusterIdentity()
@@ -85,7 +85,7 @@ test('the successor of a forwarding thread keeps to the cluster of its predecess
   })
 })
 
-test('a command that connects for each call keeps to the cluster of its first call', async () => {
+test('a command that connects for each call stays bound to the cluster of its first call', async () => {
   const { world, own, done, swap } = await twoClusters()
   const [address, identity, { machine }] = [clientAddress(own), new ClusterIdentity(), world.program()]
   const cluster = clusterAt(address, machine)
@@ -96,7 +96,7 @@ test('a command that connects for each call keeps to the cluster of its first ca
   await expect(done(requireSameCluster(address, identity, machine))).rejects.toThrow(NAMES_BOTH)
 })
 
-test('a client that only waits for records is told once that another cluster answers', async () => {
+test('a client that only waits for records is notified once that another cluster answers', async () => {
   const { world, own, topic, done, swap } = await twoClusters()
   const [identity, reasons] = [new ClusterIdentity(), [] as string[]]
   identity.onOtherCluster = (reason) => reasons.push(reason)

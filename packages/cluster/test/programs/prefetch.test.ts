@@ -5,7 +5,7 @@ import { batchWith, networkScene } from './network-scene.js'
 
 // A reader that follows one partition asks for the next records before they exist.
 
-/** The reader has just got the record at offset 0, and waits for the next one. */
+/** The reader has just received the record at offset 0, and waits for the next one. */
 async function followingScene() {
   const scene = await networkScene(1, 5000)
   const { client, topic, done, world } = scene
@@ -21,7 +21,7 @@ async function followingScene() {
   return { ...scene, aborter, reads, next, appendElsewhere }
 }
 
-test("the next record is fetched without the reader's thread, and once", async () => {
+test("the next record is fetched once, even while the reader's thread is blocked", async () => {
   const { world, client, reads, next, appendElsewhere, done } = await followingScene()
   const opener = { id: 0, program: client.program } as WorldNode
   world.pause(opener)
@@ -40,7 +40,7 @@ test('a batch that is too large for the prefetch is downloaded once', async () =
   expect(reads).toHaveBeenCalledTimes(1)
 })
 
-test('a record that comes long after the prefetch has ended is read', async () => {
+test('a record that arrives long after the prefetch has expired is still read', async () => {
   const { world, reads, next, appendElsewhere, done } = await followingScene()
   await world.pass(20_000)
   expect(reads).not.toHaveBeenCalled()

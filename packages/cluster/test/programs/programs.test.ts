@@ -6,7 +6,7 @@ import { WorldStory } from '../world/world-story.js'
 import { append, ConnectedProgram } from './connected-program.js'
 import { Programs, settingOf } from './programs.js'
 
-test('programs keep what was acknowledged, and their group handles all of it, whatever fails', {
+test('acknowledged records are kept and handled by the consumer group under random faults', {
   timeout: 0,
 }, async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 20, only: 'programs' }, async (seed, counts, trace) => {
@@ -17,7 +17,7 @@ test('programs keep what was acknowledged, and their group handles all of it, wh
   expect(failed).toEqual([])
 })
 
-test('a seed tells the same story each time', async () => {
+test('a seed produces the same story on every run', async () => {
   const linesOf = async (): Promise<string[]> => {
     const lines: string[] = []
     await new WorldStory(1, (line) => lines.push(line)).run((world) => new Programs(world))
@@ -26,14 +26,14 @@ test('a seed tells the same story each time', async () => {
   expect(await linesOf()).toEqual(await linesOf())
 })
 
-/** Some nodes, and two programs that have opened a topic. */
+/** A cluster, and two clients that have opened a topic. */
 async function connected(timeoutMs = 30_000, size = 3) {
   const world = new World(1)
   while (world.nodes.length < size) world.add()
   await world.until('all nodes serve', () => world.serving.length === size)
   const setting = settingOf(world, timeoutMs)
   const programs = [new ConnectedProgram(setting), new ConnectedProgram(setting)]
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   for (const { log } of programs) onTestFinished(() => log.kill())
   const topics = await done(Promise.all(programs.map((program) => program.open('jobs', { partitions: 2 }))))
   const holderOf = async (topic: string): Promise<WorldNode> =>
@@ -47,42 +47,39 @@ async function sharing() {
   const { world, programs, topics } = scene
   const [one, other] = programs.map(({ log }) => log)
   const consumer = topics[0].consumer('workers')
-  await world.until('one has all', async () => (await one.shares()).length === 2)
+  await world.until('the first member has both partitions', async () => (await one.shares()).length === 2)
   topics[1].consumer('workers')
-  await world.until('the other one has a partition', async () => (await other.shares()).length === 1)
+  await world.until('the second member has a partition', async () => (await other.shares()).length === 1)
   return { ...scene, one, other, consumer }
 }
 
-test.each(['dies', 'stands still'])(
-  'members keep their partitions when the node that keeps the groups %s',
-  async (how) => {
-    const { world, one, other, consumer, holderOf } = await sharing()
-    const before = [await one.shares(), await other.shares()]
-    const keeper = await holderOf('__cursors')
-    if (how === 'dies') world.kill(keeper, false)
-    else world.pause(keeper)
-    await world.pass(20_000)
-    expect([await one.shares(), await other.shares()]).toEqual(before)
-    await world.settled('one leaves', consumer.close())
-    await world.until('the other one has all', async () => (await other.shares()).length === 2, 1000)
-  },
-)
+test.each(['dies', 'freezes'])("members keep their partitions when the coordinator's node %s", async (how) => {
+  const { world, one, other, consumer, holderOf } = await sharing()
+  const before = [await one.shares(), await other.shares()]
+  const coordinator = await holderOf('__cursors')
+  if (how === 'dies') world.kill(coordinator, false)
+  else world.pause(coordinator)
+  await world.pass(20_000)
+  expect([await one.shares(), await other.shares()]).toEqual(before)
+  await world.settled('the first member leaves', consumer.close())
+  await world.until('the second member has both partitions', async () => (await other.shares()).length === 2, 1000)
+})
 
-test('a consumer that joins waits beyond its time limit for a new keeper, which waits for earlier members', async () => {
+test('a joining consumer waits beyond its timeout while a new coordinator waits for the previous members', async () => {
   const { world, topics, done, holderOf } = await connected(2000)
   await done(append(topics[0].producer({ partition: 0 }), 'a'))
   const first = topics[0].consumer('workers')
   await done(first.lag())
   await done(first.close())
-  const keeper = await holderOf('__cursors')
-  world.kill(keeper, false)
-  world.start(keeper)
+  const coordinator = await holderOf('__cursors')
+  world.kill(coordinator, false)
+  world.start(coordinator)
   await world.until('all nodes serve', () => world.serving.length === 3)
   await world.pass(1000)
   expect(await done(topics[1].consumer('workers').read())).toMatchObject([{ value: 'a' }])
 })
 
-test('the partitions of a program that dies go to another one within seconds, at its last commit', async () => {
+test('the partitions of a killed client are reassigned within seconds, at its last commit', async () => {
   const { world, topics, one, other, consumer, done } = await sharing()
   const [{ partition, generation }] = await one.shares()
   const producer = topics[0].producer({ partition })
@@ -90,21 +87,21 @@ test('the partitions of a program that dies go to another one within seconds, at
   expect(await done(consumer.read(1))).toMatchObject([{ value: 'a' }])
   await done(consumer.commit())
   one.kill()
-  await world.until('the other one has all', async () => (await other.shares()).length === 2, 6000)
+  await world.until('the second member has both partitions', async () => (await other.shares()).length === 2, 6000)
   expect((await other.shares())[partition]).toMatchObject({ offset: 1, generation: generation + 1 })
 })
 
-test('without a majority, a program is told who is missing, and whether its record may be there', async () => {
+test('without a majority, errors name the missing nodes and say whether the record may be stored', async () => {
   const { world, programs, topics, done, holderOf } = await connected(10_000)
   const producer = topics[0].producer({ partition: 0 })
   const send = (value: string) => done(append(producer, value))
-  const holder = await holderOf('jobs')
-  const others = world.nodes.filter((node) => node !== holder)
+  const leader = await holderOf('jobs')
+  const others = world.nodes.filter((node) => node !== leader)
   const missing = expect.stringContaining(`nodes ${others[0].id} and ${others[1].id} do not answer`)
   expect(await send('first')).toBe(0)
   for (const node of others) world.kill(node, false)
   expect(await send('doubtful')).toMatchObject({ code: 'UNKNOWN_OUTCOME', message: missing })
-  // The call that has no answer ends its connection after 12 s, and whatever is on its way then is in doubt too.
+  // The unanswered call closes its connection after 12 s, and anything in flight at that moment is also in doubt.
   await world.pass(3000)
   expect(await send('refused')).toMatchObject({ code: 'NO_QUORUM', message: missing })
   await expect(done(programs[1].destination.topics())).rejects.toMatchObject({ code: 'NO_QUORUM', message: missing })
@@ -115,21 +112,21 @@ test('without a majority, a program is told who is missing, and whether its reco
   expect(values.filter((value) => value !== 'doubtful')).toEqual(['first', 'last'])
 })
 
-test('a log that closes settles the first record of a lane that its forwarding thread has not seen yet', async () => {
+test('close settles the first record of a lane that the forwarding thread has not seen yet', async () => {
   const { programs, topics, done } = await connected()
   const producer = topics[0].producer({ partition: 0 })
-  const told = append(producer, 'a')
+  const appended = append(producer, 'a')
   await done(programs[0].log.close())
-  expect(await told).toBe(0)
+  expect(await appended).toBe(0)
 })
 
-test('a log that closes settles a record that waits for its next attempt', async () => {
+test('close settles a record that is waiting for a retry', async () => {
   const { world, programs, topics, done, holderOf } = await connected()
   world.kill(await holderOf('jobs'), false)
-  const told = append(topics[0].producer({ partition: 0 }), 'a')
+  const appended = append(topics[0].producer({ partition: 0 }), 'a')
   await world.pass(100)
   await done(programs[0].log.close())
-  expect(await told).toBe(0)
+  expect(await appended).toBe(0)
 })
 
 test('a reader and a consumer wait through an outage in which the forwarding thread has died', async () => {
@@ -144,7 +141,7 @@ test('a reader and a consumer wait through an outage in which the forwarding thr
   expect(await done(outcomes)).toMatchObject([{ value: { done: false } }, { value: [{ value: 'a' }] }])
 })
 
-test('a program goes to the next holder within seconds when the one before stands still', async () => {
+test('a client switches to the next leader within seconds when the old leader freezes', async () => {
   const { world, topics, holderOf } = await connected()
   const producer = topics[0].producer({ partition: 0 })
   await world.pass(6000)
@@ -184,7 +181,7 @@ test('after a rescue, a group gets the records that replace the lost ones, and r
   if (others.every(({ id }) => copies.includes(id))) await rescue('__cursors')
   const cursorOf = async () => (await done(programs[1].destination.groups('jobs')))[0].cursors[0].offset
   expect(await cursorOf()).toBe(2)
-  // It reads the history before the rescue, and the partition's end after it.
+  // This reader fetches the history before the rescue, and the end offset after it.
   const straddling = Promise.allSettled([topics[1].read({ ...following, positions: [position] }).next()])
   await world.pass(500)
   await rescue('jobs')
@@ -205,6 +202,6 @@ test('after a rescue, a group gets the records that replace the lost ones, and r
   const handled: unknown[] = []
   while (handled.length < 2) for (const { value } of await done(consumer.read({ wait: true }))) handled.push(value)
   expect(handled).toEqual(['new', 'newer'])
-  // Its sequence is past what the partition remembers of it.
+  // This producer's sequence is ahead of the last one that the partition remembers.
   expect(await done(append(producer, 'last'))).toBe(3)
 })

@@ -6,38 +6,38 @@ import { addressOf, CLIENT_PORT, type World } from '../world/world.js'
 import type { Load } from '../world/world-story.js'
 import { ConnectedProgram, type Producer, type Setting, type Topic } from './connected-program.js'
 
-/** The last one is added in some stories. */
+/** Only some stories add the last partition. */
 const PARTITIONS = [0, 1, 2]
 const TOPIC = { partitions: 2 }
-/** Of a record whose producer chooses the partition, until it is acknowledged. */
+/** The partition of an unacknowledged record whose producer chooses the partition itself. */
 const ANY = -1
 const CHECKPOINTS: Checkpoint[] = ['each', { every: 4 }, 'manual']
-/** What an append may be told that has left nothing. */
-const NOWHERE = ['NO_QUORUM', 'NOT_CONNECTED', 'CLOSED']
-/** A host starts its forwarding thread again so many times in a minute. */
+/** Error codes that guarantee that an append stored nothing. */
+const NOT_STORED = ['NO_QUORUM', 'NOT_CONNECTED', 'CLOSED']
+/** How often per minute a host restarts its forwarding thread. */
 const RESTARTS_MAX = 8
-/** Has a generation that was given up. */
+/** Marks a generation that was released. */
 const NO_MEMBER = -1
 
 interface Sent {
-  /** Whose order it is in. */
+  /** Records of the same producer must stay in order. */
   producer: string
   partition: number
-  /** `acknowledged`, the code of a refusal, or nothing yet. */
+  /** `acknowledged` or an error code. Undefined while the append is in flight. */
   outcome?: string
   offset?: number | undefined
 }
 
 interface Worker {
   connected: ConnectedProgram
-  /** Ends its pauses. */
+  /** Each function ends one of the worker's pauses. */
   wakes: (() => void)[]
-  /** Resolves when it produces no more. */
+  /** Resolves when the worker has stopped producing. */
   done: Promise<unknown>
   isClosing: boolean
-  /** By partition and offset: what its reader with `follow` was given, if it has one. */
+  /** The values that its following reader received, by partition and offset. Undefined without such a reader. */
   followed: string[][] | undefined
-  /** Of its forwarding thread. */
+  /** How often its forwarding thread was killed. */
   deaths: number
 }
 
@@ -51,29 +51,31 @@ export const seedsOf = (world: World): Setting['seeds'] =>
   world.nodes.filter(({ isAstray }) => !isAstray).map(({ host }) => ({ host: addressOf(host), port: CLIENT_PORT }))
 
 /**
- * Programs that append to a topic, read and trim it, and consume it as one group. In some stories the topic gets another partition. They die, close, lose their forwarding threads and are cut off,
- * beside all that happens to the nodes.
+ * Clients that append to a topic, read and trim it, and consume it as one group. Some stories add a partition. The clients die, close, lose
+ * their forwarding threads and are cut off, in addition to the node faults.
  *
- * What has to hold: an acknowledged record is where its producer was told, once, and in its order. One that was refused is nowhere, but
- * with `UNKNOWN_OUTCOME`. A reader gets all that was acknowledged before it began. A generation of a partition goes to one member, and
- * begins at no record behind one that nobody has handled. In the end all is handled, and the members have equal shares. Nothing is
- * promised of records whose trim was asked for.
+ * Invariants, which do not cover records whose trim was requested:
+ * - An acknowledged record is stored once, at the acknowledged offset, and in its producer's order.
+ * - A refused record is not stored, unless the error was `UNKNOWN_OUTCOME`.
+ * - A reader receives every record that was acknowledged before it started.
+ * - Each generation of a partition goes to one member, and skips no unhandled record.
+ * - In the end every record is handled, and the partitions are assigned evenly.
  */
 export class Programs implements Load {
   readonly #setting: Setting
   readonly #workers = new Set<Worker>()
   readonly #sent = new Map<string, Sent>()
-  /** By partition and offset: what consumers were given. */
+  /** The values that consumers received, by partition and offset. */
   readonly #handled: (string | undefined)[][] = PARTITIONS.map(() => [])
-  /** Which member has each generation, by its name. */
+  /** The member that owns each generation, keyed by `nameOf`. */
   readonly #grants = new Map<string, number>()
-  readonly #mends: (() => void)[] = []
+  readonly #activeFaults: (() => void)[] = []
   readonly #closings: Promise<void>[] = []
-  /** By partition: the highest offset before which a trim was asked for, and before which one was answered. */
+  /** By partition: the highest trim offset that was requested, and the highest that was acknowledged. */
   readonly #trimsAsked = PARTITIONS.map(() => 0)
   readonly #trimsDone = PARTITIONS.map(() => 0)
   readonly #hasTrims: boolean
-  /** Resolves when the partition is added. */
+  /** Resolves once the extra partition has been added. */
   #growing: Promise<unknown> | undefined
   #isProducing = true
 
@@ -90,12 +92,12 @@ export class Programs implements Load {
     return this.#setting.world
   }
 
-  /** What a reader may be told in this story, and then begins anew. */
+  /** Error codes after which a reader starts over in this story. */
   get #overtaken(): string[] {
     return this.#hasTrims ? ['OFFSET_OUT_OF_RANGE'] : []
   }
 
-  #isToBeThere({ partition, outcome, offset = 0 }: Sent): boolean {
+  #mustBeStored({ partition, outcome, offset = 0 }: Sent): boolean {
     return outcome === 'acknowledged' && offset >= this.#trimsAsked[partition]
   }
 
@@ -118,20 +120,20 @@ export class Programs implements Load {
     this.#workers.add(worker)
     worker.done = opened.then((topic) => this.#produce(worker, topic)).catch(fail)
     opened.then((topic) => this.#read(worker, topic)).catch(fail)
-    // A follower keeps its program's ends up to date, which would hide what the others forget to ask.
+    // Only some clients follow: a following reader keeps the end offsets current, which would hide a missing refresh in other reads.
     if (followed !== undefined)
       opened.then((topic) => connected.insist(() => this.#follow(followed, topic), ...this.#overtaken)).catch(fail)
     opened.then((topic) => this.#consume(worker, topic)).catch(fail)
   }
 
-  #rest({ connected, wakes }: Worker, msMax = 4000): Promise<void> {
+  #idle({ connected, wakes }: Worker, msMax = 4000): Promise<void> {
     return new Promise((resolve) => {
       wakes.push(resolve)
       connected.program.machine.after(this.#isProducing ? this.#world.random() * msMax : 0, resolve)
     })
   }
 
-  /** By one producer after the other, each of which gives its lane back. */
+  /** Runs a series of producers, each of which releases its lane. */
   async #produce(worker: Worker, topic: Topic): Promise<void> {
     const { host } = worker.connected.program
     const { random } = this.#world
@@ -141,19 +143,19 @@ export class Programs implements Load {
       const producer = topic.producer(name === undefined ? { partition } : { partition, producerId: name })
       const sent = { producer: name ?? `${host}:${number}`, partition: partition ?? ANY }
       let isOver = false
-      const told = (outcome: string): void => {
+      const onOutcome = (outcome: string): void => {
         isOver ||= random() < (outcome === 'acknowledged' ? 0.05 : 0.5)
       }
-      for (; this.#isProducing && !isOver; await this.#rest(worker))
+      for (; this.#isProducing && !isOver; await this.#idle(worker))
         for (let count = below(random, 3); count >= 0; count--)
-          void this.#append(worker, producer, `${host}:${number++}`, { ...sent }).then(told)
+          void this.#append(worker, producer, `${host}:${number++}`, { ...sent }).then(onOutcome)
       await producer[Symbol.asyncDispose]()
     }
   }
 
   async #append(worker: Worker, producer: Producer, value: string, sent: Sent): Promise<string> {
     this.#sent.set(value, sent)
-    const told = await producer.appendBatch([value]).then(
+    const result = await producer.appendBatch([value]).then(
       ([{ partition, offset }]) => {
         if (sent.partition === ANY) sent.partition = partition
         return offset
@@ -161,26 +163,26 @@ export class Programs implements Load {
       (error: Error) => error,
     )
     if (worker.connected.program.isOver) return 'nothing'
-    this.#world.say(`  ${value}: ${told}`)
-    sent.outcome = typeof told === 'number' ? 'acknowledged' : systemErrorCode(told)
-    if (typeof told === 'number') sent.offset = told < 0 ? undefined : told
-    else if (![...NOWHERE, 'UNKNOWN_OUTCOME'].includes(sent.outcome)) this.#world.fail(told)
+    this.#world.say(`  ${value}: ${result}`)
+    sent.outcome = typeof result === 'number' ? 'acknowledged' : systemErrorCode(result)
+    if (typeof result === 'number') sent.offset = result < 0 ? undefined : result
+    else if (![...NOT_STORED, 'UNKNOWN_OUTCOME'].includes(sent.outcome)) this.#world.fail(result)
     return sent.outcome
   }
 
   async #read(worker: Worker, topic: Topic): Promise<void> {
     const { connected } = worker
     const { random } = this.#world
-    for (; this.#isProducing; await this.#rest(worker, 15_000)) {
+    for (; this.#isProducing; await this.#idle(worker, 15_000)) {
       const partition = below(random, topic.config.partitions)
-      const earlier = [...this.#sent].filter(([, sent]) => sent.partition === partition && this.#isToBeThere(sent))
+      const earlier = [...this.#sent].filter(([, sent]) => sent.partition === partition && this.#mustBeStored(sent))
       const first = this.#trimsDone[partition]
       const values = await connected.read(topic, partition, ...this.#overtaken)
       if (values.slice(0, first).some(Boolean))
-        throw new Error(`a reader gets records from before the trim at ${first}`)
+        throw new Error(`a reader received records from before the trim at ${first}`)
       for (const [value, sent] of earlier)
-        if (this.#isToBeThere(sent) && !values.includes(value))
-          throw new Error(`${value} was acknowledged, and a later reader does not get it`)
+        if (this.#mustBeStored(sent) && !values.includes(value))
+          throw new Error(`${value} was acknowledged, but a later reader did not receive it`)
       if (this.#hasTrims && this.#isProducing && random() < 0.5)
         await this.#trim(connected, topic, partition, below(random, values.length + 1))
     }
@@ -198,14 +200,15 @@ export class Programs implements Load {
     for await (const batch of topic.read({ follow: true })) {
       for (const { partition, offset, value } of batch) {
         const known = followed[partition]
-        if (offset < known.length) throw new Error(`a reader gets ${value} again, or behind a later record`)
-        if (offset >= topic.offsets()[partition].next) throw new Error(`a reader gets ${value} from behind the end`)
+        if (offset < known.length) throw new Error(`a reader received ${value} twice, or after a later record`)
+        if (offset >= topic.offsets()[partition].next)
+          throw new Error(`a reader received ${value} from beyond the end offset`)
         known[offset] = value
       }
     }
   }
 
-  /** By one consumer after the other. */
+  /** Runs a series of consumers. */
   async #consume(worker: Worker, topic: Topic): Promise<void> {
     const { connected } = worker
     const { random } = this.#world
@@ -217,9 +220,9 @@ export class Programs implements Load {
           this.#world.say(`  program ${connected.program.host} handles ${value}, at ${offset} of ${partition}`)
           this.#handled[partition][offset] ??= value
           if (this.#handled[partition][offset] !== value)
-            throw new Error(`two records are at ${offset} of ${partition}`)
+            throw new Error(`partition ${partition} has two records at offset ${offset}`)
         }
-        await this.#rest(worker, 1000)
+        await this.#idle(worker, 1000)
         if (checkpoint === 'manual')
           await connected.insist(() => consumer.commit(), 'UNKNOWN_OUTCOME', 'CONSUMER_FENCED')
       } while (!this.#isProducing || random() < 0.9)
@@ -236,13 +239,13 @@ export class Programs implements Load {
     if (other === member) return
     this.#world.say(`  program ${host} gets ${what}, from ${offset} on`)
     if (other !== undefined)
-      this.#world.fail(new Error(`a member gets ${what}, which another one had, or which was given up`))
+      this.#world.fail(new Error(`a member was granted ${what}, which was already granted or released`))
     if (offset > Math.max(this.#handled[partition].length, this.#trimsAsked[partition]))
-      this.#world.fail(new Error(`${what} begins at ${offset}, behind what was handled`))
+      this.#world.fail(new Error(`${what} begins at ${offset}, and skips unhandled records`))
     this.#grants.set(what, member)
   }
 
-  /** Something is about to happen to a node: the programs are at work then, and something may happen to one of them too. */
+  /** Called before a node fault. Wakes the clients, and may inject a fault into one of them. */
   wake(): void {
     const world = this.#world
     const { random, net } = world
@@ -265,15 +268,15 @@ export class Programs implements Load {
       this.#start()
     } else if (chance < 0.4) {
       world.say(`EVENT: program ${host} is cut from nodes`)
-      const ways = world.nodes
+      const links = world.nodes
         .filter(() => random() < 0.7)
         .map((node) => oneOf(random, [`${host}>${node.host}`, `${node.host}>${host}`]))
-      const mend = (): void => {
-        for (const way of ways) net.cut.delete(way)
+      const endFault = (): void => {
+        for (const link of links) net.cut.delete(link)
       }
-      for (const way of ways) net.cut.add(way)
-      this.#mends.push(mend)
-      world.clock.after(random() * 12_000, mend)
+      for (const link of links) net.cut.add(link)
+      this.#activeFaults.push(endFault)
+      world.clock.after(random() * 12_000, endFault)
     }
     if (random() < 0.3 && worker.deaths++ < RESTARTS_MAX) {
       worker.connected.program.machine.after(random() * oneOf(random, [40, 400, 4000]), () => {
@@ -291,7 +294,7 @@ export class Programs implements Load {
     admin.log.kill()
   }
 
-  /** Replaces each program by one with these credentials. Resolves when the old ones have closed. */
+  /** Replaces each client with one that uses these credentials. Resolves when the old clients have closed. */
   async redeploy(credentials: Credentials): Promise<void> {
     this.#setting.credentials = credentials
     this.#findNodes()
@@ -311,7 +314,7 @@ export class Programs implements Load {
     const { connected } = worker
     worker.isClosing = true
     await connected.log.close()
-    // Its producers are told first.
+    // Let the producers receive their outcomes first.
     await connected.pause(0)
     connected.log.kill()
   }
@@ -319,7 +322,7 @@ export class Programs implements Load {
   async end(): Promise<void> {
     this.#isProducing = false
     this.#findNodes()
-    for (const mend of this.#mends) mend()
+    for (const endFault of this.#activeFaults) endFault()
     await Promise.all([this.#growing, ...this.#closings, ...[...this.#workers].map(({ done }) => done)])
   }
 
@@ -339,7 +342,7 @@ export class Programs implements Load {
       const isAll = (got: typeof values): boolean =>
         String(got.slice(this.#trimsAsked[partition])) === String(values.slice(this.#trimsAsked[partition]))
       if (!isAll(this.#handled[partition]))
-        throw new Error(`partition ${partition} has ${values}, and the group was given ${this.#handled[partition]}`)
+        throw new Error(`partition ${partition} has ${values}, but the group received ${this.#handled[partition]}`)
       for (const { followed } of this.#workers)
         while (followed !== undefined && !isAll(followed[partition])) await reader.pause(200)
     }
@@ -347,7 +350,7 @@ export class Programs implements Load {
     for (const { connected } of this.#workers) connected.log.kill()
   }
 
-  /** All is committed, each worker is a member and nobody else, and the partitions are shared out among them. */
+  /** Whether everything is committed, the members are exactly the workers, and the partitions are assigned evenly. */
   async #isGroupDone(topic: Topic): Promise<boolean> {
     const [group] = (await topic.stats()).groups
     const shares = await Promise.all([...this.#workers].map(({ connected }) => connected.log.shares()))
@@ -360,19 +363,19 @@ export class Programs implements Load {
   #requireKept(partition: number, values: readonly (string | undefined)[]): void {
     const last = new Map<string, number>()
     for (const value of values)
-      if (value !== undefined && !this.#sent.has(value)) throw new Error(`nobody sent ${value}`)
+      if (value !== undefined && !this.#sent.has(value)) throw new Error(`${value} is stored, but was never sent`)
     for (const [value, sent] of this.#sent) {
       const { producer, outcome, offset } = sent
       if (sent.partition !== partition && sent.partition !== ANY) continue
       const at = values.indexOf(value)
       const fail = (what: string): never => {
-        throw new Error(`${value}, whose producer was told ${outcome} ${offset ?? ''}, ${what} partition ${partition}`)
+        throw new Error(`${value}, with the outcome ${outcome} ${offset ?? ''}, ${what} partition ${partition}`)
       }
-      if (at === -1 && this.#isToBeThere(sent)) fail('is not in')
+      if (at === -1 && this.#mustBeStored(sent)) fail('is not in')
       if (at === -1) continue
-      if (NOWHERE.includes(outcome ?? '') || at !== (offset ?? at)) fail(`is at ${at} of`)
-      if (at !== values.lastIndexOf(value)) fail('is twice in')
-      if (at < (last.get(producer) ?? 0)) fail('is before earlier ones in')
+      if (NOT_STORED.includes(outcome ?? '') || at !== (offset ?? at)) fail(`is at ${at} of`)
+      if (at !== values.lastIndexOf(value)) fail('is duplicated in')
+      if (at < (last.get(producer) ?? 0)) fail('is out of order in')
       last.set(producer, at)
     }
   }

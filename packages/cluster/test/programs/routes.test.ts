@@ -6,7 +6,7 @@ import { addressOf, CLIENT_PORT, World } from '../world/world.js'
 import { clientAddress } from './network-scene.js'
 import { HOP_MS, helloOf, listen, type StubCluster, StubNode, watchCalls, watchDials } from './stub-node.js'
 
-// How a client finds a partition's leader, and the data thread in it.
+// Tests of how a client finds a partition's leader, and the leader's data thread.
 
 const FIRST = { port: 9001, key: 'first' }
 const SECOND = { port: 9002, key: 'second' }
@@ -29,15 +29,15 @@ async function scene(partitions = 1, size = 1) {
   const placeOf = (partition: number) => ({ topic: 't', createdMs: 1, partition })
   const attempt = (mark: number, partition = 0, bytes = 8): Promise<number> =>
     client.append(placeOf(partition), { batch: Buffer.alloc(bytes, mark), isFirst: false })
-  /** Tries again as a lane does. */
+  /** Retries as a lane does. */
   const append = (mark: number, partition = 0): Promise<number> =>
     attempt(mark, partition).catch(async () => {
       await new Promise<void>((resolve) => program.machine.after(20, resolve))
       return append(mark, partition)
     })
   const done = <Value>(promise: Promise<Value>, withinMs?: number): Promise<Value> =>
-    world.settled('it is done', promise, withinMs)
-  /** One batch at each step, without waiting for answers. Rejects if an attempt fails. */
+    world.settled('the call completes', promise, withinMs)
+  /** Sends one batch per step without waiting for replies. Rejects if an attempt fails. */
   const stream = async (count: number, stepMs: number): Promise<void> => {
     const attempts: Promise<unknown>[] = []
     for (let mark = 0; mark < count; mark++) {
@@ -82,7 +82,7 @@ const BAD_PORTS: Record<string, (node: StubNode, world: World) => void> = {
   'never answers': (node) => {
     node.startThread(FIRST).isStopped = true
   },
-  'wants another key': (node) => void node.startThread({ ...FIRST, key: 'other' }),
+  'requires another key': (node) => void node.startThread({ ...FIRST, key: 'other' }),
   'is a main port': ({ program }) => listen(program, FIRST.port, { hello: () => helloOf(1), answer: () => [-1] }),
   'belongs to another node': ({ program }) =>
     listen(program, FIRST.port, { key: FIRST.key, hello: () => helloOf(2), answer: () => [-1] }),
@@ -92,15 +92,18 @@ const BAD_PORTS: Record<string, (node: StubNode, world: World) => void> = {
   },
 }
 
-test.each(Object.keys(BAD_PORTS))('a port that %s costs one warning and a few dials', async (how) => {
-  const { world, node, dials, warnings, stream } = await scene()
-  BAD_PORTS[how](node, world)
-  node.routes.set('t/0', FIRST)
-  await stream(240, 500)
-  expect(portsOf(node)).toEqual([CLIENT_PORT])
-  expect(warnings).toEqual([FIRST.port])
-  expect(dials(FIRST.port).length).toBeLessThan(10)
-})
+test.each(Object.keys(BAD_PORTS))(
+  'a thread port that %s causes one warning and only a few connection attempts',
+  async (how) => {
+    const { world, node, dials, warnings, stream } = await scene()
+    BAD_PORTS[how](node, world)
+    node.routes.set('t/0', FIRST)
+    await stream(240, 500)
+    expect(portsOf(node)).toEqual([CLIENT_PORT])
+    expect(warnings).toEqual([FIRST.port])
+    expect(dials(FIRST.port).length).toBeLessThan(10)
+  },
+)
 
 test('a port that opens later is used from then on', async () => {
   const { node, stream } = await scene()
@@ -111,7 +114,7 @@ test('a port that opens later is used from then on', async () => {
   expect(node.arrived.at(-1)!.port).toBe(FIRST.port)
 })
 
-test('a client leaves a thread that has fallen silent, although its node answers', async () => {
+test('a client falls back to the main port when a thread stops responding', async () => {
   const { node, append, done, stream } = await scene()
   const thread = node.startThread(FIRST)
   node.routes.set('t/0', FIRST)
@@ -121,7 +124,7 @@ test('a client leaves a thread that has fallen silent, although its node answers
   expect(node.arrived.at(-1)).toMatchObject({ port: CLIENT_PORT, mark: 7 })
 })
 
-test("a thread's connection lasts while it is used, and ends when it is not", async () => {
+test('a connection to a thread stays open while in use, and closes when idle', async () => {
   const { world, node, dials, warnings, stream } = await scene()
   node.startThread(FIRST)
   node.routes.set('t/0', FIRST)
@@ -134,7 +137,7 @@ test("a thread's connection lasts while it is used, and ends when it is not", as
   expect(warnings).toEqual([])
 })
 
-test('a batch that waits for a new route shares the progress of the slow upload before it', async () => {
+test('a batch that waits for a new route is credited with the progress of the slow upload ahead of it', async () => {
   const { world, node, program, client, attempt, done } = await scene()
   node.startThread(FIRST)
   node.routes.set('t/0', FIRST)
@@ -157,7 +160,7 @@ test('a batch that waits for a new route shares the progress of the slow upload 
   expect(progress).toBeGreaterThan(10)
 })
 
-test('when leases move, a client asks about those partitions alone, and about all of them at once', async () => {
+test('when leases move, a client looks up only the affected partitions, in one call', async () => {
   const { cluster, nodes, append, done } = await scene(4000, 2)
   const calls = watchCalls()
   const moved = Array.from({ length: 300 }, (_, index) => 7 * index)
@@ -176,7 +179,7 @@ test('a client finds the new leader through nodes that do not know the call `lea
   expect(calls('whereIs')).toHaveLength(1)
 })
 
-test('a client leaves a leader that hangs as soon as the lease has moved', async () => {
+test('a client leaves a hung leader as soon as the lease has moved', async () => {
   const { world, cluster, node, nodes, append, done } = await scene(1, 2)
   node.hanging.add('t/0')
   const appended = append(1)
@@ -187,7 +190,7 @@ test('a client leaves a leader that hangs as soon as the lease has moved', async
   expect(nodes[1].arrived).toHaveLength(1)
 })
 
-test('a node that names an old leader does not interrupt an append at the new one', async () => {
+test('a node that reports a stale leader does not interrupt an append at the new leader', async () => {
   const { world, cluster, node, nodes, append, attempt, done } = await scene(1, 2)
   node.staleLeases = [...cluster.leases]
   cluster.leases[0] = { holder: 2, lease: 2 }
@@ -200,7 +203,7 @@ test('a node that names an old leader does not interrupt an append at the new on
   expect(failures).toEqual([])
 })
 
-test('a partition that hangs holds up no other one of the same calls, however much they send', async () => {
+test('a hung partition does not block the other partitions in its calls, however much they send', async () => {
   const { node, attempt, done } = await scene(31)
   const calls = watchCalls()
   node.hanging.add('t/0')
@@ -213,7 +216,7 @@ test('a partition that hangs holds up no other one of the same calls, however mu
   expect(calls('appendMany')).toHaveLength(20)
 })
 
-test('a client splits what is too much for one call', async () => {
+test('a client splits batches for too many partitions across several calls', async () => {
   const { attempt, cluster, done } = await scene(2500)
   const calls = watchCalls()
   await done(Promise.all(cluster.leases.map((_, partition) => attempt(1, partition))))

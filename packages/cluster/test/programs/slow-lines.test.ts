@@ -2,20 +2,20 @@ import { expect, test, vi } from 'vitest'
 import { append } from './connected-program.js'
 import { batchWith, networkScene } from './network-scene.js'
 
-// Time limits count only time without progress, in which the process ran.
+// Timeouts count only the time in which the process was running and made no progress.
 
 const TIMEOUT_MS = 5000
-/** Needs 40 s at `SLOW`, which is longer than any limit of a client or a node. */
+/** Takes 40 s at `SLOW`, which is longer than any timeout of a client or a node. */
 const LARGE = 'x'.repeat(200_000)
 const SLOW = 5
 
-test('a record that takes longer than every time limit to upload is acknowledged', async () => {
+test('a record whose upload takes longer than every timeout is acknowledged', async () => {
   const { world, host, leader, topic, done } = await networkScene(1, TIMEOUT_MS)
   world.net.slow.set(`${host}>${leader.host}`, SLOW)
   expect(await done(append(topic.producer(), LARGE))).toBe(0)
 })
 
-test('a record that takes longer than every time limit to download is read', async () => {
+test('a record whose download takes longer than every timeout is read', async () => {
   const { world, host, leader, topic, done } = await networkScene(1, TIMEOUT_MS)
   await done(append(topic.producer(), LARGE))
   world.net.slow.set(`${leader.host}>${host}`, SLOW)
@@ -26,7 +26,7 @@ test('a record that takes longer than every time limit to download is read', asy
   expect(await done(read())).toBe(LARGE.length)
 })
 
-test('a record that takes longer than every time limit to replicate is acknowledged, and uploaded once', async () => {
+test('a record whose replication takes longer than every timeout is uploaded once and acknowledged', async () => {
   const { world, client, leader, topic, done } = await networkScene(3, TIMEOUT_MS)
   const [large, small] = [topic.producer(), topic.producer()]
   await done(append(small, 'first'))
@@ -38,7 +38,7 @@ test('a record that takes longer than every time limit to replicate is acknowled
   expect(attempts).toHaveBeenCalledTimes(2)
 })
 
-test('a transfer that stops half-way runs into the time limit', async () => {
+test('a transfer that stalls halfway times out', async () => {
   const { world, host, leader, topic, done } = await networkScene(1, TIMEOUT_MS)
   world.net.slow.set(`${host}>${leader.host}`, SLOW)
   const appended = append(topic.producer(), LARGE)
@@ -50,7 +50,7 @@ test('a transfer that stops half-way runs into the time limit', async () => {
   expect(world.clock.nowMs() - cutMs).toBeLessThan(TIMEOUT_MS + 1000)
 })
 
-test('reads on a slow line do not keep an append waiting that the cluster cannot commit', async () => {
+test('reads on a slow link do not extend the timeout of an append that cannot be committed', async () => {
   const { world, client, host, leader, topic, done } = await networkScene(3, TIMEOUT_MS)
   const producer = topic.producer()
   await done(append(producer, 'x'.repeat(5000)))
@@ -77,7 +77,7 @@ test("a batch that is larger than a reader's window is downloaded once", async (
   expect(reads).toHaveBeenCalledTimes(1)
 })
 
-test('an append and a call survive a sleep of the process that is longer than their time limit', async () => {
+test('an append and a call succeed although the process is suspended for longer than their timeout', async () => {
   const { world, client, leader, topic, done, freeze } = await networkScene(1, TIMEOUT_MS)
   const producer = topic.producer()
   await done(append(producer, 'first'))

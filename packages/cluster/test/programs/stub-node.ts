@@ -15,23 +15,23 @@ export const HOP_MS = 100
 
 export const helloOf = (node: number): Hello => ({ ...VERSIONS, node, generation: 1, disk: 'd', cluster: 'c' })
 
-/** What the stub nodes of one cluster agree on. It has one topic, `t`. */
+/** The state shared by the stub nodes of a cluster, which has one topic, `t`. */
 export interface StubCluster {
   nodes: StubNode[]
   /** By partition. */
   leases: { holder: number; lease: number }[]
 }
 
-/** A node's real client ports in front of replicas that only note what arrives, so that a test decides where each replica is. */
+/** A node's real client ports in front of fake replicas that only record what arrives. The test decides where each replica is. */
 export class StubNode {
   readonly id: number
   readonly program: Program
   readonly routes = new Map<string, Route>()
-  /** The first byte of each call's batches, in the order in which the replicas got them. */
+  /** One entry per append, in order of arrival. `mark` is the first byte of its batches. */
   readonly arrived: { port: number; partition: string; mark: number }[] = []
-  /** Their appends are never answered. */
+  /** Partitions whose appends are never answered. */
   readonly hanging = new Set<string>()
-  /** What this node believes in place of the cluster's leases. */
+  /** This node's outdated view of the cluster's leases, if any. */
   staleLeases: StubCluster['leases'] | undefined
   readonly #world: World
   readonly #cluster: StubCluster
@@ -111,14 +111,14 @@ export function listen(
   machine.net.createServer(accept).listen(port, addressOf(host), () => {})
 }
 
-/** The sockets that a program opens to a port from now on. */
+/** Records the sockets that a program opens from now on. Returns a lookup by port. */
 export function watchDials({ machine }: Program): (port: number) => Socket[] {
   const { calls, results } = vi.spyOn(machine.net, 'connect').mock
   const portOf = (index: number): number => (calls[index][0] as unknown as Route).port
   return (port) => results.filter((_, index) => portOf(index) === port).map(({ value }) => value)
 }
 
-/** The arguments of the calls of one name that are made from now on. `rename` may make a node take a call for an unknown one. */
+/** Records calls from now on, and returns a lookup of their arguments by name. `rename` can turn a call into one that nodes do not know. */
 export function watchCalls(rename = (name: string): string => name): (name: string) => unknown[][] {
   const { ask } = OpenCalls.prototype
   const spy = vi.spyOn(OpenCalls.prototype, 'ask').mockImplementation(function (this: OpenCalls, name, args, options) {

@@ -8,14 +8,14 @@ import { quietCluster } from '../world/quiet-cluster.js'
 import { append, ConnectedProgram } from './connected-program.js'
 import { settingOf } from './programs.js'
 
-// What programs cost the nodes, and how long they wait: counted, and in virtual time.
+// Measures the work that clients cause on the nodes, in operation counts, and their latency, in virtual time.
 
 async function withPrograms(ways: Partial<Ways> = {}) {
   const cluster = await quietCluster(3, { leaseEntriesMax: 1_000_000, segmentBytes: 1024 * 1024, ...ways })
   const { world } = cluster
   const setting = settingOf(world, 30_000)
   const programs = [new ConnectedProgram(setting), new ConnectedProgram(setting)]
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   for (const { log } of programs) onTestFinished(() => log.kill())
   const topics = await done(Promise.all(programs.map((program) => program.open('jobs'))))
   const place = { topic: 'jobs', createdMs: topics[0].config.createdMs, partition: 0 }
@@ -25,7 +25,7 @@ async function withPrograms(ways: Partial<Ways> = {}) {
   return { ...cluster, programs, topics, place, producer, done }
 }
 
-test('two readers that are behind give two nodes half of the work each, and the holder none', async () => {
+test('two lagging readers split their reads evenly between the followers, and do not use the leader', async () => {
   const { world, programs, place, producer, done, holderOf } = await withPrograms()
   const rounds = 16
   for (let round = 0; round < rounds; round++)
@@ -41,12 +41,13 @@ test('two readers that are behind give two nodes half of the work each, and the 
     }
   }
   await done(Promise.all(programs.map(readAll)))
-  const holder = await holderOf('jobs')
-  const readsOf = (id: number): number => read.mock.contexts.filter((copy) => (copy as Replica).node === id).length
-  expect(world.nodes.map(({ id }) => readsOf(id))).toEqual(world.nodes.map((node) => (node === holder ? 0 : 64)))
+  const leader = await holderOf('jobs')
+  const readsOf = (id: number): number =>
+    read.mock.contexts.filter((replica) => (replica as Replica).node === id).length
+  expect(world.nodes.map(({ id }) => readsOf(id))).toEqual(world.nodes.map((node) => (node === leader ? 0 : 64)))
 })
 
-test('records that are damaged on their way to a reader are fetched again', async () => {
+test('records that are corrupted in transit to a reader are fetched again', async () => {
   const { world, programs, place, producer, done } = await withPrograms()
   await done(append(producer, 'next'))
   await world.pass(500)
@@ -57,7 +58,7 @@ test('records that are damaged on their way to a reader are fetched again', asyn
     bytes[bytes.length - 9] ^= 1
     return { ...batches, bytes }
   }
-  // That of another copy, and then that of the holder.
+  // Corrupt a follower's reply, and then the leader's.
   const reads = vi.spyOn(Replica.prototype, 'read').mockImplementationOnce(damaging).mockImplementationOnce(damaging)
   const bytes = await done(programs[1].destination.read(place, 1, 4096, 1000))
   expect(checkBatches(bytes!, 1)).toBeDefined()
@@ -65,7 +66,7 @@ test('records that are damaged on their way to a reader are fetched again', asyn
 })
 
 test.each([0, 1])(
-  'batches of one moment are written together, and reach the other copies without a read: thread %i',
+  'concurrent batches are written together, and replicated without a disk read: thread %i',
   async (thread) => {
     const { world, programs, topics, producer, done } = await withPrograms({ threads: 2 })
     await world.moveAll('jobs/0', thread)
@@ -74,7 +75,7 @@ test.each([0, 1])(
     topics[1].producer({ producerId: 'name' })
     await world.pass(500)
     const [writes, reads] = [vi.spyOn(ReplicaLog.prototype, 'writeTogether'), vi.spyOn(ReplicaReader.prototype, 'read')]
-    // Long enough that their memory is freed wherever they pass.
+    // Large enough that each stage frees the batch's memory explicitly.
     const value = 'y'.repeat(14_000)
     const appends = [producer, producer, producer, fenced, producer, producer].map((one) => append(one, value))
     expect(await done(Promise.all(appends))).toMatchObject([3, 4, 5, { code: 'PRODUCER_FENCED' }, 6, 7])
@@ -86,7 +87,7 @@ test.each([0, 1])(
 
 test('a batch that is refused at once does not delay the next append on its connection', async () => {
   const { world, programs, done } = await withPrograms()
-  // One of these names gives the frame a length at which its batch is used in the socket's chunk.
+  // One of these topic names aligns the batch so that it is used in place in the socket's chunk.
   for (let length = 1; length <= 8; length++) {
     const topic = await done(programs[0].open('t'.repeat(length)))
     const fenced = topic.producer({ producerId: 'name' })
@@ -100,33 +101,33 @@ test('a batch that is refused at once does not delay the next append on its conn
   }
 })
 
-test('a program waits less than a second when the holder is killed, also if that leads the metadata', async () => {
+test('a client waits less than a second when the partition leader is killed, even if that node is also the Raft leader', async () => {
   const { world, producer, done, holderOf, statusAt, requireWell } = await withPrograms()
   let leaders = 0
   const waitsMs: number[] = []
   for (let kill = 0; kill < 20; kill++) {
-    const holder = await holderOf('jobs')
-    if ((await statusAt(holder)).nodes[holder.id - 1].isLeader) leaders++
-    world.kill(holder, false)
+    const leader = await holderOf('jobs')
+    if ((await statusAt(leader)).nodes[leader.id - 1].isLeader) leaders++
+    world.kill(leader, false)
     const killedMs = world.clock.nowMs()
     expect(await done(append(producer, 'next'))).toBe(kill + 1)
     waitsMs.push(world.clock.nowMs() - killedMs)
-    world.start(holder)
-    await world.until('it serves again', () => world.serving.length === 3)
+    world.start(leader)
+    await world.until('the node serves again', () => world.serving.length === 3)
     await requireWell()
     await world.pass(2000)
   }
   expect(leaders).toBeGreaterThan(0)
-  // About one failover in a hundred takes a further heartbeat.
+  // About one failover in a hundred takes one more heartbeat.
   const [longestMs, nextMs] = waitsMs.sort((left, right) => right - left)
   expect(longestMs).toBeLessThan(1000)
   expect(nextMs).toBeLessThan(750)
 })
 
-test('a copy that no commit waits for syncs rarely, keeps up, and stands in within a moment', async () => {
+test('a follower that commits do not wait for syncs rarely, keeps up, and takes over quickly when the other hangs', async () => {
   const { world, producer, done, holderOf } = await withPrograms({ syncMsMax: 0.1 })
-  const holder = await holderOf('jobs')
-  const [quick, slow] = world.nodes.filter((node) => node !== holder)
+  const leader = await holderOf('jobs')
+  const [quick, slow] = world.nodes.filter((node) => node !== leader)
   world.net.delayMsMax = 0.05
   slow.slowMs = 1
   await world.pass(500)
@@ -151,6 +152,6 @@ test('a copy that no commit waits for syncs rarely, keeps up, and stands in with
   quick.isHanging = true
   expect(await appendMs()).toBeLessThan(14)
   expect(logs[1].synced).toBe(203)
-  // Now the commits wait for this one, and it is fed at once.
+  // Commits now depend on the slow follower, so it receives records at once.
   for (let count = 0; count < 5; count++) expect(await appendMs()).toBeLessThan(2)
 })

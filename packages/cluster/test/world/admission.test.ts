@@ -4,12 +4,12 @@ import { type RefusalNotice, Refusals } from '#cluster/net/access/refusals.js'
 import { call, greeting, portScene, requests } from './port-scene.js'
 import { addressOf } from './world.js'
 
-// What a connection may cost a node before it is authenticated.
+// Tests of the limits on connections that are not authenticated yet.
 
 test('the protocol is recognised however its first bytes are split', async () => {
   const { world, access, plain, listener } = await portScene()
   access.change({ isPlainAllowed: true })
-  // The length of this request begins as TLS does.
+  // This request's length prefix starts with the same bytes as a TLS record.
   const looksLikeTls = requests(`REGISTER t${' '.repeat(0x0316 - 10)}`)
   const firsts = [Buffer.concat([greeting(), call(1, 'who')]), looksLikeTls, Buffer.from([0x16, 3, 1, 1, 0xff])]
   const clients = firsts.map(() => plain())
@@ -22,7 +22,7 @@ test('the protocol is recognised however its first bytes are split', async () =>
   expect(listener.report()).toMatchObject({ plain: 2, plainHosts: { '10.0.0.2': 2 }, refusals: { handshake: 1 } })
 })
 
-test('a connection has ten seconds to authenticate, and then any time', async () => {
+test('a connection must authenticate within ten seconds, and may then stay idle', async () => {
   const { world, access, plain, secure, listener } = await portScene()
   const token = access.create('app', {})
   const slow = [
@@ -41,7 +41,7 @@ test('a connection has ten seconds to authenticate, and then any time', async ()
   expect(listener.report()).toMatchObject({ secure: 2, plain: 0, refusals: { timeout: 4, handshake: 0 } })
 })
 
-test('a text client may be silent for as long as plain connections are allowed', async () => {
+test('a text client may stay idle for as long as plain connections are allowed', async () => {
   const { world, access, plain, onNode } = await portScene()
   access.change({ isPlainAllowed: true })
   const [early, late] = [plain(), plain()]
@@ -54,7 +54,7 @@ test('a text client may be silent for as long as plain connections are allowed',
   expect(late.isClosed).toBe(true)
 })
 
-test('a first frame of more than 4 KiB is refused by its length, also without a secret', async () => {
+test('a first frame of more than 4 KiB is refused by its length prefix, even without a secret', async () => {
   const { world, access, secure, listener, connections } = await portScene()
   const token = access.create('app', {})
   const long = greeting({ token, disk: 'x'.repeat(4096) })
@@ -64,7 +64,7 @@ test('a first frame of more than 4 KiB is refused by its length, also without a 
   expect([binary.isClosed, text.isClosed]).toEqual([true, true])
   expect(text.texts).toEqual([expect.stringMatching(/^ERR UNAUTHENTICATED: .*AUTH <token>/)])
   expect(listener.report().refusals.oversized).toBe(2)
-  // These bytes could otherwise push a known client over the node's limit.
+  // These bytes could otherwise push an authenticated client over the node's limit.
   expect(connections.bytes).toBe(0)
   const open = await portScene({ authenticator: undefined, tls: undefined, binary: { authenticator: undefined } })
   const client = open.plain([long.subarray(0, 8)])
@@ -72,14 +72,14 @@ test('a first frame of more than 4 KiB is refused by its length, also without a 
   expect(client.isClosed).toBe(true)
 })
 
-test('a handshake that begins with too many bytes is not run', async () => {
+test('a handshake that starts with too many bytes is refused', async () => {
   const { world, plain, listener } = await portScene()
   plain([Buffer.from([0x16, 3, 1]), Buffer.alloc(HANDSHAKE_BYTES_MAX)])
   await world.pass(100)
   expect(listener.report().refusals).toMatchObject({ oversized: 1, handshake: 0 })
 })
 
-test('a thousand clients that connect at once all get in, a hundred a second', async () => {
+test('a thousand clients that connect at once are all admitted, at a hundred per second', async () => {
   const { world, access, secure, listener } = await portScene()
   const token = access.create('app', {})
   const clients = Array.from({ length: 1000 }, () => secure([greeting({ token })]))
@@ -90,7 +90,7 @@ test('a thousand clients that connect at once all get in, a hundred a second', a
   expect(clients.filter(({ isClosed }) => isClosed)).toEqual([])
 })
 
-test('clients that gave up waiting for a handshake take no turn', async () => {
+test('clients that disconnect while queued for a handshake do not delay later clients', async () => {
   const { world, secure } = await portScene()
   const impatient = Array.from({ length: 300 }, () => secure())
   await world.pass(100)
@@ -100,7 +100,7 @@ test('clients that gave up waiting for a handshake take no turn', async () => {
   expect(next.securedMs).toBeDefined()
 })
 
-test('one address that keeps connecting neither delays nor displaces another', async () => {
+test('a flood of connections from one address neither delays nor evicts another address', async () => {
   const { world, access, secure, notices, listener } = await portScene({ connectionsMax: 100 })
   const token = access.create('app', {})
   const busy = world.program()
@@ -120,7 +120,7 @@ test('one address that keeps connecting neither delays nor displaces another', a
   expect(notices).toEqual([{ reason: 'full', address: addressOf(busy.host) }])
 })
 
-test('a port that is full of known clients keeps them, and never answers a handshake in plain text', async () => {
+test('a full port keeps its authenticated clients, and never answers a TLS handshake in plain text', async () => {
   const { world, access, plain, secure, listener } = await portScene({ connectionsMax: 2 })
   const token = access.create('app', {})
   const known = [secure([greeting({ token })]), secure([requests(`AUTH ${token}`)])]

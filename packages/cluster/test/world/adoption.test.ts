@@ -38,7 +38,7 @@ function openOn(disk: SimulatedDisk, producersSince?: number): PartitionLog {
   })
 }
 
-/** A log that was opened four times and trimmed. In the last two openings a producer with a name has written. */
+/** Writes a log that was opened four times and then trimmed. A named producer wrote during the last two openings. */
 function writeLog(disk: SimulatedDisk): void {
   new TopicStore(disk, LOG).open('orders', { codec: 'utf8', segmentEntries: 5 }, { durability: 'none' }, 0)
   for (let from = 0; from < NEXT; from += 6) {
@@ -66,10 +66,10 @@ const findingsOf = (fs: SimulatedDisk, directory: string) =>
     partitions.flatMap(({ findings }) => findings),
   )
 
-test('an adoption that loses its power at any call leaves the log or the node, and is finished by the next one', () => {
-  const whole = new SimulatedDisk()
-  writeLog(whole)
-  adoptOn(whole)
+test('a power loss at any point of an adoption leaves either the log or the node, and the next run finishes the adoption', () => {
+  const original = new SimulatedDisk()
+  writeLog(original)
+  adoptOn(original)
   const adopted = (disk: SimulatedDisk) => ['/data', '/data/node-1/orders/0'].map((folder) => disk.list(folder).sort())
   for (let calls = 0, isDone = false; !isDone; calls += 3) {
     const disk = new SimulatedDisk()
@@ -93,22 +93,22 @@ test('an adoption that loses its power at any call leaves the log or the node, a
       log.close()
     }
     expect(adoptOn(disk)).toMatchObject([{ name: 'orders' }])
-    expect(adopted(disk)).toEqual(adopted(whole))
+    expect(adopted(disk)).toEqual(adopted(original))
     expect(findingsOf(disk, '/data/node-1')).toEqual([])
   }
 })
 
-test('a backup whose next run died at any call is adopted whole, as the earlier or the later one', () => {
-  const whole = new SimulatedDisk()
-  writeLog(whole)
+test('a backup whose update was killed at any point is adopted as either the old or the new version', () => {
+  const original = new SimulatedDisk()
+  writeLog(original)
   const target = '/backup/default'
-  whole.makeDirectory(target)
+  original.makeDirectory(target)
   const backUp = (fs: SimulatedDisk) => Array.from(backupLog({ fs, directory: LOG, target, verify: true, nowMs: 1 }))
-  backUp(whole)
-  writeState(whole, PARTITION, { offsetFirst: NAMED_FROM })
+  backUp(original)
+  writeState(original, PARTITION, { offsetFirst: NAMED_FROM })
   const firsts = new Set<number>()
   for (let calls = 0, isDone = false; !isDone; calls++) {
-    const disk = whole.clone()
+    const disk = original.clone()
     disk.callsLeft = calls
     try {
       backUp(disk)
@@ -127,7 +127,7 @@ test('a backup whose next run died at any call is adopted whole, as the earlier 
   expect([...firsts]).toEqual([FIRST, NAMED_FROM])
 })
 
-test('a damaged log is not adopted, and stays where it is', () => {
+test('a corrupt log is not adopted, and is left in place', () => {
   const disk = new SimulatedDisk()
   writeLog(disk)
   disk.open(`${PARTITION}/00000000000000000010.log`, 'write').write(Uint8Array.of(1, 2, 3), 0, 3, 150)
@@ -135,7 +135,7 @@ test('a damaged log is not adopted, and stays where it is', () => {
   expect(disk.list('/data')).toEqual(['default'])
 })
 
-test('nodes that join an adopted log get its records and its names, and go on without the first node', async () => {
+test('nodes that join an adopted log replicate its records and producer names, and continue without the first node', async () => {
   const world = new World(1)
   const first = world.add()
   writeLog(first.disk)
@@ -143,14 +143,14 @@ test('nodes that join an adopted log get its records and its names, and go on wi
   await world.until('the first node serves', () => world.serving.length === 1)
   const others = [world.add(), world.add()]
   await world.until('all nodes serve', () => world.serving.length === 3)
-  await world.until('all have copies', () => world.settled('the status', isWell(world, { copiesMin: 3 })))
+  await world.until('all nodes have replicas', () => world.settled('the status', isWell(world, { copiesMin: 3 })))
   world.kill(first, true)
   const seeds = [{ host: addressOf(others[0].host), port: CLIENT_PORT }]
   const cluster = new ClusterDestination(world.program().machine, seeds, 30_000)
   const { config, ends } = await world.settled('the topic is open', cluster.openTopic('orders', {}))
   expect([config.durability, ends]).toEqual(['os', [{ first: FIRST, next: NEXT }]])
   const place = { topic: 'orders', createdMs: config.createdMs, partition: 0 }
-  const till = await world.settled('the name is open', cluster.openProducer('till', [place]))
+  const till = await world.settled('the producer is open', cluster.openProducer('till', [place]))
   expect(till).toMatchObject({ epoch: 3, lastSequences: [11] })
   const bytes = (await world.settled('a record is read', cluster.read(place, FIRST, 1, FIRST + 1)))!
   const region = Region.allocate(bytes.length)
@@ -167,7 +167,7 @@ test('nodes that join an adopted log get its records and its names, and go on wi
   const added = await world.settled('it has a leader', cluster.openProducer('till', [{ ...place, partition: 1 }]))
   expect(added.lastSequences).toEqual([-1])
   world.start(first)
-  await world.until('all is well', () => world.settled('the status', isWell(world, { copiesMin: 3 })))
+  await world.until('the cluster is healthy', () => world.settled('the status', isWell(world, { copiesMin: 3 })))
   await world.pass(1000)
   for (const { id, disk } of world.nodes) expect(findingsOf(disk, `/data/node-${id}`)).toEqual([])
 })

@@ -41,7 +41,7 @@ function connect(world: World): { machine: Machine; cluster: ClusterDestination 
   return { machine, cluster: new ClusterDestination(machine, seeds, 60_000) }
 }
 
-/** Appends one record at a time under a producer's name, and repeats it until it is acknowledged. */
+/** Appends one record at a time as a named producer, and retries until it is acknowledged. */
 async function writerOf(
   world: World,
   { machine, cluster }: ReturnType<typeof connect>,
@@ -50,7 +50,7 @@ async function writerOf(
   const { config } = await world.settled('the topic is open', cluster.openTopic(...topic))
   const { name, createdMs, partitions } = config
   const places = Array.from({ length: partitions }, (_, partition) => ({ topic: name, createdMs, partition }))
-  const { id, epoch } = await world.settled('the name is open', cluster.openProducer('till', places))
+  const { id, epoch } = await world.settled('the producer is open', cluster.openProducer('till', places))
   const sequences = places.map(() => 0)
   async function append(value: string | Uint8Array | null, key: string | null = null, partition = 0): Promise<void> {
     const record = { value: value === null ? null : Buffer.from(value), key: key === null ? null : Buffer.from(key) }
@@ -67,7 +67,7 @@ async function writerOf(
   return { config, append, trim: (before: number) => cluster.trim(places[0], before) }
 }
 
-/** Step n is an order, then an event, then a state that allows the event to be trimmed. Each waits for the one before. */
+/** Step n appends an order, an event, and a state that allows the event to be trimmed. Each append waits for the previous one. */
 async function startChain(world: World, suffix = '') {
   const client = connect(world)
   const orders = await writerOf(world, client, `orders${suffix}`, { ...SMALL, partitions: 3 })
@@ -82,7 +82,7 @@ async function startChain(world: World, suffix = '') {
       await states.append(`${n}`, `key ${n % KEYS}`)
       await states.append(`${n}`, `brief ${n}`)
       await states.append(null, `brief ${n}`)
-      // The name has taken offset 0.
+      // Registering the producer's name used offset 0.
       await events.trim(n + 2)
     }
   }
@@ -90,7 +90,7 @@ async function startChain(world: World, suffix = '') {
   return chain
 }
 
-/** On a copy of the disk, so that the next backup finds the target as the last one left it. */
+/** Reads from a clone of the disk, so that the next backup finds the target unchanged. */
 function contentOf(original: SimulatedDisk, topic: string, directory = TARGET) {
   const fs = original.clone()
   const config: TopicConfig = new TopicStore(fs, directory).get(topic)
@@ -111,7 +111,7 @@ function contentOf(original: SimulatedDisk, topic: string, directory = TARGET) {
 
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, index) => from + index)
 
-/** Returns the number of steps that the backup has begun. */
+/** Asserts that the backup is one consistent cut. Returns the number of steps that had begun in it. */
 function requireCut(fs: SimulatedDisk, suffix = '', directory = TARGET): number {
   const [orders, events, states] = ['orders', 'events', 'states'].map((name) => contentOf(fs, name + suffix, directory))
   const steps = orders.sequences
@@ -170,7 +170,7 @@ const adoptOn = (fs: SimulatedDisk, partial = false) =>
   )
 
 test.each(range(1, SEEDS + 1))(
-  'each backup of a busy cluster is one cut, through trims, compaction and failovers (seed %i)',
+  'each backup of a busy cluster is a consistent cut, despite trims, compaction and failovers (seed %i)',
   async (seed) => {
     const world = await started(seed, 4)
     const suffixes = ['', '2']
@@ -192,7 +192,7 @@ test.each(range(1, SEEDS + 1))(
   },
 )
 
-test('the next backup has a partition that was added', async () => {
+test('the next backup includes an added partition', async () => {
   const world = await started(1, 1)
   const [client, disk] = [connect(world), new SimulatedDisk()]
   const before = await writerOf(world, client, 'trips', SMALL)
@@ -205,29 +205,29 @@ test('the next backup has a partition that was added', async () => {
   expect(contentOf(disk, 'trips').values).toEqual([1, 2])
 })
 
-test('a backup that goes on to a later cut has a partition that was added meanwhile', async () => {
+test('a backup that retries with a later cut includes a partition that was added meanwhile', async () => {
   const world = await started(1, 1)
   const [client, disk] = [connect(world), new SimulatedDisk()]
   const before = await writerOf(world, client, 'trips', SMALL)
   await world.settled('a record is appended', before.append('1'))
   await world.settled('a record is appended', (await writerOf(world, client, 'doomed', {})).append('0'))
-  let goOn: (() => void) | undefined
+  let resume: (() => void) | undefined
   const cluster = withPauseAfterCut(world, () => {
     return new Promise((resolve) => {
-      goOn = resolve
+      resume = resolve
     })
   })
   const running = backUp(world, disk, { cluster })
-  await world.until('the first cut is made', () => goOn !== undefined)
+  await world.until('the first cut is made', () => resume !== undefined)
   await world.settled('it is added', client.cluster.alterTopic('trips', { partitions: 2 }, before.config.createdMs))
   await world.settled('a record is appended', (await writerOf(world, client, 'trips', {})).append('2', null, 1))
   await world.settled('the first cut is overtaken', client.cluster.deleteTopic('doomed'))
-  goOn!()
+  resume!()
   expect(await world.settled('the backup ends', running)).toMatchObject({ topics: 1, partitions: 2 })
   expect(contentOf(disk, 'trips').values).toEqual([1, 2])
 })
 
-test('a backup that loses its power at any call leaves the former cut or the new one, and the next one goes on', async () => {
+test('a power loss at any point of a backup leaves the old cut or the new one, and the next backup resumes', async () => {
   const world = await started(1, 1)
   const chain = await startChain(world)
   const former = new SimulatedDisk()
@@ -256,7 +256,7 @@ test('a backup that loses its power at any call leaves the former cut or the new
   expect(await world.settled('the backup ends', backUp(world, former))).toMatchObject({ bytes: 0, copied: 0 })
 })
 
-test('topics may be deleted and made again meanwhile, and no other cluster is backed up over a backup', async () => {
+test("a backup handles deleted and recreated topics, and refuses to overwrite another cluster's backup", async () => {
   const world = await started(1, 1)
   const client = connect(world)
   const fill = async (topic: string, value: string): Promise<void> =>
@@ -276,7 +276,7 @@ test('topics may be deleted and made again meanwhile, and no other cluster is ba
   await expect(other.settled('the backup ends', backUp(other, disk))).rejects.toThrow('another cluster')
 })
 
-test('a first backup that was stopped, or one that lacks a partition, is adopted only on request', async () => {
+test('an interrupted first backup, or a backup that lacks a partition, is adopted only with partial', async () => {
   const world = await started(1, 1)
   await startChain(world)
   const disk = new SimulatedDisk()
@@ -288,7 +288,7 @@ test('a first backup that was stopped, or one that lacks a partition, is adopted
   expect(adoptOn(disk, true)).toHaveLength(3)
 })
 
-test('a hold ends by itself if its backup is gone', async () => {
+test('a write hold expires if its backup disappears', async () => {
   const world = await started(1, 1)
   const orders = await writerOf(world, connect(world), 'orders', {})
   await world.settled('writes are held', world.at(world.nodes[0]).holdWrites(1, 60_000))
@@ -302,7 +302,7 @@ test('a hold ends by itself if its backup is gone', async () => {
   expect([isStored, isTrimmed]).toEqual([true, true])
 })
 
-test('adoption moves a committed offset that lies beyond the end back, before anybody can append', async () => {
+test('adoption rewinds a committed offset beyond the end before any append is accepted', async () => {
   const old = await started(1, 1)
   const client = connect(old)
   const orders = await writerOf(old, client, 'orders', {})
@@ -345,7 +345,7 @@ test('a group that was deleted between two backups stays deleted', async () => {
   expect(await world.settled('the groups', connect(world).cluster.groups('orders'))).toMatchObject([{ group: 'kept' }])
 })
 
-test('a log with a batch that no node could send to another one is not adopted', () => {
+test('a log with a batch that is too large to replicate is not adopted', () => {
   const fs = new SimulatedDisk()
   const config = new TopicStore(fs, TARGET).open('videos', {}, { durability: 'os' }, 0)
   const log = openPartition({ fs, dateMs: () => 0 }, `${TARGET}/videos/0`, config, 0)

@@ -4,7 +4,7 @@ import type { World } from './world.js'
 
 const ZONES = ['', '', 'ab', 'abc', 'aab']
 
-/** The zone of a node in the story of a seed. It draws no random number, so it changes nothing else in that story. */
+/** A node's zone for a seed. It draws no random number, so the rest of the story is unaffected. */
 export const zoneOf = (seed: number, node: number): string | undefined => {
   const zones = ZONES[seed % ZONES.length]
   return zones[node % zones.length]
@@ -12,7 +12,7 @@ export const zoneOf = (seed: number, node: number): string | undefined => {
 
 const hasNodeDown = ({ nodes }: BalanceStatus): boolean => nodes.some(({ isDown }) => isDown)
 
-/** Lets time pass until the cluster says that it is balanced. */
+/** Advances time until the cluster reports that it is balanced. */
 export async function untilBalanced(world: World, withinMs?: number, withAllUp = false): Promise<BalanceStatus> {
   let status: BalanceStatus | undefined
   const isBalanced = async (): Promise<boolean> => {
@@ -36,14 +36,14 @@ export async function setBalancing(world: World, isEnabled: boolean): Promise<vo
   await world.settled('balancing is switched', world.at(world.serving[0]).setBalancing(isEnabled))
 }
 
-/** The cluster comes to rest, with each partition in as many zones as there can be, and without zones with even numbers of replicas. */
+/** Asserts that balancing finishes with each partition in as many zones as possible or, without zones, with even replica counts. */
 export async function requireBalanced(world: World, withinMs?: number): Promise<void> {
-  // A leader stays in place for a while after the writes of a Kafka producer without idempotence. The balancer then has to try again.
+  // Writes by a non-idempotent Kafka producer pin the leader for a while, and the balancer then has to retry.
   const limitMs = withinMs !== undefined && world.flags.kafkaPort !== undefined ? withinMs + 2 * PIN_MS : withinMs
   const balance = await untilBalanced(world, limitMs)
   const status = await world.settled('the status', world.at(world.serving[0]).status())
   if (status.nodes.some(({ state }) => state === 'draining' || state === 'gone')) return
-  // A node calls itself up, but counts as down for some seconds after its disk has failed. Stories shorten the wait for such a node.
+  // A node reports itself as up, but counts as down for some seconds after a disk failure. Stories shorten the wait for such a node.
   if (hasNodeDown(balance)) {
     await untilBalanced(world, limitMs, true)
     return requireBalanced(world, withinMs)
@@ -59,5 +59,5 @@ export async function requireBalanced(world: World, withinMs?: number): Promise<
   }
   const replicas = nodes.map((node) => node.replicas)
   if (zones !== nodes.length || Math.max(...replicas) - Math.min(...replicas) <= 1) return
-  throw new Error(`the cluster is called balanced, and its nodes have ${replicas} replicas`)
+  throw new Error(`the cluster reports that it is balanced, but its nodes have ${replicas} replicas`)
 }

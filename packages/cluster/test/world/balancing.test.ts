@@ -19,7 +19,7 @@ import { World, type WorldNode } from './world.js'
 
 const PARTITIONS = 12
 
-/** Nodes with these zones; `-` is none. */
+/** One node per character of `zones`; `-` means no zone. */
 async function worldOf(zones: string, ways: Partial<Ways> = {}): Promise<World> {
   const world = new World(1)
   Object.assign(world.ways, { leaseEntriesMax: 1_000_000 }, ways)
@@ -31,20 +31,20 @@ async function worldOf(zones: string, ways: Partial<Ways> = {}): Promise<World> 
 
 async function join(world: World, zone = '-'): Promise<WorldNode> {
   const node = world.add(false, { flags: zone === '-' ? {} : { zone } })
-  await world.until('it serves', () => node.node !== undefined)
+  await world.until('the node serves', () => node.node !== undefined)
   return node
 }
 
 /** A client of the topic `orders`. */
 async function sceneOf(world: World, partitions = PARTITIONS, copies = 3) {
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   const client = new ConnectedProgram(settingOf(world, 10_000))
   onTestFinished(() => client.log.kill())
   const topic = await done(client.open('orders', { partitions, copies }))
   const all = Array.from({ length: partitions }, (_, partition) => partition)
   const placements = async () =>
     (await done(world.at(world.serving[0]).status())).topics.find(({ name }) => name === 'orders')!.partitions
-  /** Writes to all partitions meanwhile. No append may fail, and all are read back in order. Returns the longest wait. */
+  /** Runs `action` while writing to all partitions. Asserts that all appends succeed and are read back in order. Returns the highest latency. */
   const underLoad = async (action: () => Promise<unknown>, pauseMs = 600): Promise<number> => {
     let [isOver, waitMsMax] = [false, 0]
     const writing = all.map(async (partition) => {
@@ -67,7 +67,7 @@ async function sceneOf(world: World, partitions = PARTITIONS, copies = 3) {
     await done(Promise.all(writing))
     return waitMsMax
   }
-  /** The partitions of which the node has segments. */
+  /** The partitions for which the node has segment files. */
   const storedOn = ({ id, disk }: WorldNode): number[] =>
     all.filter((partition) => {
       const directory = `/data/node-${id}/orders/${partition}`
@@ -80,9 +80,9 @@ async function sceneOf(world: World, partitions = PARTITIONS, copies = 3) {
 }
 
 const requireWell = (world: World): Promise<void> =>
-  world.until('all is well', () => world.settled('the status', isWell(world)))
+  world.until('the cluster is healthy', () => world.settled('the status', isWell(world)))
 
-test('a node that joins gets its share, the others free their disks, and then all are idle', async () => {
+test('a joining node gets its share of replicas, the others free their disk space, and the cluster becomes idle', async () => {
   const world = await worldOf('---')
   const { placements, underLoad, storedOn, counts } = await sceneOf(world)
   const waitMs = await underLoad(async () => {
@@ -94,7 +94,7 @@ test('a node that joins gets its share, the others free their disks, and then al
   const before = await placements()
   for (const node of world.nodes) {
     const own = before.filter(({ copies }) => copies.includes(node.id)).map(({ partition }) => partition)
-    // What a replica leaves behind must not pass for an empty partition in a backup.
+    // A backup must not mistake the remains of a moved replica for an empty partition.
     expect(() => needsItsCluster(node.disk, `/data/node-${node.id}`)).toThrow('has no replica of partitions')
     expect(storedOn(node)).toEqual(own)
   }
@@ -123,7 +123,7 @@ test('a drained node is emptied evenly, and gets its share back when the drain i
   })
 })
 
-test('a drain that lacks a spare node ends once fewer replicas are wanted', async () => {
+test('a drain without a spare node finishes once the replica count is lowered', async () => {
   const world = await worldOf('---')
   const { done, underLoad, counts } = await sceneOf(world, 2)
   await underLoad(async () => {
@@ -135,7 +135,7 @@ test('a drain that lacks a spare node ends once fewer replicas are wanted', asyn
   })
 })
 
-test('a rolling restart copies no replica, and the leases are even again after it', async () => {
+test('a rolling restart moves no replica, and leaves the leases evenly spread', async () => {
   const world = await worldOf('----')
   const { done, placements, underLoad, counts } = await sceneOf(world)
   const replicas = async () => (await placements()).map(({ copies }) => copies.toSorted())
@@ -145,7 +145,7 @@ test('a rolling restart copies no replica, and the leases are even again after i
       await done(world.stop(node))
       await world.pass(2000)
       world.start(node)
-      await world.until('it serves', () => node.node !== undefined)
+      await world.until('the node serves', () => node.node !== undefined)
       await requireWell(world)
     }
     expect(await counts()).toEqual(['9/3', '9/3', '9/3', '9/3'])
@@ -166,7 +166,7 @@ test('leases do not keep returning to a node whose disk stalls at each write', a
   expect((await placements()).map(({ holder }) => holder)).not.toContain(1)
 })
 
-test('a drain chooses another node if the leader cannot reach the first one', async () => {
+test('a drain chooses another target node if the leader cannot reach the first one', async () => {
   const world = await worldOf('---')
   const { done, placements, write } = await sceneOf(world, 3, 1)
   await write()
@@ -202,7 +202,7 @@ test('the leases of an adopted log spread over the nodes that join it', async ()
   })
 })
 
-test('replicas move into a zone that is new, also those of the cursors', async () => {
+test('replicas move into a new zone, including those of the cursor topic', async () => {
   const world = await worldOf('aab')
   const { done, placements, underLoad } = await sceneOf(world, 4)
   await done(world.nodes[0].node!.parts.text.get('orders', new AbortController().signal))
@@ -216,8 +216,8 @@ test('replicas move into a zone that is new, also those of the cursors', async (
   expect(topics.map(({ name }) => name)).toContain('__cursors')
 })
 
-test('a partition reaches a new zone although its leader restarts with a full lease', async () => {
-  // The lease is not checked in time to rotate.
+test("a partition moves into a new zone although its leader restarts after reaching the lease's entry limit", async () => {
+  // Lease checks are so rare that the lease does not rotate during the test.
   const world = await worldOf('aab', { leaseEntriesMax: 1, leaseCheckMs: 600_000 })
   const { placements, write } = await sceneOf(world, 1)
   await write()
@@ -225,12 +225,12 @@ test('a partition reaches a new zone although its leader restarts with a full le
   const leader = world.nodes[(await placements())[0].holder - 1]
   world.kill(leader, true)
   world.start(leader)
-  await world.until('it serves', () => leader.node !== undefined)
+  await world.until('the node serves', () => leader.node !== undefined)
   await untilBalanced(world)
   expect((await placements())[0].copies).toContain(4)
 })
 
-test('with balancing off, new topics and replacements still keep to zones, and nothing else moves', async () => {
+test('with balancing off, new topics and replacements still respect zones, and nothing else moves', async () => {
   const world = await worldOf('aabbcc')
   await setBalancing(world, false)
   const { done, placements } = await sceneOf(world, 6)
@@ -251,7 +251,7 @@ test('with balancing off, new topics and replacements still keep to zones, and n
   expect((await untilBalanced(world)).nodes.at(-1)!.replicas).toBe(3)
 })
 
-test('a replica is not given up before its successor has everything, and the next planner finishes the move', async () => {
+test('a replica is kept until its replacement has caught up, and the next planner finishes the move', async () => {
   const world = await worldOf('---')
   const { placements, underLoad, storedOn, counts } = await sceneOf(world, 4)
   await underLoad(() => world.pass(1000))
@@ -273,7 +273,7 @@ test('a replica is not given up before its successor has everything, and the nex
     90_000,
   )
   world.start(world.nodes[0])
-  await world.until('it serves', () => world.serving.length === 4)
+  await world.until('the node serves', () => world.serving.length === 4)
   expect(await counts()).toEqual(['3/1', '3/1', '3/1', '3/1'])
 })
 
@@ -335,7 +335,7 @@ test('a node removes nothing before it has caught up with the metadata', async (
   expect(storedOn(former)).toEqual([0])
 })
 
-test('a node that returns after a rescue keeps the records that were given up', async () => {
+test('a node that returns after a rescue keeps the records that the rescue discarded', async () => {
   const world = await worldOf('---')
   const { done, placements, underLoad, storedOn } = await sceneOf(world, 1, 1)
   await underLoad(() => world.pass(1000))
@@ -347,7 +347,7 @@ test('a node that returns after a rescue keeps the records that were given up', 
   const lost = world.nodes[(await placements())[0].holder - 1]
   world.kill(lost, false)
   await world.pass(1000)
-  // The rules know of no operator who gives records up.
+  // The rules do not allow for a rescue that discards records.
   world.rules = undefined
   await done(world.at(world.serving[0]).rescue('orders', 0, 0))
   world.start(lost)
@@ -356,7 +356,7 @@ test('a node that returns after a rescue keeps the records that were given up', 
   expect(storedOn(lost)).toEqual([0])
 })
 
-test('a former replica keeps its records if a rescue gave them up after it had left', async () => {
+test('a former replica keeps its records if a rescue discarded them after it had left', async () => {
   const world = await worldOf('-----')
   const { done, placements, underLoad, storedOn } = await sceneOf(world, 1, 1)
   await underLoad(() => world.pass(1000))
@@ -367,7 +367,7 @@ test('a former replica keeps its records if a rescue gave them up after it had l
   const lost = await leader()
   for (const node of [former, lost]) world.kill(node, false)
   await world.pass(5000)
-  // A rescue needs a replica, and any message makes an empty one.
+  // A rescue needs a replica, and any message creates an empty one.
   const [other] = world.serving
   const vacant = { type: 'vacant', lease: 1 } as const
   const { send } = Links.prototype
@@ -383,7 +383,7 @@ test('a former replica keeps its records if a rescue gave them up after it had l
   expect(storedOn(former)).toEqual([0])
 })
 
-test('a node leaves alone the records of another topic that has the same name', async () => {
+test('a node does not remove the records of another topic with the same name', async () => {
   const world = await worldOf('---')
   const { placements, storedOn } = await sceneOf(world, 1, 1)
   const [{ holder }] = await placements()
@@ -421,7 +421,7 @@ test('a former replica keeps its records if the new one was trimmed by hand, and
   expect(await read()).toEqual(values)
 })
 
-test('a node is ready again once a replica whose files had failed has moved away', async () => {
+test('a node is ready again once a replica with unusable files has moved away', async () => {
   const world = await worldOf('----')
   const { done, placements, underLoad, storedOn } = await sceneOf(world, 1)
   await underLoad(() => world.pass(1000))
@@ -432,7 +432,7 @@ test('a node is ready again once a replica whose files had failed has moved away
   const folder = `/data/node-${former.id}/orders/0`
   former.disk.remove(`${folder}/${former.disk.list(folder).findLast((name) => name.endsWith('.log'))}`)
   world.start(former)
-  // No message arrives that would replace the files.
+  // Drop the messages that would repair the files.
   const { send } = Links.prototype
   const spy = vi.spyOn(Links.prototype, 'send').mockImplementation(function (this: Links, node, message) {
     return message.to === 'copy' && node === former.id ? true : send.call(this, node, message)
@@ -462,7 +462,7 @@ test('a node is ready again once a replica that failed to start has started', as
   expect(node.node!.obstacle).toBeUndefined()
 })
 
-test('a planner whose disk has just failed is balanced without, says so, and then gets its share', async () => {
+test('a planner whose disk has just failed reports itself as down, gets no leases, and later gets its share', async () => {
   const world = new World(1)
   // This also shortens the wait for a node that is down.
   world.ways.entriesMax = 3

@@ -4,7 +4,7 @@ import { makeToken, secretTokenOf } from '#cluster/security/token.js'
 import { NODE_HELLO } from '../support/secured-port.js'
 import { call, greeting, portScene, requests } from './port-scene.js'
 
-// How a client port with a secret learns who is calling, and what it does when that changes.
+// Tests of how a secured client port authenticates its callers, and how it reacts when their access changes.
 
 const answer = (id: number, value: unknown) => ({ to: 'asker', answer: ['answer', id, value] })
 const REFUSED = { refused: expect.stringMatching(/^UNAUTHENTICATED: /), isFinal: false, code: 'UNAUTHENTICATED' }
@@ -73,7 +73,7 @@ test('requests wait while a new token is looked up, and none is lost', async () 
   expect(door.topics.get('t')!.entries.map(([first]) => first)).toEqual(['2', '3'])
 })
 
-test('a malformed greeting ends only its connection, also if its token had to be looked up', async () => {
+test('a malformed greeting closes only its own connection, even if its token had to be looked up', async () => {
   const { world, access, secure } = await portScene()
   const token = makeToken('app', access.caKey)
   access.refresh = async () => void access.create('app', {}, null, token)
@@ -82,7 +82,7 @@ test('a malformed greeting ends only its connection, also if its token had to be
   expect(client.isClosed).toBe(true)
 })
 
-test('a node that cannot check a token does not refuse it for good', async () => {
+test('a node that cannot check a token fails with a retryable error', async () => {
   const { world, access, secure, listener } = await portScene()
   access.refresh = () => new Promise(() => {})
   const token = makeToken('app', access.caKey)
@@ -93,7 +93,7 @@ test('a node that cannot check a token does not refuse it for good', async () =>
   expect(listener.report().refusals.unavailable).toBe(2)
 })
 
-test('a revocation ends the connections of its token, also paused ones, and no others', async () => {
+test("a revocation closes the token's connections, including paused ones, and no others", async () => {
   const { world, access, secure, calls, connections, onNode } = await portScene({ binary: { bytesMax: 2048 } })
   const [token, kept] = [access.create('app', {}), access.create('other', {})]
   const paused = secure([greeting({ token }), ...[1, 2, 3, 4].map((id) => call(id, 'never'))])
@@ -106,7 +106,7 @@ test('a revocation ends the connections of its token, also paused ones, and no o
   expect([other.isClosed, connections.bytes]).toEqual([false, 0])
 })
 
-test('a PUT that is under way at a revocation gets no ERR, and nothing after it is carried out', async () => {
+test('a PUT in flight during a revocation gets no ERR, and later requests are not executed', async () => {
   const { world, access, secure, door, onNode } = await portScene()
   const token = access.create('app', { produce: ['*'] })
   let store = (): void => {}
@@ -120,7 +120,7 @@ test('a PUT that is under way at a revocation gets no ERR, and nothing after it 
   expect([client.texts, client.isClosed, door.topics.size]).toEqual([['OK'], true, 0])
 })
 
-test('an expiry, the end of plain connections and the removal of a secret each end their connections', async () => {
+test('token expiry, disallowing plain connections and removing a secret each close the affected connections', async () => {
   const { world, access, plain, secure, onNode } = await portScene()
   access.change({ isPlainAllowed: true })
   const clients = [
@@ -139,7 +139,7 @@ test('an expiry, the end of plain connections and the removal of a secret each e
   for (const { messages } of clients) expect(messages).toEqual([NODE_HELLO, REFUSED])
 })
 
-test("a thread's port wants the token as well as its key", async () => {
+test("a thread's port requires both a token and its key", async () => {
   const { world, access, secure } = await portScene({ binary: { key: 'k' } })
   const token = access.create('app', {})
   const clients = [{ key: 'k', token }, { key: 'k' }, { token }].map((fields) => secure([greeting(fields)]))
@@ -151,7 +151,7 @@ test("a thread's port wants the token as well as its key", async () => {
   ])
 })
 
-test('text requests are judged one by one, and answered in order', async () => {
+test('text requests are authorized individually, and answered in order', async () => {
   const { world, access, plain, secure, door, listener } = await portScene()
   const token = access.create('app', { produce: ['mine'] })
   access.create('anonymous', { consume: ['mine'] })
@@ -170,14 +170,14 @@ test('text requests are judged one by one, and answered in order', async () => {
   expect(listener.report().refusals.forbidden).toBe(3)
 })
 
-test('a node without a secret says so to AUTH, and goes on', async () => {
+test('a node without a secret answers AUTH with an error, and keeps serving the connection', async () => {
   const { world, plain } = await portScene({ authenticator: undefined, tls: undefined })
   const client = plain([requests('AUTH x', 'REGISTER t')])
   await world.pass(100)
   expect(client.texts).toEqual([expect.stringMatching(/^ERR INVALID_ARGUMENT: this node has no secret/), 'OK'])
 })
 
-test('routes and receipts name only partitions that the caller has a right on', async () => {
+test('routes and receipts include only partitions that the caller may access', async () => {
   const route = { port: 9001, key: 'k' }
   const binary = { routeOf: () => route, answer: () => new Promise(() => {}) }
   const { world, access, secure, connections, onNode } = await portScene({ binary })
@@ -196,7 +196,7 @@ test('routes and receipts name only partitions that the caller has a right on', 
   ])
 })
 
-test("failures have no stack, and only an operator's have the node's paths", async () => {
+test("errors include no stack, and include the node's file paths only for operators", async () => {
   const file = '/var/lib/walrus/t/0/0.log'
   const fail = (): never => {
     const cause = Object.assign(new Error(`EIO: read '${file}'`), { code: 'EIO', path: file })

@@ -11,19 +11,19 @@ import { addressOf, CLIENT_PORT, type World, type WorldNode } from './world.js'
 export { type Ledger, newLedger } from './ledger.js'
 
 const ANSWER_BYTES_MAX = 1024 * 1024
-/** As users have their clients: whoever says nothing for so long is given up. */
-const PATIENCE_MS = 20_000
-/** Before a request that has failed is made again. */
-const AGAIN_MS = 500
+/** The client closes its connection after this long without a reply, as real clients do. */
+const TIMEOUT_MS = 20_000
+/** The delay before a failed request is retried. */
+const RETRY_MS = 500
 
-/** A program that speaks the text protocol with one node after the other, over one connection at a time. */
+/** A text protocol client. It has one connection at a time, and may choose another node for each. */
 export class Client {
-  patienceMs = PATIENCE_MS
+  patienceMs = TIMEOUT_MS
   /** How many connections have ended. */
   connections = 0
-  /** For its next connection: a token, one line of the secret, or neither. By default those of the world. */
+  /** Used for the next connection: a token, one line of the secret, or neither. Defaults to the world's credentials. */
   credentials: Credentials | undefined
-  /** The one with which its latest connection began. */
+  /** The token that the latest connection presented. */
   token: string | undefined
   readonly #world: World
   readonly #program: Program
@@ -32,10 +32,10 @@ export class Client {
   /** Requests that wait for the TLS handshake. */
   #unsent: Buffer[] | undefined
   #answers: ((answer: string | undefined) => void)[] = []
-  #patience: Timer | undefined
+  #timeout: Timer | undefined
   #pause: { timer: Timer; end: () => void } | undefined
 
-  /** `node`: the only one that it talks to. */
+  /** With `node`, the client connects only to that node. */
   constructor(world: World, node?: WorldNode, credentials?: Credentials) {
     this.credentials = credentials
     this.#world = world
@@ -43,12 +43,12 @@ export class Client {
     this.#node = node
   }
 
-  /** Undefined: the connection has ended before there was an answer. */
+  /** Resolves to undefined if the connection ends before the reply arrives. */
   ask(request: string): Promise<string | undefined> {
     return this.askTogether([request])[0]
   }
 
-  /** With one write. */
+  /** Sends the requests in one write. */
   askTogether(requests: readonly string[]): Promise<string | undefined>[] {
     const socket = this.#socket ?? this.#connect()
     const expect = (resolve: (answer: string | undefined) => void): void => {
@@ -75,7 +75,7 @@ export class Client {
     })
   }
 
-  /** Its pause, if it makes one, ends after that time. */
+  /** Ends the current pause, if any, after `ms`. */
   wake(ms: number): void {
     if (this.#pause === undefined) return
     this.#pause.timer.cancel()
@@ -94,13 +94,13 @@ export class Client {
     const frames = new FrameReader(ANSWER_BYTES_MAX)
     this.token = token
     let isAuthenticating = token !== undefined
-    /** Why no request of this connection was carried out. */
+    /** Set if the connection was refused, in which case none of its requests was executed. */
     let refusal: string | undefined
     const read = (chunk: Buffer): void => {
       frames.add(chunk)
       for (let body = frames.next(); body !== undefined; body = frames.next()) {
         const answer = body.toString()
-        // A node that ends a connection may say why, though no request waits.
+        // A node may send an error before it closes a connection, even if no request is pending.
         if (!isAuthenticating) this.#answers.shift()?.(answer)
         else if (answer !== 'OK') refusal = answer
         isAuthenticating = false
@@ -110,19 +110,19 @@ export class Client {
     const closed = (): void => {
       this.#socket = this.#unsent = undefined
       this.connections++
-      // Without a connection nothing was sent.
-      for (const answer of this.#answers.splice(0)) answer(socket.connecting ? 'ERR nobody listens' : refusal)
+      // If the connection was never established, nothing was sent.
+      for (const answer of this.#answers.splice(0)) answer(socket.connecting ? 'ERR connection failed' : refusal)
       this.#wait()
     }
     const serve = (): unknown => socket.on('data', read).on('close', closed)
     this.#socket = socket.on('error', () => {})
     if (token === undefined) serve()
     else {
-      // Requests follow `AUTH` at once, so the node has to hold them back.
+      // Requests follow `AUTH` without waiting, so the node has to queue them.
       this.#unsent = [frameOf(`AUTH ${token}`)]
       tls.connect(tcp, { caKey: parseToken(token)!.caKey }, ({ failure }) => {
         if (failure !== undefined) {
-          refusal = failure === 'lost' ? 'ERR nobody listens' : `ERR UNTRUSTED_NODE: ${failure}`
+          refusal = failure === 'lost' ? 'ERR connection failed' : `ERR UNTRUSTED_NODE: ${failure}`
           return closed()
         }
         serve()
@@ -134,35 +134,33 @@ export class Client {
   }
 
   #wait(): void {
-    this.#patience?.cancel()
-    if (this.#answers.length > 0) this.#patience = this.#program.machine.after(this.patienceMs, () => this.hangUp())
+    this.#timeout?.cancel()
+    if (this.#answers.length > 0) this.#timeout = this.#program.machine.after(this.patienceMs, () => this.hangUp())
   }
 
-  /** Does not wait for answers any more. */
+  /** Closes the connection without waiting for replies. */
   hangUp(): void {
     this.#program.machine.soon(() => this.#socket?.destroy())
   }
 
-  /** From now on it waits for each answer, so that none is forgotten unnoticed; but not for that of a node which has died. */
+  /** Disables the timeout, so that a lost reply fails the story. A connection to a dead node is still closed. */
   insist(): void {
     this.patienceMs = Number.POSITIVE_INFINITY
     this.#wait()
     if (this.#socket?.isOrphan || this.#socket?.connecting) this.hangUp()
   }
 
-  /** Closes the connection when all is answered. */
+  /** Closes the connection once all requests are answered. */
   leave(): void {
     this.#socket?.end()
   }
 }
 
-/** What clients of a topic do until they are told to stop. */
+/** Text protocol clients that write to and read from one topic until they are stopped. */
 export class Traffic {
   isOver = false
-  /** Those that write and read until then. */
   readonly clients: Client[] = []
   readonly ledger: Ledger
-  /** Sees each answer. */
   onAnswer: (answer: string | undefined, client: Client) => void = () => {}
   readonly #world: World
   readonly #book: Bookkeeper
@@ -176,7 +174,7 @@ export class Traffic {
     this.#book = new Bookkeeper(ledger, world.rules)
   }
 
-  /** Sends numbered entries, some at once, and none of them twice. */
+  /** Starts a client that sends numbered entries, several at a time, without ever resending one. */
   write(pauseMs: number): Client {
     let isRegistered = false
     return this.#run(pauseMs, async (client, writer) => {
@@ -186,7 +184,7 @@ export class Traffic {
     })
   }
 
-  /** Asks for entries, some at once. */
+  /** Starts a client that requests entries, several at a time. */
   read(pauseMs: number): Client {
     return this.#run(pauseMs, async (client, reader) =>
       (await this.#some(3, () => this.#get(client, reader))).every(isGood),
@@ -203,8 +201,8 @@ export class Traffic {
     const name = ++this.#named
     const run = async (): Promise<void> => {
       while (!this.isOver) {
-        const isWell = await round(client, name)
-        if (!this.isOver) await client.pause(world.random() * (isWell ? pauseMs : Math.max(pauseMs, AGAIN_MS)))
+        const isOk = await round(client, name)
+        if (!this.isOver) await client.pause(world.random() * (isOk ? pauseMs : Math.max(pauseMs, RETRY_MS)))
       }
       client.leave()
     }
@@ -230,51 +228,51 @@ export class Traffic {
     return answer
   }
 
-  /** Resolves when each client has its last answer, or has lost its connection. */
+  /** Stops the clients. Resolves once each has received its last reply or lost its connection. */
   async end(): Promise<void> {
     this.isOver = true
     for (const client of this.clients) client.wake(0)
     await Promise.all(this.#running)
   }
 
-  /** Takes all entries that nobody has got. */
+  /** Consumes all remaining entries. */
   async drain(node?: WorldNode): Promise<void> {
-    const client = this.#insisting(node)
+    const client = this.#patientClient(node)
     const reader = ++this.#named
     const { puts, gets } = this.ledger
     for (;;) {
       const left = Math.min(puts.size - gets.length + 1, GETS_MAX)
       const answers = await Promise.all(Array.from({ length: left }, () => this.#get(client, reader)))
       if (answers.includes('EMPTY')) break
-      if (!answers.every(isGood)) await client.pause(AGAIN_MS)
+      if (!answers.every(isGood)) await client.pause(RETRY_MS)
     }
     client.leave()
   }
 
-  /** Stores a new entry, and gets it behind all that were left. To be called when no other client is at work. */
+  /** Stores a new entry, and consumes the topic up to that entry. Call only while no other client is active. */
   async pass(node?: WorldNode, missed = 0): Promise<void> {
-    const client = this.#insisting(node)
+    const client = this.#patientClient(node)
     const writer = ++this.#named
     const { topic, puts, gets } = this.ledger
-    while (puts.size === 0 && (await client.ask(`REGISTER ${topic}`)) !== 'OK') await client.pause(AGAIN_MS)
-    while ((await this.#put(client, writer)) !== 'OK') await client.pause(AGAIN_MS)
+    while (puts.size === 0 && (await client.ask(`REGISTER ${topic}`)) !== 'OK') await client.pause(RETRY_MS)
+    while ((await this.#put(client, writer)) !== 'OK') await client.pause(RETRY_MS)
     client.leave()
     const value = [...puts.keys()].at(-1)
     await this.drain(node)
     if (gets.some((got) => got.value === value)) return
-    if (missed >= this.ledger.getsLost) throw new Error(`${topic} has taken ${value}, and does not give it`)
-    // A request whose client has gone may take an entry even now.
+    if (missed >= this.ledger.getsLost) throw new Error(`${topic} accepted ${value}, but does not deliver it`)
+    // A request from a disconnected client may still consume an entry.
     await this.pass(node, missed + 1)
   }
 
-  #insisting(node: WorldNode | undefined): Client {
+  #patientClient(node: WorldNode | undefined): Client {
     const client = new Client(this.#world, node)
     client.insist()
     return client
   }
 }
 
-/** As many as a connection takes at once. */
+/** The number of requests that a connection accepts at once. */
 const GETS_MAX = 50
 
 const isGood = (answer: string | undefined): boolean => answer?.startsWith('ERR') === false

@@ -7,11 +7,11 @@ import { newToken } from './tokens.js'
 import { World } from './world.js'
 import { WorldStore } from './world-store.js'
 
-// Offsets that only the object store has, through the text protocol, with tokens, and after an adoption.
+// Tests of reading offsets that only the object store has: through the text protocol, with tokens, and after an adoption.
 
 const values = (count: number): string[] => Array.from({ length: count }, (_, number) => `order ${number}`)
 
-/** All entries from the start of that lease on. */
+/** Fetches all entries from the start of `lease`. */
 async function fetchAll(world: World, client: Client, lease: number): Promise<string[]> {
   const fetched: string[] = []
   for (let offset = 0; ; ) {
@@ -23,11 +23,11 @@ async function fetchAll(world: World, client: Client, lease: number): Promise<st
   }
 }
 
-test('FETCH and GET need the right to consume, and take an outage for neither a gap nor the end', async () => {
+test('FETCH and GET need the right to consume, and do not mistake a store outage for a gap or the end', async () => {
   const world = new World(1)
   const { bucket } = new WorldStore(world)
   const secret = world.useSecret()
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   await world.grow(2)
   const [one, two] = world.nodes
   await done(world.at(one).openTopic(TOPIC, { ...TIERED, copies: 1 }))
@@ -38,7 +38,7 @@ test('FETCH and GET need the right to consume, and take an outage for neither a 
   }
   const [writer, reader] = [await clientWith('till', 'produce'), await clientWith('billing', 'consume')]
   for (const value of values(40)) expect(await done(writer.ask(`PUT ${TOPIC} ${value}`))).toBe('OK')
-  await world.until('the disk has the tail', () => Math.max(...world.nodes.map((node) => firstOnDisk(node))) >= 24)
+  await world.until('the disk has only the tail', () => Math.max(...world.nodes.map((node) => firstOnDisk(node))) >= 24)
 
   expect(await done(writer.ask(`FETCH ${TOPIC} 1 0`))).toMatch(/^ERR FORBIDDEN/)
   bucket.outage = 'transient'
@@ -52,7 +52,7 @@ test('FETCH and GET need the right to consume, and take an outage for neither a 
   expect(await fetchAll(world, reader, 1)).toEqual(values(40))
 })
 
-test.each(['the backup', 'the folder without its note'])(
+test.each(['the backup', 'the folder without its store marker'])(
   "%s of a log with durability 'store' is adopted, and moves into the cluster's store",
   async (source) => {
     const world = new World(1)
@@ -82,11 +82,11 @@ test.each(['the backup', 'the folder without its note'])(
     const machine = { fs: disk, lock: () => ({ release() {} }), dateMs: () => 0 }
     adopt(machine, { dataDir: '/data', namespace: 'default', node: 1 })
 
-    await world.until('it serves', () => node.node !== undefined)
+    await world.until('the node serves', () => node.node !== undefined)
     const config = await world.settled('it is open', world.at(node).openTopic(TOPIC, TIERED))
     expect(config.durability).toBe('disk')
-    await world.until('the disk has the tail', () => firstOnDisk(node) >= 24)
-    // Without watermarks it counts as restored, so its first lease is above the epoch of its records.
+    await world.until('the disk has only the tail', () => firstOnDisk(node) >= 24)
+    // A log without watermarks counts as restored, so its first lease is above the epoch of its records.
     expect(await fetchAll(world, new Client(world, node), 2)).toEqual(values(40))
   },
 )

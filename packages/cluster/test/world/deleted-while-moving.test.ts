@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { addressOf, CLIENT_PORT, World } from './world.js'
 
-test('a topic that is deleted while its replica moves to another thread can be made again', async () => {
+test('a topic that is deleted while its replica moves to another thread can be recreated', async () => {
   const world = new World(1)
   world.ways.threads = 2
   await world.grow(1)
@@ -14,7 +14,7 @@ test('a topic that is deleted while its replica moves to another thread can be m
   )
   const open = () => world.settled('the topic is open', cluster.openTopic('trips', {}))
   await open()
-  // The thread is running, so that the moves below begin at once.
+  // Start the thread first, so that the moves below begin at once.
   await world.moveAll('trips/0', 1)
   for (let deletions = 0; deletions < 12; deletions++) {
     const deleted = cluster.deleteTopic('trips')

@@ -5,50 +5,50 @@ import { isWell } from './checks.js'
 import { Client } from './clients.js'
 import type { World, WorldNode } from './world.js'
 
-/** What an event happens to. */
+/** The targets of an event. */
 export interface Scene {
   world: World
   node: WorldNode
-  /** Any node, maybe the same. */
+  /** A second random node, which may be the same as `node`. */
   other: WorldNode
   topics: readonly string[]
   clients: readonly Client[]
 }
 
-/** Returns what ends the fault, if it lasts. */
+/** For a lasting fault, returns a function that ends it. */
 type Action = (scene: Scene) => (() => void) | Promise<unknown> | undefined
 
 export type WorldEvent = [name: string, weight: number, action: Action]
 
-/** What happens to one node, and the others have to do without it for as long as it lasts. */
+/** Faults that make one node unavailable while they last. */
 export const OUTAGES: WorldEvent[] = [
   ['is killed', 2, ({ world, node }) => down(world, [node], false)],
   ['loses its power', 2, ({ world, node }) => down(world, [node], true)],
-  ['stands still', 2, ({ world, node }) => still(world, [node])],
+  ['stands still', 2, ({ world, node }) => freeze(world, [node])],
   ['is cut off', 1, ({ world, node }) => cut(world, [node], world.nodes, true)],
-  ['hears nobody', 0.7, ({ world, node }) => cut(world, world.nodes, [node], false)],
-  ['is heard by nobody', 0.7, ({ world, node }) => cut(world, [node], world.nodes, false)],
-  ['cannot be dialled', 1.5, wall],
+  ['receives no messages', 0.7, ({ world, node }) => cut(world, world.nodes, [node], false)],
+  ['cannot send messages', 0.7, ({ world, node }) => cut(world, [node], world.nodes, false)],
+  ['cannot be dialled', 1.5, blockIncoming],
   ['has a full disk', 1, ({ world, node }) => fill(node, world.random() < 0.5 ? 0 : world.random() * 5000)],
   ['has a disk that hangs', 1, ({ node }) => hang(node)],
 ]
 
-/** What goes wrong, and what people do about it, some of them in a hurry. */
+/** All faults and operator actions, including operator mistakes. */
 export const EVENTS: WorldEvent[] = [
   ...OUTAGES,
   ['dies at a call to its disk', 1.5, dieSoon],
   ['loses its power with all others', 0.5, ({ world }) => down(world, world.nodes, true)],
   ['changes its address with another', 0.4, swap],
-  ['is down while a new node has its address', 0.7, succeed],
+  ['is down while a new node has its address', 0.7, reuseAddress],
   ['loses its own actor', 0.4, ({ node }) => void node.program?.endOwnActor()],
   ['and all others have logs that nobody reads', 0.7, stopReading],
   ['is asked for a topic that cannot be', 0.3, registerWrong],
   ['is restarted at once', 1.5, restart],
   ['is stopped', 1, stop],
   ['starts before its disk is mounted', 0.5, mountLate],
-  ['goes on while all others stand still', 0.5, ({ world, node }) => still(world, othersOf(world, node))],
+  ['runs while all others are frozen', 0.5, ({ world, node }) => freeze(world, othersOf(world, node))],
   ['is cut from another', 1, ({ world, node, other }) => cut(world, [node], [other], true)],
-  ['is not heard by another', 1, ({ world, node, other }) => cut(world, [node], [other], false)],
+  ['cannot send to another', 1, ({ world, node, other }) => cut(world, [node], [other], false)],
   ['loses its connections', 0.5, ({ world, node }) => void world.net.reset(node.host)],
   ['and all others lose messages', 1.5, loseMessages],
   ['loses a data thread', 1.5, killThread],
@@ -69,10 +69,10 @@ export const EVENTS: WorldEvent[] = [
   ['is removed right before another', 0.3, removeTwo],
   ['is removed while another is', 0.3, removeBoth],
   ['is removed while another is down', 0.3, removeWrong],
-  ['is removed in place of another, which has burnt', 0.5, removeAfterLoss],
+  ['is removed in place of another, which was destroyed', 0.5, removeAfterLoss],
 ]
 
-/** More than have a vote. */
+/** More than the maximum number of Raft voters. */
 const NODES_MAX = 7
 
 export const oneOf = <Item>(random: Random, items: readonly Item[]): Item => items[below(random, items.length)]
@@ -94,7 +94,7 @@ export function start(world: World, node: WorldNode): void {
   world.start(node)
 }
 
-/** A host without power may answer nothing, or be back before its node. A node may come back at another address. */
+/** After a power loss, the host may drop all packets or come back before its node. A node may restart at another address. */
 function down(world: World, nodes: readonly WorldNode[], losesPower: boolean): () => void {
   const { random, net } = world
   const dying = [...nodes]
@@ -109,24 +109,24 @@ function down(world: World, nodes: readonly WorldNode[], losesPower: boolean): (
   }
 }
 
-/** As where addresses are handed out by chance. */
+/** Simulates dynamically assigned addresses. */
 function swap({ world, node, other }: Scene): () => void {
   const both = [node, other].filter(({ isAstray }) => !isAstray)
-  const mend = down(world, both, false)
+  const endFault = down(world, both, false)
   return () => {
     if (both.length === 2 && both.every(({ program }) => program === undefined))
       [node.host, other.host] = [other.host, node.host]
-    mend()
+    endFault()
   }
 }
 
-function succeed({ world, node }: Scene): (() => void) | undefined {
+function reuseAddress({ world, node }: Scene): (() => void) | undefined {
   if (world.nodes.length >= NODES_MAX || !world.serving.includes(node)) return undefined
   const { host } = node
-  const mend = down(world, [node], false)
+  const endFault = down(world, [node], false)
   world.move(node)
   if (node.host !== host) world.add(false, { host })
-  return mend
+  return endFault
 }
 
 function stopReading({ world }: Scene): () => void {
@@ -139,7 +139,8 @@ function stopReading({ world }: Scene): () => void {
 async function registerWrong({ world, node }: Scene): Promise<void> {
   const name = oneOf(world.random, ['prod/orders', '..', '.hidden', 'trips~1', 'x'.repeat(300)])
   const client = new Client(world, node)
-  if ((await client.ask(`REGISTER ${name}`)) === 'OK') world.fail(new Error(`node ${node.id} has made a topic ${name}`))
+  if ((await client.ask(`REGISTER ${name}`)) === 'OK')
+    world.fail(new Error(`node ${node.id} has created the invalid topic ${name}`))
   client.leave()
 }
 
@@ -152,24 +153,24 @@ function dieSoon({ world, node }: Scene): () => void {
   }
 }
 
-/** So soon that what was sent to its last life, and by it, is still on its way. */
+/** Restarts the node so quickly that messages to and from its previous incarnation are still in flight. */
 function restart({ world, node }: Scene): undefined {
   world.kill(node, world.random() < 0.7)
   start(world, node)
 }
 
-/** For a moment a process with the node's id and `--join` runs in an empty directory, at any address. */
+/** Briefly runs a process with the node's id and `--join` in an empty directory, at another address. */
 function mountLate({ world, node }: Scene): (() => void) | undefined {
   if (world.serving.length < 2 || !world.serving.includes(node)) return undefined
-  const mend = down(world, [node], false)
-  // As if astray, so that the rules do not take it for the node.
+  const endFault = down(world, [node], false)
+  // Marked as astray, so that the rules do not mistake it for the real node.
   const empty: WorldNode = { ...node, disk: new SimulatedDisk(), isAstray: true }
   world.move(empty)
   world.start(empty)
   return () => {
     if (empty.node !== undefined) world.fail(new Error(`node ${node.id} serves from an empty directory`))
     world.kill(empty, false)
-    mend()
+    endFault()
   }
 }
 
@@ -178,7 +179,7 @@ function stop({ world, node }: Scene): () => void {
   return () => start(world, node)
 }
 
-function still(world: World, nodes: readonly WorldNode[]): () => void {
+function freeze(world: World, nodes: readonly WorldNode[]): () => void {
   for (const node of nodes) world.pause(node)
   return () => {
     for (const node of nodes) world.goOn(node)
@@ -187,14 +188,14 @@ function still(world: World, nodes: readonly WorldNode[]): () => void {
 
 function cut({ net }: World, from: readonly WorldNode[], to: readonly WorldNode[], isBothWays: boolean): () => void {
   const pairs = from.flatMap(({ host }) => to.map((other) => [host, other.host]))
-  const ways = pairs.flatMap(([one, other]) => [`${one}>${other}`, ...(isBothWays ? [`${other}>${one}`] : [])])
-  for (const way of ways) net.cut.add(way)
+  const links = pairs.flatMap(([one, other]) => [`${one}>${other}`, ...(isBothWays ? [`${other}>${one}`] : [])])
+  for (const link of links) net.cut.add(link)
   return () => {
-    for (const way of ways) net.cut.delete(way)
+    for (const link of links) net.cut.delete(link)
   }
 }
 
-function wall({ world: { net }, node: { host } }: Scene): () => void {
+function blockIncoming({ world: { net }, node: { host } }: Scene): () => void {
   net.walled.add(host)
   return () => void net.walled.delete(host)
 }
@@ -219,11 +220,11 @@ function closeThreadPorts({ world, node }: Scene): () => void {
   return () => void world.net.closedThreadPorts.delete(host)
 }
 
-/** That node, or another one if only others run further threads. */
+/** Returns `node` if it runs extra data threads, or else another node that does, if any. */
 const withThreads = ({ nodes }: World, node: WorldNode): WorldNode =>
   [node, ...nodes].find(({ program }) => program !== undefined && program.threads.length > 0) ?? node
 
-/** Some nodes move a replica each to any of their threads, soon. */
+/** Makes some nodes move one replica each to a random thread within `withinMs`. */
 export function moveReplicas(world: World, partitions: readonly string[], withinMs: number): void {
   const { random, ways, clock } = world
   if (ways.threads === 1 || partitions.length === 0) return
@@ -275,14 +276,14 @@ function hangUp({ world, clients }: Scene): undefined {
   for (const client of clients) if (world.random() < 0.5) client.hangUp()
 }
 
-/** Who has forgotten `--join` sees that the node is alone, and starts it again with it. */
+/** An operator who forgot `--join` notices that the node is alone, and restarts it with the flag. */
 function join(world: World, isJoinForgotten: boolean): (() => void) | undefined {
   if (world.nodes.length >= NODES_MAX) return undefined
   const node = world.add(isJoinForgotten)
   if (!isJoinForgotten) return undefined
   return () => {
     if (!node.isAstray) return
-    // It has begun nothing yet, or it will be told to begin anew.
+    // Either the node has not founded a cluster yet, or its error will say to start over with an empty directory.
     if (node.isAlone) {
       world.kill(node, false)
       node.disk.calmly(() => node.disk.removeTree('/data'))
@@ -292,11 +293,12 @@ function join(world: World, isJoinForgotten: boolean): (() => void) | undefined 
   }
 }
 
-/** Worlds in which a disk is about to be harmed, or is not whole again. */
+/** Worlds in which a disk is being damaged, or has been. */
 const harmed = new WeakSet<World>()
 
 /**
- * One disk at a time, while all nodes have everything: no cluster survives more than that. It begins anew, or another one takes its place.
+ * Damages one disk, and only while all replicas have caught up, because no cluster can survive more. The node then either recovers or is
+ * replaced.
  */
 export async function damage(scene: Scene, harm: (scene: Scene) => void, nodesMin = 2): Promise<void> {
   const { world, node } = scene
@@ -310,11 +312,11 @@ export async function damage(scene: Scene, harm: (scene: Scene) => void, nodesMi
     harmed.delete(world)
     return
   }
-  // A flipped bit may be found much later, so there is no second harm in this world.
+  // A flipped bit may be detected much later, so no other disk in this world is damaged.
   world.kill(node, false)
   node.disk.calmly(() => harm(scene))
   world.rules?.harmed.add(node.id)
-  world.say(`the disk of node ${node.id} is harmed`)
+  world.say(`the disk of node ${node.id} is damaged`)
   world.start(node)
 }
 
@@ -352,22 +354,22 @@ function removeBoth({ world, node, other }: Scene): Promise<unknown> {
 }
 
 function removeWrong({ world, node, other }: Scene): () => void {
-  const mend = down(world, [other], true)
+  const endFault = down(world, [other], true)
   world.clock.after(world.random() * 4000, () => operate(world, node, 'remove'))
-  return mend
+  return endFault
 }
 
-/** A node is gone for good, and the operator has the wrong number. Nobody can tell in the first seconds that it is gone. */
+/** A node is lost permanently, and the operator removes the wrong one. The loss cannot be detected in the first seconds. */
 async function removeAfterLoss(scene: Scene): Promise<void> {
   const { world, node, other } = scene
-  const burn = (): void => {
+  const destroy = (): void => {
     other.isLost = true
     world.clock.after(4000, () => operate(world, node, 'remove'))
   }
-  await damage({ ...scene, node: other }, burn, 3)
+  await damage({ ...scene, node: other }, destroy, 3)
 }
 
-/** An operator asks any node, and leaves it at that if nothing comes of it. */
+/** Sends the command to a random node, without retrying. */
 async function operate(world: World, { id }: WorldNode, what: 'drain' | 'undoDrain' | 'remove'): Promise<void> {
   if (world.isCalm || world.serving.length === 0) return
   const asked = oneOf(world.random, world.serving)

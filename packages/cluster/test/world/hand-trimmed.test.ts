@@ -7,11 +7,11 @@ import { Client } from './clients.js'
 import { quietCluster } from './quiet-cluster.js'
 import type { WorldNode } from './world.js'
 
-// An operator trims the files of a stopped node. The partition still begins where the metadata says.
+// Tests of trimming a stopped node's files by hand. The partition's first offset still comes from the metadata.
 
-/** They fill several segments, so that a trim removes files. */
+/** Enough to fill several segments, so that a trim removes files. */
 const VALUES = Array.from({ length: 30 }, (_, index) => `${index} `.padEnd(2000, 'x'))
-/** No lease ends at a periodic check. */
+/** Keeps periodic checks from ending a lease. */
 const NO_CHECKS = { leaseCheckMs: 3_600_000 }
 
 const folderOf = ({ id }: WorldNode): string => `/data/node-${id}/orders/0`
@@ -27,7 +27,7 @@ function trim({ disk, id }: WorldNode, before: 'end' | number = 'end') {
 async function filled(nodes: number, copies: number, ways: object = NO_CHECKS) {
   const cluster = await quietCluster(nodes, ways)
   const { world } = cluster
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   const program = new ConnectedProgram(settingOf(world, 60_000))
   onTestFinished(() => program.log.kill())
   const topic = await done(program.open('orders', { copies }))
@@ -45,34 +45,34 @@ async function filled(nodes: number, copies: number, ways: object = NO_CHECKS) {
   return { ...cluster, done, program, topic, status, replicas, leads }
 }
 
-/** Of two replicas, the one that was trimmed leads alone, and the whole one is down. */
+/** Two replicas, of which the trimmed one leads alone and the complete one is down. */
 async function trimmedLeader(shorten: (node: WorldNode) => unknown = trim) {
   const scene = await filled(3, 2)
   const { world, replicas, leads, status } = scene
-  const [whole, trimmed] = replicas
+  const [intact, trimmed] = replicas
   for (const node of replicas) world.kill(node, false)
   shorten(trimmed)
   world.start(trimmed)
   await leads(trimmed)
   expect((await status()).copies).toEqual([trimmed.id])
-  return { ...scene, whole, trimmed }
+  return { ...scene, intact, trimmed }
 }
 
 test.each([
-  ['the command', trim],
+  ['the trim command', trim],
   ['an earlier version', (node: WorldNode) => writeState(node.disk, folderOf(node), { offsetFirst: VALUES.length })],
 ])('GET waits for the entries that %s has trimmed from the only replica of a lease', async (_, shorten) => {
-  const { world, whole, trimmed, ask, lines } = await trimmedLeader(shorten)
+  const { world, intact, trimmed, ask, lines } = await trimmedLeader(shorten)
   expect(await ask(trimmed, 'PUT orders later')).toEqual(['OK'])
   const got = new Client(world, trimmed).ask('GET orders')
   await world.pass(10_000)
-  expect(lines.join('\n')).toContain(`readers of offsets 0 to 29 wait for another one (on nodes ${whole.id})`)
-  world.start(whole)
-  expect(await world.settled('it is answered', got)).toBe(`OK ${VALUES[0]}`)
+  expect(lines.join('\n')).toContain(`readers of offsets 0 to 29 wait for another one (on nodes ${intact.id})`)
+  world.start(intact)
+  expect(await world.settled('the request is answered', got)).toBe(`OK ${VALUES[0]}`)
 })
 
 test('a reader and a group get all records although a trimmed replica has taken the lease', async () => {
-  const { world, whole, program, topic, done, status } = await trimmedLeader()
+  const { world, intact, program, topic, done, status } = await trimmedLeader()
   expect((await status()).first).toBe(0)
   const consumed = async (): Promise<unknown[]> => {
     const values = []
@@ -81,41 +81,41 @@ test('a reader and a group get all records although a trimmed replica has taken 
   }
   const results = Promise.all([program.read(topic, 0), consumed()])
   await world.pass(10_000)
-  world.start(whole)
+  world.start(intact)
   expect(await done(results)).toEqual([VALUES, VALUES])
 })
 
-test('the offset of a time is not taken from a trimmed replica', async () => {
-  const { world, whole, topic, done } = await trimmedLeader()
+test('a timestamp is not resolved to an offset on a trimmed replica', async () => {
+  const { world, intact, topic, done } = await trimmedLeader()
   const trimmed = topic.trim({ before: new Date(1) })
   await world.pass(5000)
-  world.start(whole)
+  world.start(intact)
   expect(await done(trimmed)).toEqual([{ partition: 0, first: 0, next: VALUES.length }])
 })
 
-test('a trimmed leader makes no new replica begin late', async () => {
-  const { world, whole, trimmed, topic, done, status, program } = await trimmedLeader()
-  const fresh = world.nodes.find((node) => node !== whole && node !== trimmed)!
+test('a new replica gets all records although the leader was trimmed', async () => {
+  const { world, intact, trimmed, topic, done, status, program } = await trimmedLeader()
+  const fresh = world.nodes.find((node) => node !== intact && node !== trimmed)!
   await world.pass(10_000)
   expect((await status()).copies).toEqual([trimmed.id])
-  world.start(whole)
-  await world.until('it serves', () => whole.node !== undefined)
+  world.start(intact)
+  await world.until('the node serves', () => intact.node !== undefined)
   await done(program.open('orders', { copies: 3 }))
   await world.pass(3000)
-  await done(world.stop(whole))
+  await done(world.stop(intact))
   await world.until('the new replica leads', async () => (await status()).holder === fresh.id)
   expect(firstOf(fresh)).toBe(0)
   expect(await done(program.read(topic, 0))).toEqual(VALUES)
 })
 
-test('a trimmed replica gets no lease in turn', async () => {
+test('lease rotation skips a trimmed replica', async () => {
   const { world, replicas, ask, lines, requireWell } = await filled(3, 3, { leaseEntriesMax: 40, leaseCheckMs: 100 })
   const [leader, trimmed] = replicas
-  await world.settled('it has stopped', world.stop(trimmed))
+  await world.settled('the node has stopped', world.stop(trimmed))
   trim(trimmed)
   world.start(trimmed)
   await requireWell()
-  // A node that has just started may take a lease by a failover.
+  // A node that has just started may take a lease through a failover.
   await world.pass(2000)
   lines.length = 0
   for (let round = 0; round < 4; round++) {
@@ -141,7 +141,7 @@ test('a trimmed replica is refilled once its folder is removed', async () => {
   expect(firstOf(trimmed)).toBe(0)
 })
 
-test.each([1, 3])('records that all of %i replicas have lost are trimmed in the metadata', async (count) => {
+test.each([1, 3])('records that all %i replicas have lost are trimmed in the metadata', async (count) => {
   const { world, replicas, ask, status, topic, done, program } = await filled(count, count)
   for (const node of replicas) world.kill(node, false)
   for (const [index, node] of replicas.entries()) {
@@ -160,7 +160,7 @@ test.each([1, 3])('records that all of %i replicas have lost are trimmed in the 
   expect((await done(program.read(topic, 0))).slice(first)).toEqual(VALUES.slice(first))
 })
 
-test('an operator gives up the records of a replica that stays away by a trim of the cluster', async () => {
+test('a cluster-wide trim discards the records that only an absent replica has', async () => {
   const { trimmed, topic, done, ask, world, status } = await trimmedLeader()
   await done(append(topic.producer(), 'later'))
   await done(topic.trim({ before: VALUES.length }))
@@ -168,16 +168,16 @@ test('an operator gives up the records of a replica that stays away by a trim of
   await world.until('there are two replicas again', async () => (await status()).copies.length === 2)
 })
 
-test('so too in a topic that could be a journal, whose first records the leader looks at', async () => {
+test('a cluster-wide trim also works on a trimmed leader if the topic could be a journal', async () => {
   const { world, ask } = await quietCluster(3, NO_CHECKS)
   const done = <Value>(call: Value | Promise<Value>): Promise<Value> =>
-    world.settled('it is done', Promise.resolve(call))
+    world.settled('the call completes', Promise.resolve(call))
   await done(world.at(world.nodes[0]).openTopic('orders', { copies: 2, codec: 'msgpack', segmentEntries: 8 }))
   for (const _ of VALUES) await ask(world.nodes[0], 'PUT orders 1')
   await world.pass(1000)
   const status = () => done(world.serving[0].node!.parts.reads.partitionStatus('orders', 0))
-  const [trimmed, whole] = (await status()).copies.map((id) => world.nodes[id - 1])
-  for (const node of [trimmed, whole]) world.kill(node, false)
+  const [trimmed, intact] = (await status()).copies.map((id) => world.nodes[id - 1])
+  for (const node of [trimmed, intact]) world.kill(node, false)
   trim(trimmed)
   world.start(trimmed)
   await world.until('it leads alone', async () => world.serving.length > 1 && (await status()).next !== null)
@@ -186,9 +186,9 @@ test('so too in a topic that could be a journal, whose first records the leader 
   expect(ends).toMatchObject({ first: VALUES.length })
 })
 
-test('records that a repair has skipped count as damage, and are fetched from the other replica', async () => {
+test('records that a repair has skipped count as corruption, and are fetched from the other replica', async () => {
   const { world, replicas, ask, leads, status } = await filled(3, 2)
-  const [whole, repaired] = replicas
+  const [intact, repaired] = replicas
   for (const node of replicas) world.kill(node, false)
   world.rules!.harmed.add(repaired.id)
   const file = repaired.disk.open(`${folderOf(repaired)}/00000000000000000000.log`, 'write')
@@ -203,7 +203,7 @@ test('records that a repair has skipped count as damage, and are fetched from th
   expect(await ask(repaired, 'GET orders')).toEqual([
     expect.stringMatching(/^ERR SEGMENT_CORRUPT.*lacks offsets 0 to 0/),
   ])
-  world.start(whole)
+  world.start(intact)
   await world.until('there are two replicas again', async () => (await status()).copies.length === 2)
   expect(await ask(repaired, 'GET orders')).toEqual([`OK ${VALUES[0]}`])
 })

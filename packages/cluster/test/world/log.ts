@@ -1,16 +1,16 @@
 import { type Machine, pause } from '#cluster/machine.js'
 import { LineLog } from '../../../command/dist/output/output.js'
 
-const LOOK_MS = 100
-/** Few, so that a short story has more. */
+const POLL_MS = 100
+/** Small, so that even a short story overflows the buffer. */
 const LINES_MAX = 2
 
-/** The log of one life of a node. It cannot be written while the node's disk is full, and has to wait while nobody reads it. */
+/** The log output of one node incarnation. Writes fail while the node's disk is full, and block while the output is not being read. */
 export class SimulatedLog {
   readonly #machine: Machine
   readonly #log: LineLog
-  #told = 0
-  /** Lines that were written, or of which the log has said that they are lost. */
+  #logged = 0
+  /** Lines that were written or reported as lost. */
   #counted = 0
 
   constructor(node: { id: number; isUnread: boolean; disk: { bytesFree: number } }, machine: Machine) {
@@ -19,7 +19,8 @@ export class SimulatedLog {
       if (node.disk.bytesFree <= 0) return Object.assign(new Error('its log finds no room'), { code: 'ENOSPC' })
       const lines = bytes.toString().trimEnd().split('\n')
       if (lines[0].startsWith('lost ')) this.#counted += Number(lines.shift()!.slice('lost '.length))
-      if (lines.length > LINES_MAX) throw new Error(`node ${node.id} has kept ${lines.length} lines for its log`)
+      if (lines.length > LINES_MAX)
+        throw new Error(`node ${node.id} has buffered ${lines.length} log lines, which is over the limit`)
       this.#counted += lines.length
       return null
     }
@@ -32,15 +33,15 @@ export class SimulatedLog {
   }
 
   line(text: string): void {
-    this.#told++
+    this.#logged++
     this.#log.line(text)
   }
 
-  /** Resolves when each line is written, or counted as lost; the log says that with its next line. */
+  /** Resolves once every line is written or reported as lost. The log reports losses along with its next line. */
   async requireCounted(): Promise<void> {
-    while (this.#counted !== this.#told) {
+    while (this.#counted !== this.#logged) {
       this.line('all is well')
-      await pause(this.#machine, LOOK_MS)
+      await pause(this.#machine, POLL_MS)
     }
   }
 }

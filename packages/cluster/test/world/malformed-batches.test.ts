@@ -21,7 +21,7 @@ afterEach(() => void vi.restoreAllMocks())
 const ORIGIN = { producerId: NAMED_PRODUCER_ID_MIN + 5, producerEpoch: 0, sequenceFirst: 0, timestampMs: 1 }
 const RECORDS = [{ value: Buffer.from('Grüße aus Köln, schöne Größe ääää') }]
 
-/** Its producer counts characters where it should count bytes. The checksums are right. */
+/** A batch whose record length counts characters instead of bytes. Its checksums are valid. */
 function malformed(): Uint8Array {
   const { region, length } = encodeBatch(RECORDS, ORIGIN)
   region.u32[BATCH_HEADER_BYTES / 4] = RECORDS[0].value.toString().length - 1
@@ -35,17 +35,17 @@ async function scene() {
   const { world, holderOf } = cluster
   const append = async (topic: string, batch: Uint8Array): Promise<number> =>
     world.settled(
-      'it is answered',
+      'the request is answered',
       Promise.resolve(world.at(await holderOf(topic)).append(`${topic}/0`, { batch, isFirst: true })),
     )
-  /** Stores the batch as an earlier version did: a sound one is swapped for it after the leader's check. */
+  /** Stores the malformed batch as an earlier version did, by swapping it for a valid one after the leader's check. */
   const store = async (topic: string): Promise<number> => {
     const original = ReplicaLog.prototype.writeTogether
     vi.spyOn(ReplicaLog.prototype, 'writeTogether').mockImplementationOnce(function (this: ReplicaLog, appends) {
       const watched = this.append
       this.append = (region, bytes, epoch, at) => {
         this.append = watched
-        // The world's rules decode each record, so they see the sound batch.
+        // The world's rules decode each record, so they must see the valid batch.
         const stage = vi.spyOn(PartitionLog.prototype, 'stage')
         stage.mockImplementationOnce(function (this: PartitionLog) {
           region.u8.set(malformed(), at)
@@ -70,7 +70,7 @@ test.each(['trips', '__cursors'])(
   },
 )
 
-test('one that an earlier version has stored fails a GET with its offset, and is named by verify until it is trimmed', async () => {
+test('a stored malformed batch fails GET with its offset, and verify reports it until it is trimmed', async () => {
   const { world, ask, store, holderOf, requireWell } = await scene()
   const [node] = world.nodes
   await ask(node, 'PUT trips before')
@@ -90,7 +90,7 @@ test('one that an earlier version has stored fails a GET with its offset, and is
   expect(findings()).toEqual([])
 })
 
-test('one that an earlier version has stored in __cursors stops no group, also after a failover', async () => {
+test('a stored malformed batch in __cursors blocks no group, even after a failover', async () => {
   const { world, ask, store, holderOf } = await scene()
   await store('__cursors')
   const leader = await holderOf('__cursors')
@@ -101,7 +101,7 @@ test('one that an earlier version has stored in __cursors stops no group, also a
   expect(await ask(other, 'GET trips')).toEqual(['OK two'])
 })
 
-test.each(['trips', '__cursors'])('one that an earlier version has stored in %s stops no backup', async (topic) => {
+test.each(['trips', '__cursors'])('a stored malformed batch in %s does not prevent a backup', async (topic) => {
   const { world, store } = await scene()
   await store(topic)
   const { machine } = world.program()

@@ -3,8 +3,8 @@ import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { CONNECTIONS_MAX } from '#cluster/text/listener.js'
 import { addressOf, CLIENT_PORT, World } from './world.js'
 
-// A program keeps two connections to a node, after a third that asks for the nodes. So it costs three handshakes.
-test('as many programs as a port holds start at once behind one address, and none times out', async () => {
+// A client keeps two connections to a node, after a third that discovers the nodes, so it needs three handshakes.
+test('as many clients as a port allows can start at once from one address without timing out', async () => {
   const world = new World(1)
   world.useSecret()
   await world.grow(1)

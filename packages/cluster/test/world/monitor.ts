@@ -3,10 +3,10 @@ import { oneOf } from './events.js'
 import type { Rules } from './rules.js'
 import type { World } from './world.js'
 
-/** A record that was committed so long ago is not on its way any more. */
+/** A record that was committed this long ago is no longer in flight. */
 const SETTLED_MS = 1500
 
-/** Asks any node for the status, until nothing fails any more. Rejects where a node is called `up` that lacks what was committed long ago. */
+/** Polls the status of random nodes until the faults end. Rejects if a node is reported as `up` but lacks a record committed long ago. */
 export async function monitor(world: World, rules: Rules): Promise<void> {
   const program = world.program()
   while (!world.isCalm) {
@@ -15,7 +15,7 @@ export async function monitor(world: World, rules: Rules): Promise<void> {
     await pause(program.machine, SETTLED_MS)
     const asked = oneOf(world.random, world.serving)
     const status = await (asked && world.at(asked, program).status())?.catch(() => undefined)
-    // A holder that has stood still answers before it has looked at its copies.
+    // A leader that was frozen may answer before it has checked its followers.
     if (status === undefined || world.wentOnMs >= sinceMs) continue
     const up = status.nodes.filter(({ state }) => state === 'up')
     for (const { name, partitions } of status.topics) {
@@ -25,7 +25,9 @@ export async function monitor(world: World, rules: Rules): Promise<void> {
         if (last < (first ?? 0)) continue
         const lacking = up.find(({ id }) => copies.includes(id) && !rules.hasHad(id, key, last))
         if (lacking)
-          throw new Error(`node ${asked.id} says that node ${lacking.id} is up, which lacks record ${last} of ${key}`)
+          throw new Error(
+            `node ${asked.id} reports node ${lacking.id} as up, although it lacks record ${last} of ${key}`,
+          )
       }
     }
   }

@@ -13,7 +13,7 @@ import type { World, WorldNode } from './world.js'
 
 afterEach(() => void vi.restoreAllMocks())
 
-/** Nodes of these ids greet as a later release does, whose oldest version is `versionMin`. */
+/** Makes these nodes greet like a later release whose oldest supported version is `versionMin`. */
 function greetAsLater(ids: ReadonlySet<number>, versionMin: number): void {
   const { hello } = NodeMembership.prototype
   vi.spyOn(NodeMembership.prototype, 'hello').mockImplementation(function (this: NodeMembership) {
@@ -22,8 +22,8 @@ function greetAsLater(ids: ReadonlySet<number>, versionMin: number): void {
   })
 }
 
-/** Each message has a further field, and one of a new kind follows it. */
-function sayMore(): void {
+/** Adds an unknown field to each message, and follows it with a message of an unknown type. */
+function sendUnknownExtras(): void {
   const { send } = Links.prototype
   vi.spyOn(Links.prototype, 'send').mockImplementation(function (this: Links, node, message) {
     const sendAny = (any: object): boolean => send.call(this, node, any as NodeMessage)
@@ -35,27 +35,27 @@ function sayMore(): void {
 }
 
 async function restart(world: World, node: WorldNode): Promise<void> {
-  await world.settled('it has stopped', world.stop(node))
+  await world.settled('the node has stopped', world.stop(node))
   world.start(node)
 }
 
-test('nodes go on beside those of a release that says more, while these come one by one and go again', async () => {
+test('nodes tolerate unknown fields and messages during a rolling upgrade and a rollback', async () => {
   const { world, lines, requireNew, requireWell } = await quietCluster(3)
   const later = new Set<number>()
   greetAsLater(later, PROTOCOL_VERSION)
-  sayMore()
+  sendUnknownExtras()
   const [first, second] = world.nodes
   for (const node of [first, second, first]) {
     if (!later.delete(node.id)) later.add(node.id)
     await restart(world, node)
-    await world.until('it serves', () => node.node !== undefined)
+    await world.until('the node serves', () => node.node !== undefined)
     await requireWell()
     await requireNew(node)
   }
   expect(lines.join('\n')).not.toContain('refuses')
 })
 
-test('a node of version 4 is sent no short form, and the others go on sending it to each other', async () => {
+test('short messages are not sent to a node of version 4, but are still used between the other nodes', async () => {
   const { hello } = NodeMembership.prototype
   vi.spyOn(NodeMembership.prototype, 'hello').mockImplementation(function (this: NodeMembership) {
     const own = hello.call(this)
@@ -71,7 +71,7 @@ test('a node of version 4 is sent no short form, and the others go on sending it
   expect(new Set(ways)).toEqual(new Set(['1>2', '2>1']))
 })
 
-test('a node of a release that is too far on is refused, and can go back', async () => {
+test('a node of an incompatible later release is refused, and can be rolled back', async () => {
   const { world, lines, requireNew, requireWell } = await quietCluster(3)
   const [first, , last] = world.nodes
   const later = new Set([last.id])
@@ -84,11 +84,11 @@ test('a node of a release that is too far on is refused, and can go back', async
   later.clear()
   world.kill(last, false)
   world.start(last)
-  await world.until('it serves', () => last.node !== undefined)
+  await world.until('the node serves', () => last.node !== undefined)
   await requireWell()
 })
 
-test('a call that a node does not know is refused by its name, and a field is passed over', async () => {
+test('a node refuses an unknown call, and ignores an unknown field', async () => {
   const { world } = await quietCluster(1)
   const node = world.at(world.nodes[0]) as unknown as Record<string, (...args: unknown[]) => Promise<unknown>>
   await expect(world.settled('the answer', node['zones']())).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE' })
@@ -98,7 +98,7 @@ test('a call that a node does not know is refused by its name, and a field is pa
   expect(await world.settled('the answer', atRaftPort.places(places))).toHaveProperty('1')
 })
 
-test('registers, fields and settings that a node does not know outlast its changes, snapshots and restarts', async () => {
+test("unknown registers, fields and settings survive a node's changes, snapshots and restarts", async () => {
   const refreshes = vi.spyOn(Metadata.prototype, 'refresh')
   const metadata = (): Metadata => refreshes.mock.contexts.at(-1) as Metadata
   const valueAt = (key: string): object => metadata().registers.get(key)?.value as object
@@ -113,7 +113,7 @@ test('registers, fields and settings that a node does not know outlast its chang
   await world.settled('a setting is changed', world.at(node).openTopic('trips', { segmentEntries: 77 }))
   for (let topic = 0; topic < 4; topic++) await ask(node, `REGISTER topic-${topic}`)
   await restart(world, node)
-  await world.until('it serves', () => node.node !== undefined)
+  await world.until('the node serves', () => node.node !== undefined)
   await requireNew()
   expect(valueAt('zone/north')).toEqual({ nodes: [1] })
   expect(valueAt('topic/trips')).toMatchObject({ zone: 'north', settings: { tier: 'cold', segmentEntries: 77 } })

@@ -5,9 +5,9 @@ import { quietCluster } from './quiet-cluster.js'
 import { RAFT_PORT } from './sockets.js'
 import { addressOf } from './world.js'
 
-// What operators do to nodes, and what they are told.
+// Tests of operator actions on nodes, and of what the nodes report.
 
-test('a node that starts without a majority names all members, and its status is a failure for a monitor', async () => {
+test('a node that starts without a majority lists all members, and fails the health check', async () => {
   const { world, statusAt } = await quietCluster(3)
   const [, , last] = world.nodes
   for (const node of world.nodes) world.kill(node, false)
@@ -19,31 +19,31 @@ test('a node that starts without a majority names all members, and its status is
   expect(exitCodeOfHealth(healthOf(status))).toBe(1)
 })
 
-test('the status does not say that the copy of a node that is gone lacks nothing, though its topic is idle', async () => {
+test('the status reports no lag for a replica on a dead node, even if the topic is idle', async () => {
   const { world, statusAt, holderOf } = await quietCluster(3)
-  const holder = await holderOf('trips')
-  const [gone, there] = world.nodes.filter((node) => node !== holder)
+  const leader = await holderOf('trips')
+  const [gone, there] = world.nodes.filter((node) => node !== leader)
   world.kill(gone, false)
   await world.pass(1000)
-  const { topics } = await statusAt(holder)
+  const { topics } = await statusAt(leader)
   expect(topics.find(({ name }) => name === 'trips')!.partitions[0].lags).toEqual({ [there.id]: 0 })
 })
 
-test('a node whose copy was trimmed while it was stopped gives its clients what the others have', async () => {
+test('a node whose replica was trimmed while it was stopped serves the records from the other replicas', async () => {
   const { world, ask, holderOf, requireWell } = await quietCluster(3)
   const node = world.nodes[(await holderOf('trips')).id % 3]
   await ask(node, 'PUT trips one', 'PUT trips two')
   await world.pass(500)
-  await world.settled('it has stopped', world.stop(node))
+  await world.settled('the node has stopped', world.stop(node))
   const { disk, id } = node
   writeState(disk, `/data/node-${id}/trips/0`, { offsetFirst: 3 })
   world.start(node)
-  await world.until('it serves', () => node.node !== undefined)
+  await world.until('the node serves', () => node.node !== undefined)
   await requireWell()
   expect(await ask(node, 'FETCH trips 1 1', 'GET trips', 'GET trips')).toEqual(['OK 2 one', 'OK one', 'OK two'])
 })
 
-test('a node starts again whose disk was full for a moment whenever a segment of its journal was sealed', async () => {
+test('a node restarts although its disk was briefly full each time a Raft segment was sealed', async () => {
   const { world, requireNew } = await quietCluster(1, { entriesMax: 2 })
   const [node] = world.nodes
   const { disk } = node
@@ -58,25 +58,25 @@ test('a node starts again whose disk was full for a moment whenever a segment of
   disk.trace = undefined
   world.kill(node, false)
   world.start(node)
-  await world.until('it serves', () => node.node !== undefined, 5000)
+  await world.until('the node serves', () => node.node !== undefined, 5000)
   await requireNew()
 })
 
-test('a node that others could not reach does not join, and names the flag', async () => {
+test('a node that advertises an unreachable address does not join, and its error names the flag', async () => {
   const { world } = await quietCluster(1)
   const node = world.add(false, { flags: { raftAdvertiseHost: '0.0.0.0' }, isWanted: false })
   await world.pass(500)
   expect(node.ending).toContain('--raft-advertise-host')
 })
 
-test('a node that is to join a name that does not exist says so', async () => {
+test('a node logs an error if the host that it should join cannot be resolved', async () => {
   const { world, lines } = await quietCluster(1)
   world.add(false, { flags: { join: [{ host: 'nowhere', port: RAFT_PORT }] } })
   await world.pass(500)
   expect(lines.join('\n')).toContain('cannot resolve host nowhere')
 })
 
-test('a node that has ended is missed at once, also where its name has several addresses', async () => {
+test('a dead node is detected at once, even if its name resolves to several addresses', async () => {
   const { world, statusAt } = await quietCluster(2)
   const named = world.add(false, { host: 99, flags: { raftAdvertiseHost: 'host-99' } })
   await world.pass(3000)
@@ -87,10 +87,10 @@ test('a node that has ended is missed at once, also where its name has several a
   expect(await state()).toBe('gone')
 })
 
-test('a node that forgot --join says so where no node answers at the address that it is given later', async () => {
+test('a node that first started without --join logs once if its join address does not answer', async () => {
   const { world, lines } = await quietCluster(1)
   const astray = world.add(true)
-  await world.until('it serves alone', () => astray.node !== undefined)
+  await world.until('the node serves alone', () => astray.node !== undefined)
   world.kill(world.nodes[0], false)
   world.kill(astray, false)
   world.start(astray)
@@ -98,7 +98,7 @@ test('a node that forgot --join says so where no node answers at the address tha
   expect(lines.filter((line) => line.includes('node 2: no node answers at 10.0.0.1'))).toHaveLength(1)
 })
 
-test('nodes that have all moved find each other, though no node answers at the first address that they are given', async () => {
+test('nodes that have all changed addresses find each other, even if their join address does not answer', async () => {
   const { world, requireNew } = await quietCluster(3)
   const [gone, ...moved] = world.nodes
   for (const node of world.nodes) world.kill(node, false)
@@ -111,22 +111,22 @@ test('nodes that have all moved find each other, though no node answers at the f
   await requireNew()
 })
 
-test('a holder is not removed for what the only other node had before it came back without a topic', async () => {
+test('a leader is not removed until the only other node has refilled the topic that it lost', async () => {
   const { world, holderOf, requireNew } = await quietCluster(2)
-  const holder = await holderOf('trips')
-  const other = world.nodes.find((node) => node !== holder)!
+  const leader = await holderOf('trips')
+  const other = world.nodes.find((node) => node !== leader)!
   world.kill(other, false)
   for (const name of ['trips', '.partitions']) other.disk.removeTree(`/data/node-${other.id}/${name}`)
   world.rules!.harmed.add(other.id)
   world.start(other)
-  // An operator asks again and again.
-  for (let count = 0; count < 1000 && !holder.isExcluded; count++) {
+  // The operator keeps retrying.
+  for (let count = 0; count < 1000 && !leader.isExcluded; count++) {
     world
-      .at(holder)
-      .remove(holder.id)
+      .at(leader)
+      .remove(leader.id)
       .catch(() => {})
     await world.pass(10)
   }
-  expect(holder.isExcluded).toBe(true)
+  expect(leader.isExcluded).toBe(true)
   await requireNew(other)
 })

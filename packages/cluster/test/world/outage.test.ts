@@ -11,12 +11,12 @@ setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as () => void
 
 const MINUTE_MS = 60_000
-/** An hour in `npm run torture -- --exhaustive --only world`. */
+/** Extends the outage to an hour under `npm run torture -- --exhaustive --only world`. */
 const LATER_MINUTES = timesOf(1, 55)
-/** For what the simulation itself keeps: the clients' entries, on three disks. */
+/** Allows for what the simulation itself retains: the clients' entries, on three disks. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024
 
-/** What some minutes cost: events, and the bytes that are kept behind them. */
+/** Advances time by `count` minutes. Returns the number of events, and the heap size afterwards. */
 async function minutes(world: World, count: number): Promise<{ events: number; heapBytes: number }> {
   const before = world.events
   await world.pass(count * MINUTE_MS)
@@ -34,7 +34,7 @@ async function clusterOfThree(seed: number): Promise<World> {
 test.each([
   ['one node of three', 1],
   ['a majority', 2],
-])('%s is away for long: that costs the others no more at the end than at the beginning', async (_what, silent) => {
+])('the work and memory of the remaining nodes do not grow while %s is down for a long time', async (_what, silent) => {
   const world = await clusterOfThree(silent)
   const ledger = newLedger('trips')
   const traffic = new Traffic(world, ledger)
@@ -49,5 +49,5 @@ test.each([
   expect(late.events).toBeLessThan(1.2 * early.events)
   measured('heap bytes that an outage adds', late.heapBytes - early.heapBytes, KEPT_BYTES_MAX)
   for (const node of world.nodes) world.start(node)
-  await world.until('all is well', () => world.settled('the status', isWell(world)))
+  await world.until('the cluster is healthy', () => world.settled('the status', isWell(world)))
 })

@@ -12,14 +12,14 @@ export const call = (id: number, name: string, ...args: unknown[]): Buffer =>
   encodeMessage({ to: 'answerer', call: ['call', id, name, args] })
 export const requests = (...texts: string[]): Buffer => Buffer.concat(texts.map((text) => frameOf(text)))
 
-/** A client that sends bytes as they are, and keeps what it receives. */
+/** A client that sends raw bytes, and records what it receives. */
 export class RawClient {
   socket: Socket
   isClosed = false
   securedMs: number | undefined
   readonly #received: Buffer[] = []
 
-  /** With `caKey` it sends `first` after a handshake. */
+  /** With `caKey`, `first` is sent after a TLS handshake. */
   constructor({ machine }: Program, host: string, first: Buffer[], caKey?: string) {
     this.socket = machine.net.connect({ host, port: CLIENT_PORT }).on('error', () => {})
     this.socket.on('close', () => {
@@ -44,7 +44,7 @@ export class RawClient {
     return new MessageReader(false).add(Buffer.concat(this.#received))
   }
 
-  /** The answers of the text protocol, or the way in which the handshake failed. */
+  /** The text protocol's replies, or the reason why the handshake failed. */
   get texts(): string[] {
     const frames = new FrameReader(Number.POSITIVE_INFINITY)
     const texts: string[] = []

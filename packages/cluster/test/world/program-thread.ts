@@ -1,11 +1,11 @@
 import type { Owner } from '../../../core/test/support/virtual-clock.js'
 
-/** One life of a node's further data thread: it owns timers, sockets and files, and ends or hangs without its program. */
+/** One incarnation of a node's extra data thread. It owns timers, sockets and files, and can die or hang independently of its process. */
 export class ProgramThread<Program extends Owner = Owner> implements Owner {
   readonly program: Program
-  /** As the node counts its data threads. */
+  /** Its index among the node's data threads. */
   readonly number: number
-  /** As the actor system counts its threads. */
+  /** Its index among the actor system's threads. */
   readonly actorThread: number
   hasEnded = false
   isHanging = false

@@ -17,28 +17,28 @@ import { simulatedTls } from './tls.js'
 
 type ActorOptions = Parameters<NodeMachine['startActors']>[0]
 
-/** Before a sync that hangs is looked at again. */
+/** How often a hung sync checks whether it may finish. */
 const HANGING_MS = 200
-const CHORE_MS_MAX = 100
+const MAINTENANCE_MS_MAX = 100
 const STOP_MS_MAX = 10_000
-/** Beside those of its copies, a node opens some files for a moment. */
-const FILES_BESIDE = 2
+/** Allowance for files that a node opens briefly, in addition to those of its replicas. */
+const FILES_EXTRA = 2
 
-/** How the nodes of a world are set up, and how fast their disks are. */
+/** The settings of a world's nodes, and the speed of their disks. */
 export interface Ways {
   leaseEntriesMax: number
   leaseCheckMs: number
   segmentBytes: number
   journalSegmentBytes: number
-  /** Open files of a node's copies. */
+  /** Limit on the open files of a node's replicas. */
   filesMax: number
-  /** The limit on each node's data threads. If `threadsVary`, a start may have a lower one. */
+  /** Limit on each node's data threads. With `threadsVary`, a node may start with a lower limit. */
   threads: number
   threadsVary: boolean
   syncMsMax: number
-  /** The same for the journal of the metadata, which waits behind no records. */
+  /** The maximum sync time of the Raft journal, which does not queue behind records. */
   journalSyncMsMax: number
-  /** After so many entries at most the metadata has a snapshot, and the log of the cursors is shortened. */
+  /** The maximum number of entries between metadata snapshots, and between trims of the cursor log. */
   entriesMax: number
 }
 
@@ -48,46 +48,44 @@ export interface ProgramOptions {
   net: SimulatedNet
   random: Random
   disk: SimulatedDisk
-  /** Secrets and tokens by path. They are on a volume of their own, which does not fail. */
+  /** Secrets and tokens by path. They are on a separate volume that never fails. */
   files: ReadonlyMap<string, string>
-  /** Whether its syncs do not end for now. */
+  /** Whether syncs currently hang. */
   isHanging: () => boolean
-  /** How much longer the syncs of its topics take for now. */
+  /** The current extra delay of topic syncs. */
   slowMs?: () => number
   ways: Ways
-  /** Left out: the host reaches no object store. */
+  /** Omit if the host has no object store. */
   startTier?: ((machine: NodeMachine, url: string) => TierThread) | undefined
   onCopy?: OnReplica
   onPeer?: (raft: Raft) => void
-  /** One of its actors has failed, or it has too many files open. */
+  /** Called when an actor fails, or when too many files are open. */
   onFailed?: (error: Error) => void
 }
 
-/** A program on a simulated host, from its start to its end, with all that it has of its machine. */
+/** One process on a simulated host, with its view of the machine. */
 export class Program implements Owner {
   readonly host: number
   isOver = false
   isStopped = false
   readonly machine: NodeMachine
   readonly replicaSetup: ReplicaSetup
-  /** Its further data threads that have not ended. */
+  /** The live data threads other than thread 0. */
   threads: ProgramThread<Program>[] = []
-  /** How busy each data thread says it is, by number. */
+  /** The load that each data thread reports, by thread number. */
   readonly loads: number[] = []
-  /** Of its host. */
   idleCores = 1
   readonly #options: ProgramOptions
   readonly #clock: VirtualClock
   readonly #seed: number
   #system: TestSystem | undefined
   #onEvent: NonNullable<ActorOptions>['onEvent']
-  /** The first actor that it has started in its own thread. */
+  /** The first actor that the process spawned in its main thread. */
   #ownActor: ActorRef<object> | undefined
-  /** Outside of the metadata's journal. */
+  /** Excludes the files of the Raft journal. */
   readonly #filesOpen = new Map<Owner, number>()
-  /** Of all its files. */
   bytesRead = 0
-  #told = 0
+  #eventsForwarded = 0
   #wakesAtMs = Number.POSITIVE_INFINITY
 
   constructor(options: ProgramOptions) {
@@ -136,7 +134,7 @@ export class Program implements Owner {
       startChores: async () => ({
         run: ({ call, stop }) =>
           new Promise((resolve) => {
-            after(random() * CHORE_MS_MAX, () =>
+            after(random() * MAINTENANCE_MS_MAX, () =>
               answerCall(
                 maintenanceTasksOn(disk, () => stop[0] === 1),
                 call,
@@ -157,10 +155,12 @@ export class Program implements Owner {
     let counted = path.includes('raft') ? 0 : 1
     const count = (more: number): void => void this.#filesOpen.set(owner, (this.#filesOpen.get(owner) ?? 0) + more)
     count(counted)
-    // However low the limit, each thread has a file.
+    // However low the limit is, each thread may open a file.
     const open = [this, ...this.threads].reduce((sum, one) => sum + (this.#filesOpen.get(one) ?? 0), 0)
-    if (open > ways.filesMax + FILES_BESIDE + this.threads.length * FILES_BESIDE)
-      onFailed?.(new Error(`host ${this.host} has ${open} files open, and its copies may have ${ways.filesMax}`))
+    if (open > ways.filesMax + FILES_EXTRA + this.threads.length * FILES_EXTRA)
+      onFailed?.(
+        new Error(`host ${this.host} has ${open} files open, but its replicas are limited to ${ways.filesMax}`),
+      )
     file.read = (target, offset, length, position) => {
       const bytes = read(target, offset, length, position)
       this.bytesRead += bytes
@@ -173,27 +173,27 @@ export class Program implements Owner {
     return file
   }
 
-  /** As its supervisor does when it has failed too often. */
+  /** Kills the first actor, as its supervisor does after too many failures. */
   endOwnActor(): void {
     this.machine.soon(() => this.#ownActor && void this.#system!.kernel(0).kill(this.#ownActor))
   }
 
-  /** As when it runs out of memory. */
+  /** Kills the thread as if it had run out of memory. */
   killThread({ actorThread }: ProgramThread): void {
     const error = Object.assign(new Error('the thread was killed'), { code: 'ERR_WORKER_OUT_OF_MEMORY' })
     this.#system!.killThread(actorThread, { reason: 'failed', error })
-    this.#buryThreads()
+    this.#reapThreads()
     this.machine.soon(() => {})
   }
 
-  /** Only its actors: `World.hangThread` does the rest. */
+  /** Pauses only the thread's actors; `World.hangThread` does the rest. */
   pauseThread(thread: ProgramThread, isPaused: boolean): void {
     thread.isHanging = isPaused
     this.#system!.pauseThread(thread.actorThread, isPaused)
     this.machine.soon(() => {})
   }
 
-  #buryThreads(): void {
+  #reapThreads(): void {
     for (const thread of this.threads) {
       if (this.#system!.hasThread(thread.actorThread)) continue
       thread.hasEnded = true
@@ -234,30 +234,30 @@ export class Program implements Owner {
       watch: (ref: never) => kernel.watch(ref),
       stop: (ref: never) => kernel.endings.stop(ref),
       kill: (ref: never) => kernel.endings.kill(ref),
-      // What has not stopped by then is ended all the same.
+      // Actors that have not stopped in time are abandoned.
       close: () => Promise.race([system.stopAll(), pause(machine, STOP_MS_MAX)]),
       ref() {},
     } as unknown as Actors
   }
 
-  /** Lets everything happen that follows from what has just been done in this program. */
+  /** Runs the promises, actors and stream callbacks that the last event has triggered. */
   async settle(): Promise<void> {
     // The actors may start meanwhile.
     if (this.#system === undefined) await ticks()
     const system = this.#system
     if (system === undefined) return
     await system.runAt(this.#clock.nowMs())
-    this.#buryThreads()
-    for (; this.#told < system.events.length; this.#told++) {
-      const event = system.events[this.#told]
+    this.#reapThreads()
+    for (; this.#eventsForwarded < system.events.length; this.#eventsForwarded++) {
+      const event = system.events[this.#eventsForwarded]
       if (event.type === 'failed') this.#options.onFailed?.(event.error)
       this.#onEvent?.(event as never)
     }
-    // Streams tell by further ticks what has happened.
+    // Streams emit their events in later ticks.
     if (this.#options.net.takeStir()) {
       await ticks()
       await system.run()
-      this.#buryThreads()
+      this.#reapThreads()
     }
     const { dueMs } = system
     if (this.#wakesAtMs <= dueMs && this.#wakesAtMs > this.#clock.nowMs()) return
@@ -267,8 +267,8 @@ export class Program implements Owner {
 }
 
 /**
- * Promises settle, and streams tell what they have to tell: each tick comes when no promise has anything left to do. A turn of the event
- * loop would do the same, and takes ten times as long.
+ * Lets promises settle and streams emit their events: each tick runs once the microtask queue is empty. A turn of the event loop would do
+ * the same, but takes ten times as long.
  */
 export async function ticks(): Promise<void> {
   for (let count = 0; count < TICKS; count++) await tick()
@@ -276,7 +276,7 @@ export async function ticks(): Promise<void> {
 
 const tick = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve))
 
-/** A stream tells by a tick that it has ended, and by another one that it is closed. */
+/** A stream needs one tick to emit `end`, and another to emit `close`. */
 const TICKS = 2
 
 const moduleUrl = (name: string): string => import.meta.resolve(`#cluster/${name}`)
@@ -287,7 +287,7 @@ function textFile(text: string): OpenFile {
   return { read, close() {} } as OpenFile
 }
 
-/** A disk whose syncs take their time. */
+/** Wraps a disk so that its syncs take virtual time. */
 function withLateSyncs(
   disk: SimulatedDisk,
   open: FileSystem['open'],

@@ -5,7 +5,7 @@ import type { Ways } from './program.js'
 import { Rules } from './rules.js'
 import { World, type WorldNode } from './world.js'
 
-/** Nodes that have just joined, and have the topic `trips` with an entry that was given out. No client is at work. */
+/** A newly formed, idle cluster with the topic `trips`, whose only entry has been consumed. */
 export async function joinedCluster(count: number, ways: Partial<Ways> = {}) {
   const lines: string[] = []
   const world = new World(1, (line) => lines.push(line))
@@ -14,8 +14,9 @@ export async function joinedCluster(count: number, ways: Partial<Ways> = {}) {
   while (world.nodes.length < count) world.add()
   await world.until('all nodes serve', () => world.serving.length === count)
   const traffic = new Traffic(world, newLedger('trips'))
-  const requireNew = (node?: WorldNode): Promise<void> => world.settled('a new entry is given', traffic.pass(node))
-  const requireWell = (): Promise<void> => world.until('all is well', () => world.settled('the status', isWell(world)))
+  const requireNew = (node?: WorldNode): Promise<void> => world.settled('a new entry is delivered', traffic.pass(node))
+  const requireWell = (): Promise<void> =>
+    world.until('the cluster is healthy', () => world.settled('the status', isWell(world)))
   const ask = (node: WorldNode, ...requests: string[]): Promise<unknown[]> => {
     const client = new Client(world, node)
     return world.settled(requests[0], Promise.all(requests.map((request) => client.ask(request))))
@@ -30,7 +31,7 @@ export async function joinedCluster(count: number, ways: Partial<Ways> = {}) {
   return { world, lines, requireNew, requireWell, ask, statusAt, holderOf }
 }
 
-/** The same a while later. Until nodes that have just joined hear each other, they may take each other's leases. */
+/** Like `joinedCluster`, but waits until the nodes are connected to each other. Before that, they may take each other's leases. */
 export async function quietCluster(count: number, ways: Partial<Ways> = {}) {
   const cluster = await joinedCluster(count, ways)
   await cluster.world.pass(2000)

@@ -7,12 +7,12 @@ import { addressOf } from './world.js'
 /** The greeting of a client or a command. */
 export const CLIENT_HELLO: Hello = { ...VERSIONS, node: 0, generation: 0, disk: '', cluster: '' }
 
-/** A connection to a simulated node that follows no protocol, and so goes on where a client of this package would give up. */
+/** A raw connection to a simulated node. It follows no protocol, so it can continue after a real client would give up. */
 export class RawConnection {
   isClosed = false
   failure: HandshakeFailure['failure'] | undefined
   readonly #socket: SimulatedSocket
-  /** What was written before the end of the handshake. */
+  /** Bytes written before the handshake finished. */
   #unsent: Uint8Array[] | undefined
 
   constructor(
@@ -40,7 +40,7 @@ export class RawConnection {
     })
   }
 
-  /** The bytes travel as those of a handshake do, because a Raft port's ordinary writes have to be whole frames. */
+  /** Sends the bytes as handshake data, because ordinary writes to a Raft port must be whole frames. */
   write(bytes: Uint8Array): void {
     if (this.#unsent !== undefined) this.#unsent.push(bytes)
     else if (this.#socket.writable) this.#socket.sendHandshake(Buffer.from(bytes))

@@ -4,7 +4,7 @@ import { isWell, requireKept } from './checks.js'
 import { Client } from './clients.js'
 import { World, type WorldNode } from './world.js'
 
-/** So many nodes, and a topic of which three have copies. */
+/** A cluster of `size` nodes, and a topic with three replicas. */
 async function begin(size: number, seed = 1, threads?: number) {
   const lines: string[] = []
   onTestFailed(() => console.error(lines.join('\n')))
@@ -24,8 +24,8 @@ async function begin(size: number, seed = 1, threads?: number) {
   }
   const rescue = (topic: string, end: number | null) => world.settled(`rescue ${topic}`, any().rescue(topic, 0, end))
   const nodesOf = async (): Promise<WorldNode[]> => {
-    const { holder, copies } = await partition()
-    return [holder, ...copies.filter((copy) => copy !== holder)].map((id) => world.nodes[id - 1]!)
+    const { holder: leader, copies } = await partition()
+    return [leader, ...copies.filter((copy) => copy !== leader)].map((id) => world.nodes[id - 1]!)
   }
   const lose = (...nodes: WorldNode[]): void => {
     for (const node of nodes) {
@@ -37,25 +37,25 @@ async function begin(size: number, seed = 1, threads?: number) {
 }
 
 test.each([1, 2])(
-  'a topic whose other copies are lost goes on with the last one, where an operator agrees: seed %i',
+  'a rescue continues a topic from its last replica once the operator confirms: seed %i',
   async (seed) => {
     const { world, ask, fill, partition, rescue, nodesOf, lose } = await begin(5, seed)
-    const [holder, other, late] = (await nodesOf()) as [WorldNode, WorldNode, WorldNode]
+    const [leader, other, late] = (await nodesOf()) as [WorldNode, WorldNode, WorldNode]
     await fill('one', 'two')
     await world.pass(2000)
     await expect(rescue('trips', null)).rejects.toThrow('trips/0 needs no rescue')
     lose(late)
-    // No cursor of GET has a copy there.
+    // Wait until the cursor topic has no replica on that node.
     await world.pass(4000)
     await fill('lost', 'lost too')
     for (const value of ['one', 'two', 'lost']) expect(await ask('GET trips')).toBe(`OK ${value}`)
     await world.pass(2000)
-    lose(holder, other)
+    lose(leader, other)
     world.start(late)
     await world.pass(20_000)
     expect((await partition()).next).toBe(null)
 
-    // The cursors of GET may have had their copies on the same nodes.
+    // The cursor topic may have had its replicas on the same nodes.
     const cursors = await rescue('__cursors', null).catch(() => undefined)
     if (cursors !== undefined) {
       await expect(rescue('trips', null)).rejects.toThrow(
@@ -63,7 +63,7 @@ test.each([1, 2])(
       )
       await rescue('__cursors', cursors.end)
     }
-    const plan = { node: late.id, end: 2, silent: expect.arrayContaining([holder.id, other.id]) }
+    const plan = { node: late.id, end: 2, silent: expect.arrayContaining([leader.id, other.id]) }
     expect(await rescue('trips', null)).toMatchObject(plan)
     await expect(rescue('trips', 3)).rejects.toThrow('the longest reachable replica of trips/0 now ends at 2')
     await world.pass(5000)
@@ -73,10 +73,10 @@ test.each([1, 2])(
     for (const value of ['three', 'four', 'five']) expect(await ask('GET trips')).toBe(`OK ${value}`)
     expect(await ask('GET trips')).toBe('EMPTY')
 
-    // Those that were lost come back after all.
-    for (const node of [holder, other]) world.start(node)
-    await world.until('all copies have caught up', () => world.settled('the status', isWell(world)))
-    await world.until('there are three copies', async () => (await partition()).copies.length === 3)
+    // The lost nodes return.
+    for (const node of [leader, other]) world.start(node)
+    await world.until('all replicas have caught up', () => world.settled('the status', isWell(world)))
+    await world.until('there are three replicas', async () => (await partition()).copies.length === 3)
     await world.pass(1000)
     const left = ['one', 'two', 'three', 'four', 'five']
     const puts = new Map(left.map((value) => [value, 'stored' as const]))
@@ -84,50 +84,50 @@ test.each([1, 2])(
   },
 )
 
-test('a replica that moves or restarts does not recall a watermark that a rescue has given up', async () => {
+test('a replica that moves or restarts does not restore a watermark from before a rescue', async () => {
   const { world, fill, partition, rescue, nodesOf, lose } = await begin(5, 1, 2)
-  const [holder, other, late] = await nodesOf()
+  const [leader, other, late] = await nodesOf()
   await fill('one', 'two')
   await world.pass(2000)
   lose(late)
   await world.pass(4000)
   await fill('lost', 'lost too', 'and this')
   await world.pass(2000)
-  // With its power, so that its watermark stays.
-  world.kill(holder, false)
+  // No power loss, so that the leader's watermark survives.
+  world.kill(leader, false)
   lose(other)
   world.start(late)
   await world.pass(8000)
   await rescue('trips', 2)
-  for (const node of [holder, other]) world.start(node)
+  for (const node of [leader, other]) world.start(node)
   await world.until('all replicas have caught up', () => world.settled('the status', isWell(world)))
-  await world.until('it is a replica again', async () => (await partition()).copies.includes(holder.id))
+  await world.until('it is a replica again', async () => (await partition()).copies.includes(leader.id))
   await world.moveAll('trips/0', 1)
   await world.pass(1000)
-  const status = () => world.settled('the status', holder.node!.parts.reads.methods.copyHere('trips/0'))
+  const status = () => world.settled('the status', leader.node!.parts.reads.methods.copyHere('trips/0'))
   expect(await status()).toMatchObject({ next: 2, acknowledged: 2 })
-  holder.program!.killThread(holder.program!.threads[0])
+  leader.program!.killThread(leader.program!.threads[0])
   await world.pass(1000)
   expect(await status()).toMatchObject({ next: 2, acknowledged: 2 })
 })
 
-test('a topic whose files are lost on two nodes goes on with the third one, without a loss', async () => {
+test('a topic whose files are lost on two nodes is rescued from the third without data loss', async () => {
   const { world, ask, fill, partition, rescue, nodesOf } = await begin(3)
   await fill('one', 'two')
   await world.pass(2000)
-  const [holder, other, last] = (await nodesOf()) as [WorldNode, WorldNode, WorldNode]
-  for (const node of [holder, other]) {
+  const [leader, other, last] = (await nodesOf()) as [WorldNode, WorldNode, WorldNode]
+  for (const node of [leader, other]) {
     world.kill(node, false)
     for (const name of ['trips', '.partitions'])
       node.disk.calmly(() => node.disk.removeTree(`/data/node-${node.id}/${name}`))
   }
-  for (const node of [holder, other]) world.start(node)
+  for (const node of [leader, other]) world.start(node)
   await world.pass(20_000)
   expect((await partition()).next).toBe(null)
-  const plan = { node: last.id, end: 2, acknowledged: 2, silent: [], damaged: expect.arrayContaining([holder.id]) }
+  const plan = { node: last.id, end: 2, acknowledged: 2, silent: [], damaged: expect.arrayContaining([leader.id]) }
   expect(await rescue('trips', null)).toMatchObject(plan)
   await rescue('trips', 2)
   await fill('three')
   for (const value of ['one', 'two', 'three']) expect(await ask('GET trips')).toBe(`OK ${value}`)
-  await world.until('all copies have caught up', () => world.settled('the status', isWell(world)))
+  await world.until('all replicas have caught up', () => world.settled('the status', isWell(world)))
 })

@@ -23,9 +23,9 @@ export async function runStory<
     return story
   } catch (error) {
     if (trace !== undefined) throw error
-    // What clients and operators are told is indented, and only shown when this seed runs alone.
-    const told = lines.filter((line) => !/^\S+ {2}/.test(line))
-    throw new Error(told.slice(0, LINES_MAX).join('\n'), { cause: error })
+    // Replies to clients and operators are indented, and are shown only when this seed runs alone.
+    const events = lines.filter((line) => !/^\S+ {2}/.test(line))
+    throw new Error(events.slice(0, LINES_MAX).join('\n'), { cause: error })
   } finally {
     counts.actions += story.world.events
     for (const [what, count] of story.counts) counts.faults.set(what, (counts.faults.get(what) ?? 0) + count)

@@ -84,7 +84,7 @@ test('a backup holds no credentials, and is restored as a secure cluster without
   )
 })
 
-test('a node is removed from a secure cluster, and learns of it', async () => {
+test('a node that is removed from a secure cluster learns of its removal', async () => {
   const { world, done } = await secureCluster(4)
   const [leaving, other] = world.nodes
   for (let count = 0; count < 100 && !leaving.isExcluded; count++) {

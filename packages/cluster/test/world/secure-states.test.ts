@@ -46,7 +46,7 @@ async function cluster(flags: Partial<FilledNodeOptions>, count = 3) {
   return { world, lines, secret, nodes: world.nodes, ...helpers }
 }
 
-test('a cluster that is founded with a secret is secure, also on a node that joins with --allow-plain', async () => {
+test('a cluster that is founded with a secret is secure, even on a node that joins with --allow-plain', async () => {
   const { world, nodes, serves, askPlain, status, requireRefusedStart } = await cluster(TLS_ONLY, 2)
   await serves(world.add(false, { flags: { ...BOTH } }))
   expect(await askPlain(nodes[2])).toMatch(/^ERR UNAUTHENTICATED/)
@@ -65,7 +65,7 @@ test('a node without a secret shows as exposed, and keeps the cluster from being
   await expect(secure(nodes[0])).rejects.toThrow(/INVALID_ARGUMENT.*there is no secret on node 3/)
 })
 
-test('a cluster is not secured while its nodes have no line of the secret in common', async () => {
+test('a cluster is not secured while its nodes have no secret in common', async () => {
   const { world, nodes, secret, secure } = await cluster(BOTH)
   const other = world.makeSecret()
   nodes[0].files.set(SECRET_FILE, `${secret}\n${other}`)
@@ -96,12 +96,12 @@ test('a node that was down when the cluster was secured gives a plain client no 
   expect(await askPlain(nodes[2])).toMatch(/^ERR UNAUTHENTICATED/)
 })
 
-test('a node that restarts without its secret while the cluster is being secured either prevents that or never serves', async () => {
+test('a node that restarts without its secret during the secure command either makes the command fail or never serves', async () => {
   const outcomes = new Set<string>()
   for (const delayMs of [-20, -5, 0, 5, 20, 2000]) {
     const { world, nodes, stop, start, secure } = await cluster(BOTH)
     await stop(nodes[2])
-    // With a negative delay, the command comes first.
+    // With a negative delay, the `secure` command comes first.
     world.clock.after(Math.max(-delayMs, 0), () => start(nodes[2], NONE))
     await world.pass(Math.max(delayMs, 0))
     const outcome = await secure(nodes[0]).then(
@@ -115,7 +115,7 @@ test('a node that restarts without its secret while the cluster is being secured
   expect(outcomes).toEqual(new Set(['secured', 'INVALID_ARGUMENT']))
 })
 
-test('a cluster goes back to no secret, and a new node is not misled by its history', async () => {
+test('a cluster can drop its secret, and a new node is not misled by the old metadata', async () => {
   const { world, nodes, serves, restart, askPlain, secure } = await cluster(BOTH)
   // The last snapshot says that the cluster is secure, so each later start replays that.
   world.ways.entriesMax = 1
@@ -147,7 +147,7 @@ test('a node that missed the undo learns of it from a follower that still has th
   expect(await askPlain(nodes[2])).toBe('OK')
 })
 
-test('a node that missed the undo is told the way back after the secret is gone, and any new secret serves for it', async () => {
+test('a node that missed the undo logs how to recover after the secret is gone, and any new secret works for that', async () => {
   const { world, lines, nodes, stop, start, serves, restart, askPlain, secure } = await cluster(BOTH)
   await secure(nodes[0])
   await stop(nodes[2])
@@ -179,7 +179,7 @@ test('the last node that drops --allow-plain secures the cluster, but a restart 
   await requireRefusedStart(nodes[0])
 })
 
-test('a secret file that is missing or malformed keeps the old lines and is reported once, and a new line shows in the status', async () => {
+test('a missing or malformed secret file is reported once while the old secrets stay in use, and a new secret shows in the status', async () => {
   const { world, lines, nodes, secret, status } = await cluster(TLS_ONLY, 1)
   const [node] = nodes
   const keyIds = async () => (await status(node)).nodes[0].security?.keyIds
@@ -198,7 +198,7 @@ test('a secret file that is missing or malformed keeps the old lines and is repo
   expect(await keyIds()).toEqual([next, secret].map((line) => keyIdOf(caKeyOf(line))))
 })
 
-test('a revocation waits for a data thread of its node, but not for one that hangs', async () => {
+test("a revocation waits for the node's data threads, but times out if one hangs", async () => {
   const { world, nodes, secret, done } = await cluster({ ...TLS_ONLY, threads: 2 }, 1)
   const admin = world.at(nodes[0])
   const client = new Client(world, nodes[0])

@@ -10,17 +10,17 @@ import type { Program } from './program.js'
 import { newToken } from './tokens.js'
 import { SECRET_FILE, type World, type WorldNode } from './world.js'
 
-const LOOK_MS = 250
-/** What an outage explains. */
-const PASSING = ['NOT_CONNECTED', 'ASK_TIMEOUT', 'NO_QUORUM', 'UNKNOWN_OUTCOME', 'CLOSED']
+const POLL_MS = 250
+/** Error codes that an outage can cause. */
+const TRANSIENT = ['NOT_CONNECTED', 'ASK_TIMEOUT', 'NO_QUORUM', 'UNKNOWN_OUTCOME', 'CLOSED']
 
-/** Does what the manual says, and repeats a command that an outage has made fail. Any other failure is a fault. */
+/** An operator who follows the manual, and retries commands that fail because of an outage. Any other error fails the story. */
 export class SecuringOperator {
-  /** Every secret and token that it has made. */
+  /** All secrets and tokens created so far. */
   readonly confidential: string[] = []
   readonly #world: World
   readonly #program: Program
-  /** Whether it waits until all replicas have caught up before it restarts a node. */
+  /** Whether to wait for all replicas to catch up before restarting a node. */
   readonly #isCareful: boolean
 
   constructor(world: World, isCareful: boolean) {
@@ -33,27 +33,27 @@ export class SecuringOperator {
     return pause(this.#program.machine, this.#world.random() * msMax)
   }
 
-  async until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
+  async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     const world = this.#world
     world.say(`OPERATOR: waits until ${what}`)
-    while (!(await isSo())) {
-      // Its log says to name another member.
+    while (!(await condition())) {
+      // The node's log advises the operator to join through another member.
       for (const node of world.nodes.filter(({ isMisled }) => isMisled && world.serving.length > 0)) {
         world.kill(node, false)
         world.start(node)
       }
-      await pause(this.#program.machine, LOOK_MS)
+      await pause(this.#program.machine, POLL_MS)
     }
   }
 
-  /** At any node. `codes`: further errors after which it tries again. */
+  /** Runs a command on a random node. `codes` lists additional errors to retry. */
   async command<Result>(
     what: string,
     call: (cluster: ReturnType<World['at']>) => Promise<Result>,
     ...codes: string[]
   ): Promise<Result> {
     const world = this.#world
-    for (; ; await pause(this.#program.machine, LOOK_MS)) {
+    for (; ; await pause(this.#program.machine, POLL_MS)) {
       const node = oneOf(world.random, world.serving)
       if (node === undefined) continue
       try {
@@ -62,16 +62,16 @@ export class SecuringOperator {
         return result
       } catch (error) {
         world.say(`OPERATOR: ${what} fails at node ${node.id}: ${(error as Error).message}`)
-        if (![...PASSING, ...codes].includes(systemErrorCode(error))) throw error
+        if (![...TRANSIENT, ...codes].includes(systemErrorCode(error))) throw error
       }
     }
   }
 
-  /** Until `status` says that of all nodes, also of those that are still joining. */
-  untilAll(what: string, isSo: (node: ClusterStatus['nodes'][number]) => boolean): Promise<void> {
+  /** Waits until the status of every node satisfies the predicate, including nodes that are still joining. */
+  untilAll(what: string, condition: (node: ClusterStatus['nodes'][number]) => boolean): Promise<void> {
     return this.until(what, async () => {
       const { nodes } = await this.command('status', (cluster) => cluster.status())
-      return nodes.length === this.#world.nodes.length && nodes.every(isSo)
+      return nodes.length === this.#world.nodes.length && nodes.every(condition)
     })
   }
 
@@ -87,7 +87,7 @@ export class SecuringOperator {
     return token
   }
 
-  /** Host by host. Nodes that join later get the new file. */
+  /** Writes the secret file on one host at a time. Nodes that join later get the new file. */
   async writeSecrets(secrets: readonly string[]): Promise<void> {
     const world = this.#world
     world.files.set(SECRET_FILE, `${secrets.join('\n')}\n`)
@@ -103,16 +103,16 @@ export class SecuringOperator {
     return this.untilAll('all nodes have read the file', ({ security }) => String(security?.keyIds) === keyIds)
   }
 
-  /** Node by node. Nodes that join later get these flags. */
+  /** Restarts one node at a time. Nodes that join later get these flags. */
   async restartAll(flags: Partial<FilledNodeOptions>): Promise<void> {
     Object.assign(this.#world.flags, flags)
     for (const node of this.#shuffledNodes()) await this.restart(node, flags)
   }
 
-  /** Resolves when the node serves again, or `hasEnded`. */
+  /** Resolves when the node serves again, or when `hasEnded` returns true. */
   async restart(node: WorldNode, flags: Partial<FilledNodeOptions>, hasEnded = (): boolean => false): Promise<void> {
     const world = this.#world
-    if (this.#isCareful && node.node !== undefined) await this.until('all is well', () => isWell(world))
+    if (this.#isCareful && node.node !== undefined) await this.until('the cluster is healthy', () => isWell(world))
     const { program } = node
     world.say(`OPERATOR: restarts node ${node.id} with ${JSON.stringify(flags)}`)
     Object.assign(node.flags, flags)

@@ -18,23 +18,23 @@ const TOKEN_FILE = '/etc/walrus/token'
 const TEXT_RIGHTS = { produce: ['*'], consume: ['trips', 'ord*'], group: ['__get'] }
 const PROGRAM_RIGHTS = { admin: ['jobs'], group: ['work*'] }
 const DENIAL = /^ERR (UNAUTHENTICATED|FORBIDDEN|UNTRUSTED_NODE)/
-/** Without faults, the longest time without an acknowledgement. A failover would take longer. */
+/** The longest allowed gap between acknowledgements in a story without faults. A failover would exceed it. */
 const GAP_MS_MAX = 1500
 const PUT_EVERY_MS = 250
-/** One seed in so many has no faults. */
+/** One seed in this many has no faults. */
 const FAULTLESS_EVERY = 4
 
-/** Members and their disks stay, so that every exclusion is a fault, and no address passes to another node. */
+/** Members, disks and addresses are not replaced, so any exclusion is a bug. */
 const LEFT_OUT = /removed|drained|address|--join|flipped bit|loses (a topic|its votes|its disk)|cannot be$/
 const SECURING_EVENTS: WorldEvent[] = [
   ...EVENTS.filter(([name]) => !LEFT_OUT.test(name)),
-  ['has a slow line to another', 1, slowLine],
+  ['has a slow link to another', 1, slowLink],
 ]
 
-function slowLine({ world: { net, random }, node, other }: Scene): () => void {
-  const way = `${other.host}>${node.host}`
-  net.slow.set(way, 1 + random() * 20)
-  return () => void net.slow.delete(way)
+function slowLink({ world: { net, random }, node, other }: Scene): () => void {
+  const link = `${other.host}>${node.host}`
+  net.slow.set(link, 1 + random() * 20)
+  return () => void net.slow.delete(link)
 }
 
 /** A `WorldStory` in which an operator secures the cluster, revokes tokens and changes the secret. */
@@ -69,12 +69,12 @@ export class SecuringStory {
 }
 
 /**
- * The operator's steps, and the clients that they concern. Beside the checks of `WorldStory`, `Programs` and `StaleCallers`:
+ * The operator's steps, and the affected clients. In addition to the checks of `WorldStory`, `Programs` and `StaleCallers`:
  *
- * - a text client is denied only with credentials that are being withdrawn, and a program never;
- * - without faults, records are acknowledged all the time;
- * - no node is excluded, whatever a plain peer tells it, and a secured node does not start without its secret;
- * - no secret or token is sent without TLS, or is in an event, in an error or on a node's disk.
+ * - A text client is denied only if its credentials are being withdrawn, and a native client is never denied.
+ * - Without faults, records are acknowledged continuously.
+ * - No message from a plain peer can exclude a node, and a secured node does not start without its secret.
+ * - No secret or token is sent without TLS, or appears in an event, in an error or on a node's disk.
  */
 class Securing implements Load {
   isBusy = true
@@ -132,7 +132,7 @@ class Securing implements Load {
     await this.#programs?.redeploy({ tokenFile: TOKEN_FILE })
   }
 
-  /** That share of the text clients reconnects with the token. The others are still at work when their access ends. */
+  /** Reconnects this fraction of the text clients with the token. The others are still active when their access ends. */
   #useTextToken(token: string | undefined, share: number): void {
     this.#textToken = token
     for (const client of this.#clients) {
@@ -156,7 +156,7 @@ class Securing implements Load {
     const plain = await this.#staleCallers('a plain caller', {})
     this.#withdrawn.add(undefined)
     const members = [...world.serving]
-    // It is refused while a member is not known to have the secret.
+    // The command is refused until every member is known to have the secret.
     const { unconfirmed } = await operator.command('secure', (cluster) => cluster.secure(true), 'INVALID_ARGUMENT')
     for (const { id } of members) if (!unconfirmed.includes(id)) plain.confirmed(id)
     world.count('(secured)')
@@ -166,13 +166,13 @@ class Securing implements Load {
       for (const { flags } of [world, ...world.nodes]) flags.allowPlain = world.random() < 0.7
       return
     }
-    // A repeated command that still waits at a frozen node would follow the next one.
+    // Otherwise a retry that is still queued at a frozen node could run after the next command.
     await operator.untilAll('all nodes are secured', ({ security }) => security?.isSecured === true)
     plain.stop()
     this.#stale.delete(plain)
   }
 
-  /** The way back, in some stories as far as a node without a secret. */
+  /** Undoes `secure`, in some stories up to restarting a node without a secret, and then secures the cluster again. */
   async #undoAndSecure(): Promise<void> {
     const world = this.#world
     const operator = this.#operator
@@ -214,12 +214,12 @@ class Securing implements Load {
       await operator.command(`token revoke ${name} --older`, (cluster) => cluster.revokeToken(name, true))
     await operator.pause(2000)
     this.#useTextToken(this.#textToken, 1)
-    // A repeated command that still waits at a frozen node would revoke the next tokens.
+    // Otherwise a retry that is still queued at a frozen node could revoke the next tokens.
     await operator.until('the token is refused everywhere', () => leaked.isAppliedEverywhere)
     this.#world.count('(revoked)')
   }
 
-  /** Programs keep running, and read their file when their connections end. */
+  /** Native clients keep running, and reread their token file when their connections close. */
   async #renewTokens(): Promise<void> {
     this.#withdrawn.add(this.#textToken)
     this.#useTextToken(await this.#operator.createToken(this.#secret, 'text', {}, true), 0.5)
@@ -253,12 +253,12 @@ class Securing implements Load {
     const node = oneOf(this.#world.random, this.#world.nodes)
     await operator.untilAll('all nodes are secured', ({ security }) => security?.isSecured === true)
     await operator.restart(node, { secretFile: undefined, allowPlain: false }, () => /secret/.test(node.ending))
-    if (node.node !== undefined) throw new Error(`node ${node.id} was secured, and serves without its secret`)
+    if (node.node !== undefined) throw new Error(`node ${node.id} was secured, but serves without its secret`)
     await operator.restart(node, { secretFile: SECRET_FILE })
     this.#world.count('(started without the secret)')
   }
 
-  /** A peer without the secret tells each node that it has no part in the cluster. */
+  /** A peer without the secret tells each node that it was removed from the cluster. */
   #retireByPlainPeer(): void {
     const refusal: RefusalMessage = { refused: 'a plain peer says so', isFinal: true }
     const program = this.#world.program()
@@ -273,7 +273,7 @@ class Securing implements Load {
 
   #checkAnswer(answer: string | undefined, { token }: Client): void {
     if (!DENIAL.test(answer ?? '')) return
-    if (!this.#withdrawn.has(token)) throw new Error(`a client with valid credentials is told ${answer}`)
+    if (!this.#withdrawn.has(token)) throw new Error(`a client with valid credentials was refused: ${answer}`)
     this.#world.count('(text requests denied)')
   }
 
@@ -290,7 +290,7 @@ class Securing implements Load {
     client.leave()
   }
 
-  /** The random part is enough. */
+  /** Fails the story if `content` contains the random part of any secret or token. */
   requireHidden(content: Buffer | string, where: string): void {
     if (this.#operator.confidential.some((each) => content.includes(each.slice(each.lastIndexOf('.') + 1))))
       this.#world.fail(new Error(`a secret or a token is in ${where}`))
@@ -311,7 +311,7 @@ class Securing implements Load {
     for (const callers of stale) callers.stop()
     await this.#programs?.check()
     for (const { id, disk, isExcluded, isLost, ending } of world.nodes) {
-      if (isExcluded || isLost) throw new Error(`node ${id} has lost its part in the cluster: ${ending}`)
+      if (isExcluded || isLost) throw new Error(`node ${id} is no longer a member of the cluster: ${ending}`)
       for (const [path, bytes] of disk.calmly(() => filesOf(disk, '/data'))) this.requireHidden(bytes, path)
     }
   }

@@ -3,11 +3,11 @@ import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { runStory } from './run-story.js'
 import { SecuringStory } from './securing-story.js'
 
-/** So many seeds reach all of these. */
+/** A run of this many seeds must cover all `STEPS`. */
 const SEEDS_FOR_ALL = 40
 const STEPS = ['(undone)', '(revoked)', '(secret changed)', '(text requests denied)', 'stale callers at thread ports']
 
-test('a running cluster is secured, revokes tokens and changes its secret, whatever fails', {
+test('a running cluster is secured, revokes tokens and rotates its secret under random faults', {
   timeout: 0,
 }, async () => {
   const { failed, counts } = await runSeeds(

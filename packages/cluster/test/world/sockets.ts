@@ -5,25 +5,25 @@ import type { Address } from '#cluster/net/wire/messages.js'
 import type { Random } from '../../../core/test/support/random.js'
 import type { Owner, VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
-/** What a system takes of a program before the other side has it. */
+/** The size of the kernel's send buffer. */
 const SEND_BUFFER_BYTES = 64 * 1024
-/** The beginning of a message between nodes, which says whom it is for. */
+/** The length of the prefix that names the recipient of a message between nodes. */
 const ADDRESS_BYTES = 20
-/** What a slow line delivers at a time. */
+/** How much a slow link delivers at a time. */
 const PACKET_BYTES = 1448
 export const RAFT_PORT = 6000
-/** Where a listener asks for any free port, it gets one from here on: an even one for nodes, and an odd one for clients. */
+/** Ephemeral ports start here: even ones for nodes, and odd ones for clients. */
 const THREAD_PORT_MIN = 30_000
-/** Before what has not arrived is sent again; each time twice as long. */
-const AGAIN_MS_MIN = 200
-const AGAIN_MS_MAX = 120_000
-/** After so long a system asks whether a silent host is still there, unless it is told a time; and so long it goes on asking. */
+/** The first retransmission delay, which doubles with each attempt. */
+const RETRANSMIT_MS_MIN = 200
+const RETRANSMIT_MS_MAX = 120_000
+/** The default idle time before TCP keep-alive probes start, and how long the probes last. */
 const KEEP_ALIVE_MS = 7_200_000
 const PROBING_MS = 10_000
 
 interface Piece {
   what: Buffer | 'end' | 'reset'
-  /** When it arrives, where the way is free. */
+  /** The arrival time, unless the link is cut. */
   atMs: number
   onSent: (() => void) | undefined
 }
@@ -35,34 +35,35 @@ interface Listener {
 }
 
 /**
- * Connections as TCP has them: what is written arrives in order, however late, or the connection ends. While the way is cut, the sender
- * tries again more and more rarely. Between nodes, whole messages may be lost or come twice, because nodes say that this does no harm; but
- * for those by which the two greet each other. Host 7 is at `10.0.0.7`, and has the name `host-7`, whose first address nobody can use.
+ * Simulates TCP: written bytes arrive in order, however late, or the connection ends. While a link is cut, the sender retransmits with
+ * backoff. Whole messages between nodes may be lost or duplicated, except for greetings, because the protocol must tolerate that.
+ *
+ * Host 7 has the address `10.0.0.7` and the name `host-7`, whose first resolved address is unusable.
  */
 export class SimulatedNet {
-  /** Ways by which nothing comes, as `from>to`. */
+  /** Links that deliver nothing, as `from>to`. */
   readonly cut = new Set<string>()
   /** Hosts without power. */
   readonly dark = new Set<number>()
-  /** Hosts behind a firewall: their own connections work, and those of other nodes to them do not. */
+  /** Hosts behind a firewall that allows outgoing connections, but blocks incoming ones from other nodes. */
   readonly walled = new Set<number>()
-  /** Hosts whose firewall lets only the main ports through: it refuses connections to the threads' ports, or drops their packets. */
+  /** Hosts whose firewall allows only the main ports. It refuses connections to thread ports, or drops their packets. */
   readonly closedThreadPorts = new Map<number, 'refuses' | 'drops'>()
-  /** How many pieces have arrived at threads' ports from nodes and from clients, and how often a firewall stopped one. */
+  /** How many chunks have reached thread ports from nodes and from clients, and how often a firewall blocked one. */
   readonly atThreadPorts = { fromNodes: 0, fromClients: 0, stopped: 0 }
   delayMsMax = 5
-  /** Of each connection. */
+  /** Bandwidth per connection. */
   bytesPerMs = Number.POSITIVE_INFINITY
-  /** Ways that deliver packet by packet, as `from>to`, with the bytes per millisecond of each connection. */
+  /** Links that deliver packet by packet, as `from>to`, with each connection's bytes per millisecond. */
   readonly slow = new Map<string, number>()
   lossRate = 0
   repeatRate = 0
   lateRate = 0
   lateMsMax = 2000
-  /** How many pieces have arrived. */
+  /** How many chunks have arrived. */
   pieces = 0
   isStirred = false
-  /** Sees what is written without TLS. */
+  /** Called with all bytes that are written without TLS. */
   onPlain: ((bytes: Buffer) => void) | undefined
   readonly clock: VirtualClock
   readonly random: Random
@@ -93,12 +94,12 @@ export class SimulatedNet {
     return this.random() * (isLate ? this.lateMsMax : this.delayMsMax)
   }
 
-  /** `node:net` as one program has it. */
+  /** One process's view of `node:net`. */
   of(owner: Owner): NodeMachine['net'] {
     const connect = ({ host, port }: Address): Socket => {
       const socket = new SimulatedSocket(this, owner)
       this.#sockets.add(socket)
-      this.#connect(socket, `${host}:${port}`, AGAIN_MS_MIN)
+      this.#connect(socket, `${host}:${port}`, RETRANSMIT_MS_MIN)
       return socket as unknown as Socket
     }
     const createServer = (...args: unknown[]): Server =>
@@ -111,7 +112,7 @@ export class SimulatedNet {
     return { connect, createServer } as unknown as NodeMachine['net']
   }
 
-  #connect(socket: SimulatedSocket, address: string, againMs: number): void {
+  #connect(socket: SimulatedSocket, address: string, retransmitMs: number): void {
     const { owner } = socket
     const [, name, number, port] = /^(10\.0\.0\.|host-)(\d+):(\d+)$/.exec(address) ?? []
     const to = Number(number)
@@ -128,7 +129,9 @@ export class SimulatedNet {
         this.isCut(to, owner.host) ||
         (isBetweenNodes && this.walled.has(to))
       ) {
-        this.clock.afterFor(owner, againMs, () => this.#connect(socket, address, Math.min(2 * againMs, AGAIN_MS_MAX)))
+        this.clock.afterFor(owner, retransmitMs, () =>
+          this.#connect(socket, address, Math.min(2 * retransmitMs, RETRANSMIT_MS_MAX)),
+        )
         return
       }
       const listener = this.#listeners.get(`10.0.0.${to}:${port}`)
@@ -151,7 +154,7 @@ export class SimulatedNet {
     })
   }
 
-  /** Connections of a host break, as when a router forgets them; `sparesClients`: only those between nodes. */
+  /** Resets a host's connections, as when a router forgets them. With `sparesClients`, resets only those between nodes. */
   reset(host: number, sparesClients = false): void {
     for (const socket of this.#sockets) {
       if (socket.owner.host !== host || socket.connecting || (sparesClients && socket.dialledNode === 0)) continue
@@ -164,7 +167,7 @@ export class SimulatedNet {
     this.#sockets.delete(socket)
   }
 
-  /** A program has ended: its system closes its connections. Without power, nobody does. */
+  /** Called when a process ends. The kernel resets its connections, unless the host has lost power. */
   end(owner: Owner, hasPower: boolean): void {
     for (const [address, listener] of this.#listeners) if (listener.owner === owner) this.#listeners.delete(address)
     for (const socket of this.#sockets) {
@@ -176,7 +179,7 @@ export class SimulatedNet {
   }
 }
 
-/** Without a stack, which would take longer than all else that happens to a connection. */
+/** Has no stack, because capturing one would dominate the cost of a simulated connection. */
 const systemError = (code: string): Error => ({ name: 'Error', message: code, code }) as Error
 
 class SimulatedServer {
@@ -218,23 +221,23 @@ class SimulatedServer {
   }
 }
 
-/** A real stream, so that it does what `net.Socket` does with ends, errors and what is written too early. */
+/** Extends a real stream, so that ends, errors and early writes behave as in `net.Socket`. */
 export class SimulatedSocket extends Duplex {
   connecting = true
-  /** The host that was dialled, where the connection is between nodes; else 0. */
+  /** The dialled host if the connection is between nodes, otherwise 0. */
   dialledNode = 0
-  /** The same where the connection is to a data thread's port. */
+  /** The dialled host if the connection is to a data thread's port, otherwise 0. */
   dialledThreadAt = 0
   /** Whether a TLS handshake has succeeded at this end. */
   isEncrypted = false
   readonly owner: Owner
   readonly #net: SimulatedNet
   #other: SimulatedSocket | undefined
-  /** What was written, and has not arrived. */
-  #way: Piece[] = []
-  #wayBytes = 0
+  /** Chunks in flight. */
+  #inFlight: Piece[] = []
+  #inFlightBytes = 0
   #isMoving = false
-  #againMs = AGAIN_MS_MIN
+  #retransmitMs = RETRANSMIT_MS_MIN
   #writes = 0
   #head: Buffer | undefined
   #early: (() => void) | undefined
@@ -260,7 +263,7 @@ export class SimulatedSocket extends Duplex {
     return this.#other && `10.0.0.${this.#other.owner.host}`
   }
 
-  /** The stream has something to tell in its next ticks. */
+  /** Signals that the stream will emit events in the next ticks. */
   stir(): void {
     this.#net.isStirred = true
   }
@@ -275,7 +278,7 @@ export class SimulatedSocket extends Duplex {
     }
   }
 
-  /** Whether the program at the other end has ended, which this end may not know. */
+  /** Whether the process at the other end has exited, which this end may not have noticed. */
   get isOrphan(): boolean {
     return this.#other?.owner.isOver ?? false
   }
@@ -289,7 +292,7 @@ export class SimulatedSocket extends Duplex {
     return this
   }
 
-  /** Its host is gone without a word. The other end finds that out only if its system asks. */
+  /** Called when the host disappears silently. The other end notices only through keep-alive probes. */
   vanish(): void {
     const other = this.#other
     if (other === undefined || other.#keepAliveMs === undefined) return
@@ -306,7 +309,7 @@ export class SimulatedSocket extends Duplex {
   }
 
   sendReset(): void {
-    this.#way = []
+    this.#inFlight = []
     this.#put('reset')
   }
 
@@ -318,19 +321,19 @@ export class SimulatedSocket extends Duplex {
       return
     }
     if (!this.isEncrypted) this.#net.onPlain?.(piece)
-    // A message between nodes may be written in two pieces, and has one fate.
+    // A message between nodes may be written in two chunks, which are lost or duplicated together.
     const chunk = Buffer.concat(this.#head === undefined ? [piece] : [this.#head, piece])
     this.#head = this.dialledNode !== 0 && chunk.length < 4 + chunk.readUInt32LE(0) ? chunk : undefined
     if (this.#head !== undefined) return onSent()
     const { random, lossRate, repeatRate } = this.#net
     const isSafe = this.dialledNode === 0 || this.#writes++ < 1
     const times = isSafe ? 1 : random() < lossRate ? 0 : random() < repeatRate ? 2 : 1
-    const hasRoom = this.#wayBytes < SEND_BUFFER_BYTES
+    const hasRoom = this.#inFlightBytes < SEND_BUFFER_BYTES
     if (hasRoom || times === 0) process.nextTick(onSent)
     for (let time = 0; time < times; time++) {
       this.#put(chunk, hasRoom || time > 0 ? undefined : onSent)
     }
-    // Copies and peers also say that no order does harm.
+    // Replication and Raft must also tolerate reordering.
     if (times === 2 && /copy|raft|^.{8}\xc1/s.test(chunk.toString('latin1', 0, ADDRESS_BYTES)))
       this.#net.clock.after(random() * this.#net.lateMsMax, () => this.writable && this.#put(chunk))
   }
@@ -359,19 +362,20 @@ export class SimulatedSocket extends Duplex {
 
   #putPiece(what: Piece['what'], bytesPerMs: number, onSent?: () => void): void {
     const { clock } = this.#net
-    const atMs = Math.max(this.#way.at(-1)?.atMs ?? 0, clock.nowMs() + this.#net.delayMs()) + what.length / bytesPerMs
-    this.#way.push({ what, atMs, onSent })
-    this.#wayBytes += what.length
+    const atMs =
+      Math.max(this.#inFlight.at(-1)?.atMs ?? 0, clock.nowMs() + this.#net.delayMs()) + what.length / bytesPerMs
+    this.#inFlight.push({ what, atMs, onSent })
+    this.#inFlightBytes += what.length
     if (!this.#isMoving) this.#move(atMs - clock.nowMs())
   }
 
-  /** The system sends, whether the program lives or not. */
+  /** The kernel keeps sending even after the process has exited. */
   #move(ms: number): void {
     this.#isMoving = true
     const { clock } = this.#net
     clock.after(ms, () => {
       this.#isMoving = false
-      if (this.#way.length === 0) return
+      if (this.#inFlight.length === 0) return
       const isDropped = this.dialledThreadAt !== 0 && this.#net.closedThreadPorts.get(this.dialledThreadAt) === 'drops'
       if (isDropped) this.#net.atThreadPorts.stopped++
       if (
@@ -379,25 +383,25 @@ export class SimulatedSocket extends Duplex {
         this.#net.isCut(this.owner.host, this.#other!.owner.host) ||
         this.#net.walled.has(this.dialledNode)
       ) {
-        this.#move(this.#againMs)
-        this.#againMs = Math.min(2 * this.#againMs, AGAIN_MS_MAX)
+        this.#move(this.#retransmitMs)
+        this.#retransmitMs = Math.min(2 * this.#retransmitMs, RETRANSMIT_MS_MAX)
         return
       }
-      this.#againMs = AGAIN_MS_MIN
-      this.#arrive(this.#way.shift()!)
-      if (this.#way.length > 0) this.#move(this.#way[0].atMs - clock.nowMs())
+      this.#retransmitMs = RETRANSMIT_MS_MIN
+      this.#arrive(this.#inFlight.shift()!)
+      if (this.#inFlight.length > 0) this.#move(this.#inFlight[0].atMs - clock.nowMs())
     })
   }
 
   #arrive({ what, onSent }: Piece): void {
     const { clock } = this.#net
     const other = this.#other!
-    this.#wayBytes -= what.length
+    this.#inFlightBytes -= what.length
     this.#net.pieces++
     if (this.dialledThreadAt === other.owner.host)
       this.#net.atThreadPorts[this.dialledNode === 0 ? 'fromClients' : 'fromNodes']++
     if (onSent !== undefined) clock.afterFor(this.owner, 0, onSent)
-    // Nobody knows the connection any more.
+    // The other process has exited, so its kernel replies with a reset.
     if (other.owner.isOver && what !== 'reset') other.sendReset()
     else clock.afterFor(other.owner, 0, () => other.arrive(what))
   }

@@ -9,19 +9,19 @@ import { RAFT_PORT } from './sockets.js'
 import { CLIENT_PORT, type World, type WorldNode } from './world.js'
 
 const ROUND_MS = 1000
-/** A connection that leaves so many calls unanswered is replaced. */
+/** A connection with this many unanswered calls is replaced. */
 const UNANSWERED_MAX = 5
 
 interface Line {
   connection: RawConnection
-  /** By call: whether the node had withdrawn the access when it was sent. */
+  /** By call id: whether the node had already withdrawn the access when the call was sent. */
   open: Map<number, boolean>
 }
 
 /**
  * Callers that keep reading a partition at every port of every node, with access that an operator is about to withdraw. They ignore
- * refusals. A node has *applied* the withdrawal once it has refused one of them, or has confirmed it to the operator. From then on it
- * must not answer a new call, on an old or a new connection, in this life or a later one.
+ * refusals. A node has *applied* the withdrawal once it has refused a caller or confirmed it to the operator. From then on it must not
+ * answer a new call on any connection, even after a restart.
  */
 export class StaleCallers {
   readonly #world: World
@@ -37,7 +37,7 @@ export class StaleCallers {
   #calls = 0
   #isWithdrawn = false
 
-  /** Without a token or a secret they speak no TLS. */
+  /** Without a token or a secret, the callers do not use TLS. */
   constructor(world: World, what: string, access: { token?: string; secret?: string }, partition: string) {
     this.#world = world
     this.#program = world.program()
@@ -47,7 +47,7 @@ export class StaleCallers {
     this.#run().catch((error: Error) => world.fail(error))
   }
 
-  /** To be called before the operator's first attempt. */
+  /** Call before the operator's first attempt. */
   withdraw(): void {
     this.#isWithdrawn = true
   }

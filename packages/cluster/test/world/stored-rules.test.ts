@@ -35,26 +35,29 @@ async function startCluster(count = 1) {
   return { ...cluster, node, metadata, done, codeOf, calls, client, open, ask }
 }
 
-test.each(['marked', 'unmarked'])('the %s topics of entities refuse what would destroy their state', async (age) => {
-  const { open, codeOf, calls, client, ask } = await startCluster()
-  const places = []
-  for (const [owner, suffix] of Object.entries(KIND)) {
-    const mark = age === 'marked' ? { owner: owner as keyof typeof KIND } : {}
-    places.push(await open(`stock${suffix}`, { codec: 'msgpack', ...mark }))
-  }
-  for (const place of places) {
-    const { topic } = place
-    const isStates = topic === 'stock.states'
-    expect(await codeOf(calls.openTopic(topic, { retention: { ms: 1 } }))).toBe(REFUSED)
-    expect(await codeOf(calls.openTopic(topic, { cleanup: 'compact' }))).toBe(isStates ? 'done' : REFUSED)
-    expect(await ask(`PUT ${topic} 1`)).toEqual([ERR])
-    expect(await codeOf(client.trim(place, 0))).toBe(REFUSED)
-    expect(await codeOf(client.trim(place, 0, true))).toBe(isStates ? REFUSED : 'done')
-    // The entities of an earlier version trim by this call.
-    const isRefused = isStates || (topic === 'stock' && age === 'marked')
-    expect(await codeOf(calls.trim(`${topic}/0`, 0))).toBe(isRefused ? REFUSED : 'done')
-  }
-})
+test.each(['marked', 'unmarked'])(
+  'the %s topics of entities refuse operations that would destroy their state',
+  async (age) => {
+    const { open, codeOf, calls, client, ask } = await startCluster()
+    const places = []
+    for (const [owner, suffix] of Object.entries(KIND)) {
+      const mark = age === 'marked' ? { owner: owner as keyof typeof KIND } : {}
+      places.push(await open(`stock${suffix}`, { codec: 'msgpack', ...mark }))
+    }
+    for (const place of places) {
+      const { topic } = place
+      const isStates = topic === 'stock.states'
+      expect(await codeOf(calls.openTopic(topic, { retention: { ms: 1 } }))).toBe(REFUSED)
+      expect(await codeOf(calls.openTopic(topic, { cleanup: 'compact' }))).toBe(isStates ? 'done' : REFUSED)
+      expect(await ask(`PUT ${topic} 1`)).toEqual([ERR])
+      expect(await codeOf(client.trim(place, 0))).toBe(REFUSED)
+      expect(await codeOf(client.trim(place, 0, true))).toBe(isStates ? REFUSED : 'done')
+      // Entities of an earlier version trim with this call.
+      const isRefused = isStates || (topic === 'stock' && age === 'marked')
+      expect(await codeOf(calls.trim(`${topic}/0`, 0))).toBe(isRefused ? REFUSED : 'done')
+    }
+  },
+)
 
 test('an unmarked journal is recognized by its records, and may be trimmed up to its snapshot', async () => {
   const { open, done, codeOf, calls, client } = await startCluster()
@@ -87,7 +90,7 @@ test('a PUT is refused if the readers of its topic could not decode it', async (
   expect(await ask('GET orders', 'GET orders')).toEqual(['OK "hello"', 'EMPTY'])
 })
 
-test('both protocols refuse names that some node could not store', async () => {
+test('both protocols refuse topic names that a node could not store', async () => {
   const { ask, codeOf, calls } = await startCluster()
   for (const name of ['watermarks', 'LOCK', 'lock', 'stats.json', 'node.json', 'raft', 'Trips', '__Cursors']) {
     expect(await ask(`REGISTER ${name}`), name).toEqual([ERR])
@@ -95,14 +98,14 @@ test('both protocols refuse names that some node could not store', async () => {
   }
 })
 
-test('of two names that differ only in case, two nodes create only one at the same time', async () => {
+test('when two nodes concurrently create names that differ only in case, only one succeeds', async () => {
   const { world, done } = await startCluster(3)
   const opened = ['cars', 'Cars'].map((name, index) => world.nodes[index].node!.parts.text.register(name))
   const results = await done(Promise.allSettled(opened))
   expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected'])
 })
 
-test('a topic that an earlier version registered under a bad name fails no list and no node, and can be deleted', async () => {
+test('a topic with an invalid name from an earlier version breaks neither listings nor nodes, and can be deleted', async () => {
   const { world, node, metadata, done, calls, client, ask, requireNew } = await startCluster()
   const lease = metadata.registers.get('lease/trips/0/1')!.value
   const set = ['watermarks', 'node.json', 'Trips'].flatMap((name): Change['set'] => [
@@ -127,7 +130,7 @@ test('a topic that an earlier version registered under a bad name fails no list 
   await requireNew()
 })
 
-test('a node passes over unknown settings, and keeps none', async () => {
+test('a node ignores unknown topic settings, and does not store them', async () => {
   const { done, calls } = await startCluster()
   const first = await done(calls.openTopic('first', { codec: 'json' }))
   const second = await done(calls.openTopic('second', { ...first, createdMs: 5, retension: {} } as TopicRequest))
@@ -135,7 +138,7 @@ test('a node passes over unknown settings, and keeps none', async () => {
   expect(second.createdMs).toBeGreaterThanOrEqual(first.createdMs)
 })
 
-test('the topic of the cursors takes no settings and no trim', async () => {
+test('the cursor topic refuses new settings and trims', async () => {
   const { codeOf, calls } = await startCluster()
   expect(await codeOf(calls.openTopic('__cursors', CURSOR_TOPIC_REQUEST))).toBe('done')
   for (const request of [{ retention: { ms: 1 } }, { cleanup: 'compact' }, { durability: 'os' }] as const)
@@ -144,7 +147,7 @@ test('the topic of the cursors takes no settings and no trim', async () => {
   expect(await codeOf(calls.trimAs('__cursors/0', 1000, 'owner'))).toBe(REFUSED)
 })
 
-test('a record above the limit is refused, with its key counted, and one at the limit is taken', () => {
+test('the record size limit includes the key, and a record at the limit is accepted', () => {
   const value = new Uint8Array(RECORD_BYTES_MAX)
   const origin = { producerId: producerIdOf('a'), producerEpoch: 1, sequenceFirst: 0, timestampMs: 0 }
   const small = { value: Uint8Array.of(1) }

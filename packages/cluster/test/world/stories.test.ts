@@ -7,7 +7,7 @@ import { Client, newLedger, Traffic } from './clients.js'
 import { joinedCluster } from './quiet-cluster.js'
 import { World, type WorldNode } from './world.js'
 
-/** Nodes that serve clients, who read and write. */
+/** A cluster with active readers and writers. */
 async function clusterOf(count: number, seed = 1): Promise<{ world: World }> {
   const world = new World(seed)
   while (world.nodes.length < count) world.add()
@@ -19,7 +19,7 @@ async function clusterOf(count: number, seed = 1): Promise<{ world: World }> {
   return { world }
 }
 
-test('a node ends at once when it is removed, also while it waits for a commit', async () => {
+test('a removed node exits at once, even while it waits for a commit', async () => {
   const { world } = await clusterOf(3)
   const { topics } = await world.settled('the status', world.at(world.nodes[0]).status())
   const { holder } = topics.find(({ name }) => name === '__cursors')!.partitions[0]
@@ -33,12 +33,12 @@ test('a node ends at once when it is removed, also while it waits for a commit',
 
 const quietClusterOf = (count: number, entriesMax = 1000) => joinedCluster(count, { entriesMax })
 
-test('entries of a connection keep their order where its node hears of their topic between two of them', async () => {
+test("a connection's entries stay in order if its node learns of their topic between two of them", async () => {
   const { world, ask } = await quietClusterOf(3)
   const [first, , late] = world.nodes
   late.isHanging = true
   await ask(first, 'REGISTER orders')
-  // It has the new topic on its way to the disk, and its question to the leader gets no answer.
+  // The node is still syncing the new topic's metadata, and its query to the Raft leader gets no reply.
   world.net.cut.add(`${late.host}>${first.host}`)
   const client = new Client(world, late)
   const one = client.ask('PUT orders one')
@@ -52,8 +52,8 @@ test('entries of a connection keep their order where its node hears of their top
   expect(await ask(first, 'GET orders', 'GET orders')).toEqual(['OK one', 'OK two'])
 })
 
-test('two nodes that are removed at the same moment leave no topic without its copies', async () => {
-  // Without another topic, whose holder the operators would have to ask.
+test('concurrent removals of two nodes leave no topic without replicas', async () => {
+  // Use no other topic, because the removals would have to consult its leader.
   const world = new World(1)
   const [leader, holder, copy, last] = [1, 2, 3, 4].map(() => world.add())
   const ask = (node: WorldNode, request: string) => world.settled(request, new Client(world, node).ask(request))
@@ -62,7 +62,7 @@ test('two nodes that are removed at the same moment leave no topic without its c
   await ask(holder, 'REGISTER orders')
   await ask(holder, 'PUT orders one')
   await world.pass(500)
-  // One operator's node has looked at the copies, and asks the leader late.
+  // One removal has checked the replicas, but reaches the Raft leader late.
   const { remove } = RaftVoters.prototype
   const asking = vi.spyOn(RaftVoters.prototype, 'remove').mockImplementationOnce(async function (
     this: RaftVoters,
@@ -74,7 +74,7 @@ test('two nodes that are removed at the same moment leave no topic without its c
   onTestFinished(() => asking.mockRestore())
   const late = world.at(last).remove(holder.id)
   await world.pass(100)
-  // The holder does not hear of it, and goes on with the same copies.
+  // The partition leader misses the other removal, and continues with the same replicas.
   holder.isHanging = true
   const early = world.at(leader).remove(copy.id)
   await world.pass(1500)
@@ -83,31 +83,31 @@ test('two nodes that are removed at the same moment leave no topic without its c
   expect(await ask(last, 'PUT orders two')).toBe('OK')
 })
 
-test('a node that cannot write the metadata loses its leases, also those in which it has nothing to write', async () => {
+test('a node that cannot write the metadata loses its leases, even on idle partitions', async () => {
   const { world, ask, holderOf } = await quietClusterOf(3)
   await world.pass(2000)
-  const keeper = await holderOf('__cursors')
-  const other = world.nodes[keeper.id % 3]
+  const coordinator = await holderOf('__cursors')
+  const other = world.nodes[coordinator.id % 3]
   await ask(other, 'REGISTER orders', 'PUT orders one')
-  keeper.isHanging = true
+  coordinator.isHanging = true
   await ask(other, 'REGISTER prices')
   expect(await ask(other, 'GET orders')).toEqual(['OK one'])
 })
 
-test('a node that forgot --join learns it also where the member that it is told of is silent at first', async () => {
+test('a node that first started without --join rejoins even if the given member is unresponsive at first', async () => {
   const { world } = await quietClusterOf(1)
   const [member] = world.nodes
   const astray = world.add(true)
-  await world.until('it serves alone', () => astray.node !== undefined)
+  await world.until('the node serves alone', () => astray.node !== undefined)
   world.pause(member)
   world.kill(astray, false)
   world.start(astray)
   await world.pass(3000)
   world.goOn(member)
-  await world.until('it has begun anew, and joined', () => world.serving.length === 2)
+  await world.until('the node has started over and joined', () => world.serving.length === 2)
 })
 
-test('an entry is not stored later, where its node was cut off and its client has hung up', async () => {
+test('an entry sent to a node that was cut off is not stored after its client has disconnected', async () => {
   const { world, requireWell, ask, holderOf } = await quietClusterOf(3)
   const node = await holderOf('trips')
   const others = world.nodes.filter((other) => other !== node)
@@ -118,21 +118,21 @@ test('an entry is not stored later, where its node was cut off and its client ha
   await world.pass(12_000)
   world.net.cut.clear()
   await requireWell()
-  // The other nodes may hear it before it has counted them again.
+  // The other nodes may see it as up before it has detected the majority again.
   await world.until('it knows of the majority', () => node.node!.obstacle === undefined)
   expect(await ask(node, 'PUT trips next', 'GET trips')).toEqual(['OK', 'OK next'])
 })
 
-test('nodes talk again within seconds after the network was away for minutes', async () => {
+test('nodes reconnect within seconds after a network outage of minutes', async () => {
   const { world } = await quietClusterOf(2)
   const [one, other] = world.nodes
   world.net.cut.add(`${one.host}>${other.host}`).add(`${other.host}>${one.host}`)
   await world.pass(120_000)
   world.net.cut.clear()
-  await world.until('all is well', () => world.settled('the status', isWell(world)), 15_000)
+  await world.until('the cluster is healthy', () => world.settled('the status', isWell(world)), 15_000)
 })
 
-test('a holder goes on when both other copies have lost the files of its topic', async () => {
+test("a leader continues when both followers have lost the topic's files", async () => {
   const { world, requireNew, requireWell, holderOf } = await quietClusterOf(3)
   const holder = await holderOf('trips')
   for (const node of world.nodes.filter((other) => other !== holder)) {
@@ -145,9 +145,9 @@ test('a holder goes on when both other copies have lost the files of its topic',
   await requireWell()
 })
 
-test('where a disk is put back as it was, the last copy of acknowledged records names them and keeps them', async () => {
+test('after a disk is rolled back, the last replica with the acknowledged records reports and preserves them', async () => {
   const { world, lines, ask, holderOf, requireWell } = await quietClusterOf(3)
-  // This breaks them.
+  // Rolling a disk back violates the rules.
   world.rules = undefined
   const last = await holderOf('trips')
   const [old, absent] = world.nodes.filter((node) => node !== last)
@@ -166,14 +166,14 @@ test('where a disk is put back as it was, the last copy of acknowledged records 
   expect(last.disk.list(`/data/node-${last.id}/trips/0`).join()).toContain('.log.damaged-')
 })
 
-test('no entry goes to two clients where the keeper of the cursors waits long for the other nodes', async () => {
+test("no entry is delivered twice when the coordinator's commit is very slow", async () => {
   const { world, ask, holderOf } = await quietClusterOf(3)
-  // Until nodes that have just joined hear each other, they may take each other's leases.
+  // Until new nodes are connected to each other, they may take each other's leases.
   await world.pass(2000)
-  const keeper = await holderOf('__cursors')
-  const others = world.nodes.filter((node) => node !== keeper)
-  expect(await ask(keeper, 'PUT trips one', 'PUT trips two', 'PUT trips three', 'GET trips')).toContain('OK one')
-  // The move is written, and waits for the others' disks longer than the keeper waits for it.
+  const coordinator = await holderOf('__cursors')
+  const others = world.nodes.filter((node) => node !== coordinator)
+  expect(await ask(coordinator, 'PUT trips one', 'PUT trips two', 'PUT trips three', 'GET trips')).toContain('OK one')
+  // The cursor is written, but the followers' syncs outlast the coordinator's timeout.
   for (const node of others) node.slowMs = 13_000
   const client = new Client(world, others[0])
   client.insist()
@@ -181,12 +181,12 @@ test('no entry goes to two clients where the keeper of the cursors waits long fo
   await world.pass(500)
   world.pause(others[0])
   await world.pass(11_000)
-  const second = new Client(world, keeper).ask('GET trips')
+  const second = new Client(world, coordinator).ask('GET trips')
   await world.pass(500)
   for (const node of others) node.slowMs = 0
   await world.settled('one is answered', second)
-  // The next keeper tells the first client's node what it finds in the log.
-  await world.settled('the keeper has ended', world.stop(keeper))
+  // The next coordinator answers the first client's node from the cursor log.
+  await world.settled('the coordinator has stopped', world.stop(coordinator))
   world.goOn(others[0])
   expect((await world.settled('both are answered', Promise.all([first, second]))).sort()).toEqual([
     'OK three',
@@ -194,7 +194,7 @@ test('no entry goes to two clients where the keeper of the cursors waits long fo
   ])
 })
 
-test('an entry is not acknowledged early where its node gets a snapshot of the metadata meanwhile', async () => {
+test('an entry is not acknowledged early when its node installs a metadata snapshot meanwhile', async () => {
   const { world, ask, holderOf } = await quietClusterOf(3, 2)
   await world.pass(2000)
   const holder = await holderOf('trips')
@@ -218,14 +218,14 @@ test('an entry is not acknowledged early where its node gets a snapshot of the m
   expect(isAnswered).toBe(false)
 })
 
-test('the only node takes new topics though it is drained', async () => {
+test('the only node accepts new topics even when it is drained', async () => {
   const { world, ask } = await quietClusterOf(1)
   const [node] = world.nodes
   await world.settled('it is drained', world.at(node).drain(node.id))
   expect(await ask(node, 'REGISTER orders', 'PUT orders one')).toEqual(['OK', 'OK'])
 })
 
-test('a copy that finds a flipped bit as it is read is fetched anew, though nothing is written', async () => {
+test('a replica that detects corruption during a read is refilled, even without new writes', async () => {
   const { world, holderOf } = await quietClusterOf(3)
   const node = world.nodes[(await holderOf('trips')).id % 3]
   await world.pass(3000)
@@ -233,11 +233,11 @@ test('a copy that finds a flipped bit as it is read is fetched anew, though noth
   file.write(Buffer.from('damage'), 0, 6, 100)
   world.rules!.harmed.add(node.id)
   const read = () => world.settled('it is read', node.node!.parts.reads.methods.read('trips/0', 0))
-  await world.until('it gives the entry again', async () => (await read()) !== null, 10_000)
+  await world.until('the replica returns the entry again', async () => (await read()) !== null, 10_000)
   expect(node.disk.list(`/data/node-${node.id}/trips/0`).join()).toContain('.log.damaged-')
 })
 
-test('a node that moves is found by one whose disk is full just then', async () => {
+test('a node with a full disk still finds a peer that has changed its address', async () => {
   const { world, requireWell } = await quietClusterOf(2)
   const [full, moving] = world.nodes
   full.disk.bytesFree = 0
@@ -251,10 +251,10 @@ test('a node that moves is found by one whose disk is full just then', async () 
 })
 
 test.each(['restarted', 'drained'])(
-  'a node with a slow disk has all records on it before it takes a lease: %s',
+  'a node with a slow disk syncs all records before it takes a lease: %s',
   async (what) => {
     const { world, ask, holderOf } = await quietClusterOf(3)
-    // Not the leader of the metadata, whose restart would take longer than the disk.
+    // Avoid the Raft leader, whose restart would outlast the slow sync.
     await ask(world.nodes[1], 'REGISTER orders', 'PUT orders first')
     await world.pass(500)
     const holder = await holderOf('orders')
@@ -265,7 +265,7 @@ test.each(['restarted', 'drained'])(
       world.kill(holder, false)
       world.start(holder)
     } else {
-      // No other node is to have the lease, which ends because it is full.
+      // Drain the others, so that the same node takes the next lease when this one is full.
       for (const { id } of others) await world.settled('it is drained', world.at(holder).drain(id))
       holder.slowMs = 2500
       const client = new Client(world, holder)
@@ -276,7 +276,7 @@ test.each(['restarted', 'drained'])(
   },
 )
 
-test('an entry is given out also where the first read of it fails', async () => {
+test('an entry is delivered even if the first read of it fails', async () => {
   const { world, ask } = await quietClusterOf(1)
   const [node] = world.nodes
   await ask(node, 'PUT trips one')
@@ -286,59 +286,59 @@ test('an entry is given out also where the first read of it fails', async () => 
   expect(node.disk.counts.get('read error')).toBe(1)
 })
 
-test('an entry is not acknowledged by the answer to one that its node sent before a restart', async () => {
+test('an entry is not acknowledged by the reply to an entry that its node sent before a restart', async () => {
   const { world, ask, holderOf } = await quietClusterOf(3)
   await world.pass(2000)
   const holder = await holderOf('trips')
-  // Not the first node, which leads the metadata: an election may outlast the slow sync.
+  // Avoid the first node, which is the Raft leader: an election may outlast the slow sync.
   const node = world.nodes.findLast((other) => other !== holder)!
   holder.slowMs = 2500
   void new Client(world, node).ask('PUT trips early')
   await world.pass(50)
   world.kill(node, false)
   world.start(node)
-  await world.until('it serves', () => node.node !== undefined, 2000)
+  await world.until('the node serves', () => node.node !== undefined, 2000)
   expect(await ask(node, 'PUT trips late')).toEqual(['OK'])
   expect(world.rules!.offsetOf('trips/0', 'late')).toBe(2)
 })
 
-test('a node that ends while the cursor moves for a client says that the outcome is unknown', async () => {
+test("a node that closes during a GET's cursor commit reports an unknown outcome", async () => {
   const { world, ask, holderOf } = await quietClusterOf(3)
   await world.pass(2000)
-  const keeper = await holderOf('__cursors')
-  const node = world.nodes[keeper.id % 3]
+  const coordinator = await holderOf('__cursors')
+  const node = world.nodes[coordinator.id % 3]
   await ask(node, 'PUT trips one')
-  keeper.slowMs = 2500
+  coordinator.slowMs = 2500
   const got = node.node!.parts.text.get('trips', new AbortController().signal)
   await world.pass(100)
   node.node!.parts.text.close()
-  await expect(world.settled('it is answered', got)).rejects.toMatchObject({ code: 'UNKNOWN_OUTCOME' })
+  await expect(world.settled('the request is answered', got)).rejects.toMatchObject({ code: 'UNKNOWN_OUTCOME' })
 })
 
-test('a node that has not heard of its entry gets it from the next keeper, after the log of cursors was shortened', async () => {
+test('a node that missed the reply to a GET receives it from the next coordinator, even after the cursor log was trimmed', async () => {
   const { world, ask, holderOf } = await quietClusterOf(3, 2)
   await world.pass(2000)
-  const keeper = await holderOf('__cursors')
-  const node = world.nodes[keeper.id % 3]
+  const coordinator = await holderOf('__cursors')
+  const node = world.nodes[coordinator.id % 3]
   await ask(node, 'REGISTER orders', ...Array.from({ length: 30 }, (_, index) => `PUT orders ${index}`), 'GET orders')
-  keeper.slowMs = 200
+  coordinator.slowMs = 200
   const client = new Client(world, node)
   client.insist()
   const answer = client.ask('GET orders')
   await world.pass(100)
   world.pause(node)
   world.net.reset(node.host, true)
-  keeper.slowMs = 0
-  for (let index = 2; index < 30; index++) expect(await ask(keeper, 'GET orders')).toEqual([`OK ${index}`])
-  await world.settled('the keeper has ended', world.stop(keeper))
-  world.start(keeper)
-  await world.until('it serves', () => keeper.node !== undefined)
+  coordinator.slowMs = 0
+  for (let index = 2; index < 30; index++) expect(await ask(coordinator, 'GET orders')).toEqual([`OK ${index}`])
+  await world.settled('the coordinator has stopped', world.stop(coordinator))
+  world.start(coordinator)
+  await world.until('the node serves', () => coordinator.node !== undefined)
   world.goOn(node)
-  expect(await world.settled('it is answered', answer)).toBe('OK 1')
+  expect(await world.settled('the request is answered', answer)).toBe('OK 1')
 })
 
 test.each([0, 1])(
-  'a reader hears of damage in the only copy, which goes on taking records: thread %i',
+  'corruption in the only replica is reported to readers, and appends continue: thread %i',
   async (thread) => {
     const { world, lines, ask } = await joinedCluster(1, { threads: 2 })
     await world.moveAll('trips/0', thread)
@@ -353,7 +353,7 @@ test.each([0, 1])(
   },
 )
 
-test('a node gets no lease that was asked for before its removal, and is decided behind it', async () => {
+test("a lease that is proposed before its node's removal and decided after it is refused", async () => {
   onTestFinished(() => void vi.restoreAllMocks())
   const { world, requireNew, requireWell, statusAt } = await quietClusterOf(3)
   const [first, , last] = world.nodes
@@ -365,11 +365,11 @@ test('a node gets no lease that was asked for before its removal, and is decided
     decideLate = () => change.apply(this, given)
     return false
   })
-  // As a recovery does that goes on alone.
-  const wish = { number: lease + 1, holder: last.id, generation: 1, first: next!, copies: [last.id] }
-  void first.node!.parts.leases.propose('trips/0', wish)
+  // Propose a lease with a single replica, as a recovery may do.
+  const proposal = { number: lease + 1, holder: last.id, generation: 1, first: next!, copies: [last.id] }
+  void first.node!.parts.leases.propose('trips/0', proposal)
   await world.settled('it is removed', world.at(first).remove(last.id))
-  expect(await world.settled('the wish is decided', decideLate())).toBe(false)
+  expect(await world.settled('the proposal is decided', decideLate())).toBe(false)
   await requireWell()
   await requireNew(first)
 })

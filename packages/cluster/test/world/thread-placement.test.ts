@@ -11,7 +11,7 @@ import {
 
 const IDLE: ThreadLoad = { load: 0, costs: [] }
 
-/** Replicas `p0`, `p1` and so on, whose own calls are half of the thread's load. */
+/** A thread with replicas `p0`, `p1` and so on, whose calls make up half of its load. */
 function threadOf(load: number, shares: number[]): ThreadLoad {
   const total = shares.reduce((sum, share) => sum + share, 0)
   return { load, costs: shares.map((share, index) => [`p${index}`, (load * share) / total / 2]) }
@@ -30,7 +30,7 @@ test('a thread that is not busy keeps its replicas', () => {
   expect(planOf([threadOf(0.69, equal(8)), IDLE], { idleCores: 4 })).toEqual([])
 })
 
-test('short bursts move nothing', () => {
+test('short bursts of load move no replica', () => {
   const placement = new Placement()
   for (const load of [1, 0.1, 1, 0.1, 1])
     expect(
@@ -42,18 +42,18 @@ test('a busy thread spreads its large replicas evenly, in one step', () => {
   expect(countsOf(planOf([threadOf(0.8, equal(8)), IDLE, IDLE, IDLE]))).toEqual([0, 2, 2, 2])
 })
 
-test('a replica that is nearly all of the work stays, and the others leave', () => {
+test("a replica that causes nearly all of a thread's load stays, and the others move", () => {
   expect(planOf([threadOf(1, [1]), IDLE], { idleCores: 1 })).toEqual([])
-  // Most of this load is in the sockets, which would move along.
+  // Most of this load is socket work, which would move with the replica.
   expect(planOf([{ load: 1, costs: [['p0', 0.1]] }, IDLE], { idleCores: 1 })).toEqual([])
   expect(planOf([threadOf(1, [8, 2]), IDLE])).toEqual([{ partition: 'p1', to: 1 }])
 })
 
-test('nothing moves to a thread that is as busy, or that cannot be used', () => {
+test('no replica moves to a thread that is similarly busy or unusable', () => {
   expect(planOf([threadOf(0.9, equal(4)), { load: 0.7, costs: [] }, undefined])).toEqual([])
 })
 
-test('replicas move back to thread 0 when that is the idlest', () => {
+test('replicas move back to thread 0 when it is the least busy', () => {
   expect(planOf([IDLE, threadOf(1, equal(2)), { load: 0.3, costs: [] }])).toEqual([{ partition: 'p0', to: 0 }])
 })
 
@@ -64,7 +64,7 @@ test('replicas that share their syncs stay together unless a core is idle', () =
   expect(countsOf(planOf(threads, { idleCores: 1 }))).toEqual([0, 2, 0, 0])
 })
 
-test('a small replica does not become large by one slow round', () => {
+test('one slow round does not make a small replica count as large', () => {
   const placement = new Placement()
   for (const shares of [equal(40), [30, ...equal(39)], equal(40)]) {
     const threads = [threadOf(0.9, shares), IDLE]
@@ -83,7 +83,7 @@ test('a thread that is busy with other work keeps its idle replicas', () => {
   expect(planOf([{ load: 1, costs }, IDLE], { idleCores: 1 })).toEqual([])
 })
 
-test('a replica that has moved stays for a minute, and one that is pinned always', () => {
+test('a moved replica stays for a minute, and a pinned replica never moves', () => {
   const placement = new Placement()
   const threads = [threadOf(1, [3, 2]), IDLE]
   const mayMove = (partition: string): boolean => partition === 'p0'
@@ -92,7 +92,7 @@ test('a replica that has moved stays for a minute, and one that is pinned always
   expect(planOf(threads, { nowMs: STAY_MS, mayMove }, placement)).toEqual([{ partition: 'p0', to: 1 }])
 })
 
-test('an uneven result is corrected right after a move, and not later', () => {
+test('an uneven load is corrected only shortly after a move', () => {
   const threads = [threadOf(0.5, equal(4)), { load: 0.25, costs: [] }, { ...IDLE, isUnstarted: true }]
   const movesAt = (nowMs: number): Move[] => {
     const placement = new Placement()
@@ -102,7 +102,7 @@ test('an uneven result is corrected right after a move, and not later', () => {
   expect([movesAt(CORRECTION_MS - 1), movesAt(CORRECTION_MS)]).toEqual([[{ partition: 'p0', to: 1 }], []])
 })
 
-test('a cancelled move is tried again soon, but only once', () => {
+test('a cancelled move is retried soon, but only once', () => {
   const placement = new Placement()
   const given = { mayMove: (partition: string) => partition === 'p0' }
   const movesAt = (nowMs: number): number => planOf([threadOf(1, [3, 2]), IDLE], { ...given, nowMs }, placement).length
@@ -126,7 +126,7 @@ test.each([
   expect(check(1)).not.toThrow()
 })
 
-test('port ranges may touch, and may end at the last port', () => {
+test('port ranges may be adjacent, and may end at 65535', () => {
   const ports = { threads: 4, raftPort: 6000, clientPort: 6004, raftThreadPort: 6001, clientThreadPort: 65_533 }
   expect(() => checkThreadPorts(ports)).not.toThrow()
 })

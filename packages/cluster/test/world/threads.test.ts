@@ -15,7 +15,7 @@ import { quietCluster } from './quiet-cluster.js'
 import { addressOf, type WorldNode } from './world.js'
 import { WorldStory } from './world-story.js'
 
-// A node's further data threads: moves, ports, and threads that fail.
+// Tests of a node's extra data threads: replica moves, ports and thread failures.
 
 const JOBS = 'jobs/0'
 
@@ -26,7 +26,7 @@ async function scene(size = 3, ways: Partial<Ways> = {}, partitions = 1) {
   const client = new ConnectedProgram(settingOf(world, 30_000))
   onTestFinished(() => client.log.kill())
   onTestFinished(() => void vi.restoreAllMocks())
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   const topic = await done(client.open('jobs', { partitions }))
   const producer = topic.producer({ partition: 0 })
   const values: string[] = []
@@ -51,7 +51,7 @@ async function scene(size = 3, ways: Partial<Ways> = {}, partitions = 1) {
     (await statusAt(at)).topics.find(({ name }) => name === 'jobs')!.partitions[0]
   const threadOf = async (node: WorldNode): Promise<number | undefined> =>
     (await statusAt(node)).nodes[node.id - 1].threads!.find(({ partitions }) => partitions.includes(JOBS))?.thread
-  /** Every replica is in thread 1, and the client appends at the leader's thread's port. */
+  /** Moves every replica to thread 1, and checks that the client appends at the leader's thread port. */
   const spread = async (): Promise<WorldNode> => {
     await world.moveAll(JOBS, 1)
     await keepAdding(300)
@@ -130,7 +130,7 @@ test("nodes and clients use the threads' ports, and those appends count in the m
   await requireAllStored()
 })
 
-test('a node reads from a leader in a further thread, to whose port it replicates', async () => {
+test("a follower reads from a leader in a data thread while it replicates through that thread's port", async () => {
   const { world, done, keepAdding, holderOf } = await scene()
   const leader = await holderOf('jobs')
   await world.until('it moves', () => done(world.moveReplica(leader, JOBS, 1)))
@@ -159,7 +159,7 @@ test('a quiet node starts no thread, and a busy one spreads its replicas', async
 })
 
 test.each(['refuses', 'drops'] as const)(
-  'nothing moves to a port that no node reaches: the firewall %s',
+  'no replica moves to a thread whose port is unreachable: the firewall %s',
   async (way) => {
     const { world, done, linesWith } = await scene()
     const [node] = world.nodes
@@ -172,7 +172,7 @@ test.each(['refuses', 'drops'] as const)(
 )
 
 test.each(['refuses', 'drops'] as const)(
-  'the main ports take over when a firewall closes the others: it %s',
+  'the main ports take over when a firewall %s connections to thread ports',
   async (way) => {
     const { world, keepAdding, spread, requireAllStored } = await scene()
     await spread()
@@ -184,13 +184,13 @@ test.each(['refuses', 'drops'] as const)(
   },
 )
 
-test('with an advertised address, clients hear of no port that was not chosen', async () => {
+test('with an advertised address, clients are not routed to ephemeral thread ports', async () => {
   const { world, keepAdding, requireAllStored } = await scene(1)
   const [node] = world.nodes
   node.flags = { clientAdvertise: { host: addressOf(node.host), port: 8080 } }
   world.kill(node, false)
   world.start(node)
-  await world.until('it serves', () => node.node !== undefined)
+  await world.until('the node serves', () => node.node !== undefined)
   await world.moveAll(JOBS, 1)
   await keepAdding(1000, 100)
   await requireAllStored()
@@ -234,7 +234,7 @@ test('a reader that waits in a thread that dies gets no error', async () => {
   expect((await done(followed)).next).toBeGreaterThanOrEqual(next)
 })
 
-test('other nodes take the leases of a thread that hangs, and then it is ended', async () => {
+test('other nodes take over the leases of a hung thread, which is then terminated', async () => {
   const { world, add, done, spread, requireAllStored, threadOf, requireWell } = await scene()
   const leader = await spread()
   world.hangThread(leader.program!.threads[0])
@@ -246,7 +246,7 @@ test('other nodes take the leases of a thread that hangs, and then it is ended',
   await requireAllStored()
 })
 
-test('a thread falls silent without the beats of its main thread', async () => {
+test('a data thread stops replicating without heartbeats from its main thread', async () => {
   const { world, add, spread } = await scene()
   await spread()
   vi.spyOn(DataThreads.prototype, 'tick').mockReturnValue()
@@ -281,12 +281,12 @@ test("without a majority, a thread's port refuses appends before they are writte
   })
   const appended = client.destination.append(place, { batch, isFirst: true } as ProducedBatch)
   const answer = Promise.race([appended.catch((error: Error) => error.message), pause(client.program.machine, 3000)])
-  expect(await world.settled('it is refused', answer)).toContain('not a majority')
+  expect(await world.settled('the request is refused', answer)).toContain('not a majority')
   expect(world.net.atThreadPorts.fromClients).toBeGreaterThan(before)
   expect(submissions).not.toHaveBeenCalled()
 })
 
-test('a topic in a further thread is deleted, with its files', async () => {
+test('deleting a topic in a data thread removes its files', async () => {
   const { world, client, add, done, spread } = await scene()
   await spread()
   await done(client.destination.deleteTopic('jobs'))

@@ -8,7 +8,7 @@ import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'
 import { World, type WorldNode } from './world.js'
 import { BACKUP, STORE_URL, WorldStore } from './world-store.js'
 
-// The backup of a tiered node's folder, when its cluster is gone.
+// Tests of backing up a tiered node's folder after its cluster is gone.
 
 const unlocked = (fs: SimulatedDisk) => ({ fs, lock: () => ({ release() {} }), dateMs: () => 0 })
 
@@ -17,10 +17,10 @@ async function tiered(nodes: number, settings = {}) {
   onTestFailed(() => console.error(lines.join('\n')))
   const world = new World(1, (line) => lines.push(line))
   world.ways.leaseCheckMs = 3_600_000
-  // The metadata is in a snapshot and in later entries.
+  // Split the metadata between a snapshot and later entries.
   world.ways.entriesMax = 7
   const store = new WorldStore(world)
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   await world.grow(nodes)
   const client = new TierClient(world)
   await done(client.create(settings))
@@ -33,7 +33,7 @@ async function tiered(nodes: number, settings = {}) {
   return { world, store, client, done, stop }
 }
 
-test.each([1, 3])("the backup of one of %i nodes has the bucket's records, and can be repeated", async (nodes) => {
+test.each([1, 3])("the backup of one of %i nodes includes the bucket's records, and can be repeated", async (nodes) => {
   const { world, store, client, done, stop } = await tiered(nodes, { compression: 'lz4' })
   await done(client.cluster.trim(client.place, 14))
   await world.pass(2000)
@@ -59,7 +59,7 @@ test('an interrupted backup is not adopted, and resumes', async () => {
   expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 0, next: 61 })
 })
 
-test("an earlier release's copy of the files gets the bucket's records", async () => {
+test("a backup from an earlier release is completed with the bucket's records", async () => {
   const { world, store, client, stop } = await tiered(1)
   const node = await stop(world.nodes[0])
   node.disk.makeDirectory(BACKUP)
@@ -69,7 +69,7 @@ test("an earlier release's copy of the files gets the bucket's records", async (
   expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 0, next: 61 })
 })
 
-test('a node without a replica contributes what the bucket has, and says what is missing', async () => {
+test("the backup of a node without a replica has the bucket's records, and warns about the rest", async () => {
   const { world, store, client, done, stop } = await tiered(2, { copies: 1 })
   const { holder } = await done(world.nodes[0].node!.parts.reads.partitionStatus(TOPIC, 0))
   const node = await stop(world.nodes[2 - holder])
@@ -84,12 +84,12 @@ const LOSSES: Record<string, (scene: Scene) => unknown> = {
   'an object is missing': ({ store }) => store.bucket.objects.delete(store.objects()[0].key),
   'the prefix is empty': ({ store }) => store.bucket.objects.clear(),
   'the store is down': ({ store }) => Object.assign(store.bucket, { outage: 'transient' }),
-  'the folder raft is lost': ({ node }) => node.disk.removeTree('/data/node-1/raft'),
-  'a trim by hand has left a gap': ({ node }) =>
+  'the raft folder is lost': ({ node }) => node.disk.removeTree('/data/node-1/raft'),
+  'a manual trim has left a gap': ({ node }) =>
     trimStoppedNode(unlocked(node.disk), { directory: '/data/node-1', topic: TOPIC, before: 59 }),
 }
 
-test.each(Object.keys(LOSSES))('only a partial backup goes on, and its adoption warns, if %s', async (loss) => {
+test.each(Object.keys(LOSSES))('only a partial backup succeeds, and its adoption warns, if %s', async (loss) => {
   const scene = await tiered(1)
   const { world, store, client, stop } = scene
   const node = await stop(world.nodes[0])
@@ -117,7 +117,7 @@ test('wrong credentials stop a partial backup too', async () => {
   await expect(store.backUp(node, true)).rejects.toThrow('AWS_ variables')
 })
 
-test("a node's own folder is not adopted, also without its folder raft", async () => {
+test("a node's own folder is not adopted, even without its raft folder", async () => {
   const { world, stop } = await tiered(1)
   const { disk } = await stop(world.nodes[0])
   disk.removeTree('/data/node-1/raft')

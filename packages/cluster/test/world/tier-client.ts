@@ -17,20 +17,20 @@ import { batchOf, valuesOf } from '#cluster/replication/values.js'
 import { addressOf, CLIENT_PORT, type World, type WorldNode } from './world.js'
 
 export const TOPIC = 'orders'
-/** All but the last sealed segment leave the disks. */
+/** All sealed segments except the last are removed from the local disks. */
 export const TIERED = { codec: 'utf8', segmentEntries: 8, localRetention: { bytes: 0 } } as const
 const BATCH_RECORDS = 2
 
-/** Where the node's own files of the topic begin. */
+/** The first offset in the node's local files. */
 export const firstOnDisk = ({ id, disk }: WorldNode, partition = 0): number =>
   loadState(disk, `/data/node-${id}/${TOPIC}/${partition}`).offsetFirst
 
-/** A client with one topic and one named producer, which knows what it has written. */
+/** A client with one topic and one named producer. It records what it writes. */
 export class TierClient {
   readonly machine: NodeMachine
   readonly cluster: ClusterDestination
   place!: DistantPartition
-  /** By offset. Opening the producer's name takes offset 0. */
+  /** By offset. Registering the producer's name uses offset 0. */
   records: ({ value: string; timestampMs: number } | undefined)[] = []
   #producer!: { id: number; epoch: number }
   #sequence = 0
@@ -41,7 +41,7 @@ export class TierClient {
     this.cluster = new ClusterDestination(this.machine, addresses, 30_000)
   }
 
-  /** The same producer, which knows the first `count` offsets, as a client of a copy of the cluster. */
+  /** Returns a client for a copy of the cluster, with the same producer and the first `count` offsets. */
   in(world: World, count = this.records.length): TierClient {
     const client = Object.assign(new TierClient(world), { place: this.place, records: this.records.slice(0, count) })
     client.#producer = this.#producer
@@ -49,7 +49,7 @@ export class TierClient {
     return client
   }
 
-  /** Again until the cluster answers. */
+  /** Retries until the cluster answers. */
   async insist<Result>(ask: (cluster: ClusterDestination) => Promise<Result>): Promise<Result> {
     for (;;) {
       try {
@@ -70,7 +70,7 @@ export class TierClient {
     this.records = [undefined]
   }
 
-  /** Opens the producer's name again, and returns what the cluster knows of it. */
+  /** Reopens the named producer, and returns its epoch and last sequence. */
   async reopen(): Promise<{ epoch: number; lastSequence: number }> {
     const { epoch, lastSequences } = await this.insist((cluster) => cluster.openProducer('till', [this.place]))
     return { epoch, lastSequence: lastSequences[0] }
@@ -96,7 +96,7 @@ export class TierClient {
     }
   }
 
-  /** Reads once, without retrying after a failure of the store. Returns the offset after the records, which are the right ones. */
+  /** Reads once without retrying, and verifies the records. Returns the offset after them. */
   async readAt(offset: number, cluster = this.cluster): Promise<number> {
     const bytes = (await cluster.read(this.place, offset, 700, this.records.length))!
     const region = Region.allocate(bytes.length)
@@ -116,7 +116,7 @@ export class TierClient {
     return first + values.length
   }
 
-  /** Checks every record of the backup in that folder, and returns its offsets. */
+  /** Verifies every record of the backup in `directory`, and returns its offset range. */
   readBackup(fs: FileSystem, directory: string): { first: number; next: number } {
     const config = new TopicStore(fs, directory).get(TOPIC)
     const log = openPartition({ fs, dateMs: () => 0 }, `${directory}/${TOPIC}/0`, config, 0)
@@ -125,7 +125,7 @@ export class TierClient {
     return { first: log.first, next: log.next }
   }
 
-  /** Reads all records from where the partition begins, and returns that offset. */
+  /** Reads and verifies all records, and returns the partition's first offset. */
   async readAll(): Promise<number> {
     const { first } = await this.insist((cluster) => cluster.ends(this.place))
     for (let offset = first; offset < this.records.length; ) offset = await this.insist(() => this.readAt(offset))

@@ -5,14 +5,14 @@ import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'
 import { World } from './world.js'
 import { WorldStore } from './world-store.js'
 
-// Copies of a tiered cluster's directories, beside the original or in its place.
+// Tests of copies of a tiered cluster's directories, running beside the original or replacing it.
 
 const COPIED = 'because its nodes run on copied or moved directories'
 const SUPERSEDED = 'because another copy of this cluster has used the store since'
 
 /** One cluster, its client, and the keys that it has written or deleted. */
 function sideOf(world: World, store: WorldStore, client: TierClient) {
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   const changes: string[] = []
   store.bucket.onChange = (key) => void changes.push(key)
   const serves = () => world.until('all nodes serve', () => world.serving.length === world.nodes.length)
@@ -35,7 +35,7 @@ function sideOf(world: World, store: WorldStore, client: TierClient) {
     async offload(batches = 12): Promise<void> {
       await done(client.append(batches))
       const first = client.records.length - 20
-      await world.until('the disks have the tail', () => world.nodes.every((node) => firstOnDisk(node) >= first))
+      await world.until('the disks have only the tail', () => world.nodes.every((node) => firstOnDisk(node) >= first))
       await world.pass(2000)
     },
     async trim(before: number): Promise<void> {
@@ -68,23 +68,26 @@ async function tiered(nodes: number, settings = {}) {
   return { original, copyOf, logged }
 }
 
-test.each([1, 3])('a trial of %i copied nodes changes nothing while the original is stopped', async (nodes) => {
-  const { original, copyOf, logged } = await tiered(nodes)
-  const copy = await copyOf(original.stop())
-  await copy.done(copy.client.append(12))
-  expect(await copy.done(copy.client.readAll())).toBe(0)
-  await copy.trim(70)
-  expect(logged(COPIED)).toBe(true)
-  expect(copy.changes).toEqual([])
-  await original.start()
-  await original.offload()
-  expect(await original.done(original.client.readAll())).toBe(0)
-})
+test.each([1, 3])(
+  'a trial run of %i copied nodes leaves the bucket unchanged while the original is stopped',
+  async (nodes) => {
+    const { original, copyOf, logged } = await tiered(nodes)
+    const copy = await copyOf(original.stop())
+    await copy.done(copy.client.append(12))
+    expect(await copy.done(copy.client.readAll())).toBe(0)
+    await copy.trim(70)
+    expect(logged(COPIED)).toBe(true)
+    expect(copy.changes).toEqual([])
+    await original.start()
+    await original.offload()
+    expect(await original.done(original.client.readAll())).toBe(0)
+  },
+)
 
 test.each([
   ['a copy of the files', false, COPIED],
   ['a clone of the disks', true, SUPERSEDED],
-])('%s changes nothing beside the running original', async (_, areClones, reason) => {
+])('%s leaves the bucket unchanged while the original is running', async (_, areClones, reason) => {
   const { original, copyOf, logged } = await tiered(3)
   const backup = original.stop()
   await original.start()
@@ -124,7 +127,7 @@ test('disks that move one at a time need no takeover', async () => {
   expect(logged('neither uploads')).toBe(false)
 })
 
-test('a claim whose node dies before it has the answer is finished after the restart', async () => {
+test('a claim whose node dies before the store replies is completed after the restart', async () => {
   const { original, logged } = await tiered(1)
   const { world, store, changes } = original
   store.bucket.intercept = ({ method }) => (method === 'put' ? 'lost' : undefined)
@@ -162,7 +165,7 @@ test.each([1, 3])('a takeover fences the running original of %i nodes, and can b
   expect(objects.map(({ first }) => first)).toEqual([0, ...objects.slice(0, -1).map(({ next }) => next)])
 })
 
-test('an original that has not noticed a takeover deletes nothing of the new owner', async () => {
+test("an original that has not noticed a takeover deletes none of the new owner's objects", async () => {
   const { original, copyOf } = await tiered(1)
   const backup = original.stop()
   await original.start()
@@ -211,14 +214,14 @@ test('records that the restored replicas still have are uploaded again', async (
   expect(await copy.done(copy.client.readAll())).toBe(0)
 })
 
-test('a copy from an earlier release makes no first claim once the original has uploaded more', async () => {
+test('a cluster copied from an earlier release does not claim the store once the original has uploaded more', async () => {
   const lines: string[] = []
   const world = new World(1, (line) => lines.push(line))
   const store = new WorldStore(world)
   // An earlier release writes no claim, and its copy finds none.
   store.bucket.intercept = ({ key }) => (key.includes('owners/') ? 'failed' : undefined)
   await world.grow(1)
-  await world.settled('the topic is made', new TierClient(world).create())
+  await world.settled('the topic is created', new TierClient(world).create())
   await world.pass(3000)
   world.kill(world.nodes[0], false)
   store.bucket.objects.set(`shop/topics/${TOPIC}/0/0000000000000009.77.0123456789abcdef.0`, Uint8Array.of(1))
@@ -228,7 +231,7 @@ test('a copy from an earlier release makes no first claim once the original has 
   expect(store.bucket.keys('shop/owners/')).toEqual([])
 })
 
-test('a copy of a node that was down at the first claim makes no claim', async () => {
+test("a copied cluster does not claim the store, even if one node was down during the original's first claim", async () => {
   const world = new World(1)
   const store = new WorldStore(world)
   store.bucket.intercept = ({ key }) => (key.includes('owners/') ? 'failed' : undefined)
@@ -249,5 +252,5 @@ test('a cluster without a store refuses a takeover', async () => {
   const world = new World(1)
   await world.grow(1)
   const takeover = world.at(world.nodes[0]).takeOverStore(true)
-  await expect(world.settled('it is refused', takeover)).rejects.toThrow('nothing to take over')
+  await expect(world.settled('the request is refused', takeover)).rejects.toThrow('nothing to take over')
 })

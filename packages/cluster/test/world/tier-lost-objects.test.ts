@@ -5,12 +5,12 @@ import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'
 import { World } from './world.js'
 import { WorldStore } from './world-store.js'
 
-/** The bucket has most of 61 offsets, and the disks have all. */
+/** The bucket has most of the 61 offsets, and the disks have all of them. */
 async function uploaded() {
   const lines: string[] = []
   const world = new World(1, (line) => lines.push(line))
   const store = new WorldStore(world)
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   await world.grow(3)
   const client = new TierClient(world)
   await done(client.create({ localRetention: { bytes: 1e9 } }))
@@ -18,7 +18,7 @@ async function uploaded() {
   await world.pass(5000)
   const retain = (bytes: number) => done(client.cluster.openTopic(TOPIC, { localRetention: { bytes } }))
   const dropped = () =>
-    world.until('the disks have the tail', () => world.nodes.every((node) => firstOnDisk(node) >= 40))
+    world.until('the disks have only the tail', () => world.nodes.every((node) => firstOnDisk(node) >= 40))
   return { world, store, client, lines, done, retain, dropped }
 }
 
@@ -37,7 +37,7 @@ test.each([
 })
 
 test.each(['put back', 'trimmed'])(
-  'a page whose first records are dropped holds the others until it is %s',
+  'a missing index page whose first records are already dropped keeps the rest on disk until it is %s',
   async (how) => {
     const { world, store, client, lines, done, retain, dropped } = await uploaded()
     const page = store.objects().findLast(({ level, first }) => level === 2 && first < 16)!

@@ -12,7 +12,7 @@ const LOSSES: Record<string, (node: WorldNode) => void> = {
   'its folder is removed': ({ disk }) => {
     for (const name of [`${TOPIC}/0`, '.partitions']) disk.removeTree(`${FOLDER}/${name}`)
   },
-  'a repair cuts it': ({ disk }) => {
+  'a repair truncates it': ({ disk }) => {
     const name = disk
       .list(`${FOLDER}/${TOPIC}/0`)
       .filter((file) => file.endsWith('.log'))
@@ -30,7 +30,7 @@ async function shortened(loss: string, midway = async (_client: TierClient): Pro
   onTestFailed(() => console.error(lines.join('\n')))
   const world = new World(1, (line) => lines.push(line))
   const store = new WorldStore(world)
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   await world.grow(1)
   const [node] = world.nodes
   const client = new TierClient(world)
@@ -51,7 +51,7 @@ async function shortened(loss: string, midway = async (_client: TierClient): Pro
 test.each(Object.keys(LOSSES))('the only replica continues where the bucket ends, if %s', async (loss) => {
   const { world, node, client, storedEnd, done } = await shortened(loss)
   world.start(node)
-  await world.until('it serves', () => node.node !== undefined)
+  await world.until('the node serves', () => node.node !== undefined)
 
   const text = new Client(world, node)
   const written = Array.from({ length: 100 }, (_, count) => `new ${count} `.padEnd(100, 'x'))
@@ -64,7 +64,7 @@ test.each(Object.keys(LOSSES))('the only replica continues where the bucket ends
   expect(read).toEqual([...client.records.slice(1, storedEnd).map((record) => record!.value), ...written])
 })
 
-test.each(Object.keys(LOSSES))("the only replica waits for the bucket's producers, if %s", async (loss) => {
+test.each(Object.keys(LOSSES))('the only replica waits for the producer state in the bucket, if %s', async (loss) => {
   const { world, node, client, bucket, storedEnd, lines, done } = await shortened(loss)
   bucket.outage = 'transient'
   world.start(node)
@@ -80,22 +80,25 @@ test.each(Object.keys(LOSSES))("the only replica waits for the bucket's producer
   expect(await done(reopened)).toEqual({ epoch: 2, lastSequence: storedEnd - 2 })
 })
 
-test.each(Object.keys(LOSSES))('a producer without a name stores no batch of the bucket again, if %s', async (loss) => {
-  const origin = { producerId: UNNAMED_PRODUCER_ID_MIN + 7, producerEpoch: 0, sequenceFirst: 0, timestampMs: 1 }
-  const batch = batchOf([{ key: null, value: Buffer.from('once') }], origin)
-  const send = (client: TierClient) =>
-    client.insist((cluster) => cluster.append(client.place, { batch, isFirst: true }))
-  let offset = -1
-  const { world, node, client, store, done } = await shortened(loss, async (client) => {
-    offset = await send(client)
-    client.records.push({ value: 'once', timestampMs: 1 })
-  })
-  expect(store.objects().findLast(({ level }) => level === 0)!.first).toBeGreaterThan(offset)
-  world.start(node)
-  expect(await done(send(client))).toBe(offset)
-})
+test.each(Object.keys(LOSSES))(
+  'an unnamed producer does not duplicate a batch that is in the bucket, if %s',
+  async (loss) => {
+    const origin = { producerId: UNNAMED_PRODUCER_ID_MIN + 7, producerEpoch: 0, sequenceFirst: 0, timestampMs: 1 }
+    const batch = batchOf([{ key: null, value: Buffer.from('once') }], origin)
+    const send = (client: TierClient) =>
+      client.insist((cluster) => cluster.append(client.place, { batch, isFirst: true }))
+    let offset = -1
+    const { world, node, client, store, done } = await shortened(loss, async (client) => {
+      offset = await send(client)
+      client.records.push({ value: 'once', timestampMs: 1 })
+    })
+    expect(store.objects().findLast(({ level }) => level === 0)!.first).toBeGreaterThan(offset)
+    world.start(node)
+    expect(await done(send(client))).toBe(offset)
+  },
+)
 
-test('the only replica continues without a lost last object once a takeover has given its records up', async () => {
+test('the only replica continues without a lost last object once a takeover has accepted the loss', async () => {
   const { world, node, client, store, storedEnd, lines, done } = await shortened('its folder is removed')
   const { key, name } = store.objects().findLast(({ level }) => level === 0)!
   store.bucket.objects.delete(key)

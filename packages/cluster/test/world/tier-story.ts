@@ -24,13 +24,13 @@ const LATE_MS_MAX = 8000
 
 const faultsOf = (random: Random) => ({ ...randomFaults(random), lateMsMax: LATE_MS_MAX, timeoutMs: 5000 })
 
-const untilWell = (world: World): Promise<void> =>
+const untilHealthy = (world: World): Promise<void> =>
   world.until(
-    'all is well',
+    'the cluster is healthy',
     async () => world.serving.length === world.nodes.length && (await world.settled('the status', isWell(world))),
   )
 
-/** All nodes' disks at one moment, and what the story knew then. */
+/** All nodes' disks at one moment, and the story's state at that moment. */
 interface Snapshot {
   disks: SimulatedDisk[]
   client: TierClient
@@ -40,11 +40,12 @@ interface Snapshot {
 }
 
 /**
- * A client appends to a tiered topic, reads, seeks, trims, and deletes it, while nodes and the store fail. In the end it can read all that
- * it has not given up, the bucket has each of these offsets once and nothing else, and the disks have only the tail.
+ * A client appends to a tiered topic, reads, seeks, trims and deletes it, while nodes and the store fail. In the end it must be able to
+ * read every record that it has not discarded. The bucket must have each of those offsets once and nothing else, and the disks only the
+ * tail.
  *
- * Meanwhile the disks are copied, and the copies are started for trials, which must leave the bucket alone. The last copy then takes the
- * store over while the original runs, and the same must hold for it.
+ * Meanwhile the disks are copied, and the copies are started for trial runs, which must not change the bucket. The last copy then takes
+ * over the store while the original is running, and must satisfy the same checks.
  */
 export class TierStory {
   /** The cluster that owns the store. */
@@ -60,7 +61,7 @@ export class TierStory {
   constructor(seed: number, trace?: (line: string) => void) {
     const world = new World(seed, trace)
     this.world = world
-    // A client cannot follow where all nodes move.
+    // The client would lose the cluster if all nodes changed their addresses.
     world.move = () => {}
     world.ways.leaseEntriesMax = oneOf(world.random, [10, 1000])
     world.ways.entriesMax = oneOf(world.random, [5, 100_000])
@@ -84,21 +85,21 @@ export class TierStory {
     const size = oneOf(random, [1, 3, 3, 4])
     await world.grow(size)
     this.#client = new TierClient(world)
-    await world.settled('the topic is made', this.#client.create(oneOf(random, SETTINGS.slice(0, 2))))
+    await world.settled('the topic is created', this.#client.create(oneOf(random, SETTINGS.slice(0, 2))))
     bucket.faults = faultsOf(random)
-    const mends = new Set<() => void>()
+    const activeFaults = new Set<() => void>()
     for (let count = 0; count < 14; count++) {
-      if (random() < 0.4) this.#disturb(mends)
+      if (random() < 0.4) this.#disturb(activeFaults)
       if (world.ways.threads > 1 && random() < 0.3) moveReplicas(world, [this.#key], 1000)
       const [name, action] = oneOf(random, this.#actions)
       this.#count(`the client ${name}`)
       await world.settled('the client has its answer', action(), 120_000)
       await world.pass(random() * oneOf(random, [0, 1000, 3000]))
-      // Only a cluster that has made its first claim can be told from its copies.
+      // A cluster can be distinguished from its copies only after its first claim.
       if (random() < 0.1 && bucket.keys('shop/owners/').length > 0) this.#copyDisks()
       if (this.#snapshot !== undefined && random() < 0.08) await this.#tryCopy(this.#snapshot)
     }
-    for (const mend of mends) mend()
+    for (const endFault of activeFaults) endFault()
     bucket.heal()
     for (const node of world.nodes) start(world, node)
     await this.#finish()
@@ -108,11 +109,11 @@ export class TierStory {
 
   async #finish(): Promise<void> {
     const { world } = this
-    await untilWell(world)
+    await untilHealthy(world)
     await world.settled('the client appends', this.#client.append(12))
-    // Late requests arrive.
+    // Let delayed requests arrive.
     await world.pass(LATE_MS_MAX)
-    await this.#requireTidy()
+    await this.#requireClean()
     await world.settled('the client reads', this.#read())
   }
 
@@ -132,14 +133,14 @@ export class TierStory {
     }
   }
 
-  /** The copy gets every reason to upload and to delete. */
+  /** Starts a copy, and appends and trims in it, which would normally cause uploads and deletions. */
   async #tryCopy({ disks, client: original }: Snapshot): Promise<void> {
     this.#count('a copy is started for a trial')
     const { world, store } = this.#store.startCopy(disks)
     store.bucket.onChange = (key) => world.fail(new Error(`a copy has changed ${key}`))
     const client = original.in(world)
     const end = client.records.length
-    await untilWell(world)
+    await untilHealthy(world)
     await world.settled('the copy is written', client.append(6))
     await world.settled(
       'the copy is trimmed',
@@ -153,7 +154,7 @@ export class TierStory {
     const [original, originalStore, client] = [this.world, this.#store, this.#client]
     const { world, store } = originalStore.startCopy(snapshot.disks)
     const { random } = world
-    await untilWell(world)
+    await untilHealthy(world)
     for (const { bucket } of [store, originalStore]) bucket.faults = faultsOf(random)
     const passBoth = async (isOver: () => boolean): Promise<void> => {
       for (let steps = 0; !isOver(); steps++) {
@@ -180,7 +181,7 @@ export class TierStory {
       )
     insist()
     await passBoth(() => isOwner)
-    // What the original had begun before the takeover comes to its end. That may delete more of the objects that it has trimmed.
+    // Let the original finish the work that it began before the takeover, which may delete more trimmed objects.
     for (const { bucket } of [store, originalStore]) bucket.heal()
     const endMs = original.clock.nowMs() + 2 * LATE_MS_MAX
     await passBoth(() => original.clock.nowMs() >= endMs)
@@ -217,28 +218,29 @@ export class TierStory {
       world.nodes[0].node!.parts.reads.partitionStatus(TOPIC, 0),
     )
     const node = world.nodes[oneOf(world.random, copies) - 1]
-    await world.settled('it has stopped', world.stop(node))
+    await world.settled('the node has stopped', world.stop(node))
     await this.#store.backUp(node)
     const found = this.#client.readBackup(node.disk, BACKUP)
     if (found.first !== first || found.next !== this.#client.records.length)
       throw new Error(`the backup of node ${node.id} has offsets ${found.first} to ${found.next}`)
   }
 
-  #disturb(mends: Set<() => void>): void {
+  #disturb(activeFaults: Set<() => void>): void {
     const { world } = this
     const { random, nodes } = world
     const [name, , action] = chosen(random, [...FAULTS, this.#outage])
     const node = oneOf(random, nodes)
     let end: unknown
-    const mend = (): void => {
-      if (mends.delete(mend) && typeof end === 'function') end()
+    const endFault = (): void => {
+      if (activeFaults.delete(endFault) && typeof end === 'function') end()
     }
     world.clock.after(random() * 1000, () => {
       world.say(`EVENT: node ${node.id} ${name}`)
-      if (mends.has(mend)) end = action({ world, node, other: oneOf(random, nodes), topics: [], clients: [] })
+      if (activeFaults.has(endFault))
+        end = action({ world, node, other: oneOf(random, nodes), topics: [], clients: [] })
     })
-    mends.add(mend)
-    world.clock.after(1000 + random() * oneOf(random, [2000, 8000]), mend)
+    activeFaults.add(endFault)
+    world.clock.after(1000 + random() * oneOf(random, [2000, 8000]), endFault)
   }
 
   readonly #outage: WorldEvent = [
@@ -312,19 +314,19 @@ export class TierStory {
       throw new Error(`the partition begins at ${first}, and ${this.#trimmed} records were trimmed`)
   }
 
-  async #requireTidy(): Promise<void> {
+  async #requireClean(): Promise<void> {
     const { world } = this
-    let untidy: string | undefined
-    const isTidy = async (): Promise<boolean> => {
-      untidy = await this.#findUntidy()
-      return untidy === undefined
+    let garbage: string | undefined
+    const isClean = async (): Promise<boolean> => {
+      garbage = await this.#findGarbage()
+      return garbage === undefined
     }
-    await world.until('the bucket is tidy', isTidy).catch((cause) => {
-      throw new Error(`${cause.message}: ${untidy}`, { cause })
+    await world.until('the bucket has no garbage', isClean).catch((cause) => {
+      throw new Error(`${cause.message}: ${garbage}`, { cause })
     })
   }
 
-  async #findUntidy(): Promise<string | undefined> {
+  async #findGarbage(): Promise<string | undefined> {
     const { world } = this
     const end = this.#client.records.length
     const { first, copies } = await world.settled(
@@ -334,12 +336,12 @@ export class TierStory {
     if (first === null) return 'the partition has no leader'
     const objects = this.#store.objects()
     const stray = objects.find(({ partition }) => partition !== this.#key)
-    if (stray !== undefined) return `${stray.key} is of a deleted topic`
+    if (stray !== undefined) return `${stray.key} belongs to a deleted topic`
     let next: number | undefined
     for (const object of objects.filter(({ level }) => level === 0)) {
       if (object.next! <= first) return `${object.key} is trimmed`
       if (next === undefined ? object.first > first : object.first !== next)
-        return `${object.key} does not follow on ${next ?? first}`
+        return `${object.key} does not continue from ${next ?? first}`
       next = object.next
     }
     const listed = objects.flatMap(({ head }) => ('entries' in head ? (head.entries as { name: string }[]) : []))
@@ -350,6 +352,8 @@ export class TierStory {
     // A segment has up to 10 records. One is open, and the last sealed one stays.
     if ((next ?? first) < end - 10) return `the bucket ends at ${next}, and the log at ${end}`
     const fat = copies.find((id) => firstOnDisk(world.nodes[id - 1]) < end - 20)
-    return fat === undefined ? undefined : `node ${fat} has the records from ${firstOnDisk(world.nodes[fat - 1])} on`
+    return fat === undefined
+      ? undefined
+      : `node ${fat} still has local records from offset ${firstOnDisk(world.nodes[fat - 1])}`
   }
 }

@@ -21,7 +21,7 @@ function begin() {
   world.ways.leaseCheckMs = 3_600_000
   const store = new WorldStore(world)
   store.sweepMs = 3_600_000
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   const logged = (text: string) => world.until(`a node logs '${text}'`, () => lines.some((line) => line.includes(text)))
   const restart = async (node: WorldNode, flags: WorldNode['flags'] = {}): Promise<string> => {
     world.kill(node, false)
@@ -48,7 +48,9 @@ async function tiered(nodes: number, settings = {}, threads = 1) {
     const { holder, copies } = await status()
     return [holder, ...copies.filter((id) => id !== holder)].map((id) => world.nodes[id - 1])
   }
-  await world.until('the disks have the tail', async () => (await replicas()).every((node) => firstOnDisk(node) >= 40))
+  await world.until('the disks have only the tail', async () =>
+    (await replicas()).every((node) => firstOnDisk(node) >= 40),
+  )
   await world.pass(2000)
   return { ...scene, client, status, replicas }
 }
@@ -70,14 +72,14 @@ test('old offsets are served by every node, by the text protocol, and at the por
   const { bytes, storedBytes } = await done(client.cluster.sizeOf(client.place))
   expect(bytes).toBeGreaterThan(62 * 100)
   expect(storedBytes).toBeLessThan(bytes)
-  // Nothing is cached here, and the failure keeps its code on its way through the data thread.
+  // These offsets are not cached. The error must keep its code as it passes through the data thread.
   await done(client.append(20))
   await world.pass(4000)
   bucket.outage = 'transient'
   await expect(done(client.readAt(70))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
 })
 
-test('a new replica begins at the tail, and knows the producers when it leads', async () => {
+test('a new replica starts at the local tail, and knows the producers when it becomes the leader', async () => {
   const { world, client, done, replicas, bucket } = await tiered(2, { copies: 1 })
   const [old] = await replicas()
   const { get, put } = bucket.counts
@@ -89,11 +91,11 @@ test('a new replica begins at the tail, and knows the producers when it leads', 
   expect(await done(client.readAll())).toBe(0)
 })
 
-test('in an outage appends and hot reads continue, a node restarts, the lag shows, and all resumes', async () => {
+test('during a store outage, appends, hot reads and restarts work, metrics show the lag, and uploads resume afterwards', async () => {
   const { world, client, done, logged, restart, bucket } = await tiered(1)
   const [node] = world.nodes
   const metric = async (name: string): Promise<number> => {
-    // It also asks the real file system, for which no simulated time passes.
+    // `measure` also queries the real file system, which takes no simulated time.
     const [metrics] = await Promise.all([node.node!.measure(), world.pass(100)])
     return metrics.find((one) => one.name === name)!.values[0].value
   }
@@ -112,15 +114,15 @@ test('in an outage appends and hot reads continue, a node restarts, the lag show
   bucket.heal()
   expect(await done(got)).toBe(`OK ${client.records[1]!.value}`)
   await logged('the object store serves uploads again')
-  await world.until('the disk has the tail', () => firstOnDisk(node) > 60)
+  await world.until('the disk has only the tail', () => firstOnDisk(node) > 60)
   await world.pass(1000)
   expect(await metric('walrus_store_lag_bytes')).toBe(0)
 })
 
-test('a leader that cannot rebuild its producers for an upload says so', async () => {
+test('a leader logs an error if it cannot rebuild the producer state for an upload', async () => {
   const { world, client, done, restart, logged, lines } = await tiered(1)
   const [node] = world.nodes
-  // The tier thread forgets the producers of its last upload.
+  // A restart makes the tier thread forget the producer state of its last upload.
   await restart(node)
   await done(client.append(1))
   const folder = `/data/node-1/${TOPIC}/0`
@@ -132,7 +134,7 @@ test('a leader that cannot rebuild its producers for an upload says so', async (
   expect(await done(client.readAll())).toBe(0)
 })
 
-test('reads that wait for a silent store hold up no other read of their connection', async () => {
+test('reads that wait for an unresponsive store do not block other reads on their connection', async () => {
   const { world, client, done, bucket } = await tiered(1)
   bucket.intercept = () => new Promise(() => {})
   const cold = Array.from({ length: 40 }, () => client.readAt(1).catch((error) => error.code))
@@ -143,19 +145,22 @@ test('reads that wait for a silent store hold up no other read of their connecti
   expect(new Set(await done(Promise.all(cold)))).toEqual(new Set(['STORE_UNAVAILABLE']))
 })
 
-test.each(['flip', 'cut', 'remove'] as const)('a damaged object is named, and a trim gets past it: %s', async (how) => {
-  const { client, done, store, bucket, logged } = await tiered(1)
-  const { key, name, next } = store.objects()[0]
-  if (how === 'remove') bucket.objects.delete(key)
-  else bucket.damage(key, how, bucket.objects.get(key)!.length - 300)
-  await expect(done(client.readAll())).rejects.toMatchObject({
-    code: 'SEGMENT_CORRUPT',
-    message: expect.stringContaining(name),
-  })
-  await logged(name)
-  await done(client.cluster.trim(client.place, next!))
-  expect(await done(client.readAll())).toBe(next)
-})
+test.each(['flip', 'cut', 'remove'] as const)(
+  'the error names a corrupt object, and a trim skips it: %s',
+  async (how) => {
+    const { client, done, store, bucket, logged } = await tiered(1)
+    const { key, name, next } = store.objects()[0]
+    if (how === 'remove') bucket.objects.delete(key)
+    else bucket.damage(key, how, bucket.objects.get(key)!.length - 300)
+    await expect(done(client.readAll())).rejects.toMatchObject({
+      code: 'SEGMENT_CORRUPT',
+      message: expect.stringContaining(name),
+    })
+    await logged(name)
+    await done(client.cluster.trim(client.place, next!))
+    expect(await done(client.readAll())).toBe(next)
+  },
+)
 
 test('trims, retention and deletion reach the bucket without a sweep', async () => {
   const { world, client, done, store, status } = await tiered(1)
@@ -182,10 +187,10 @@ test('old records on the disks do not expire younger ones in the bucket', async 
   await world.pass(2000)
   expect((await status()).first).toBeGreaterThan(40)
   expect((await status()).first).toBeLessThanOrEqual(61)
-  await world.until('they come of age', async () => (await status()).first! > 90)
+  await world.until('the younger records expire', async () => (await status()).first! > 90)
 })
 
-test('an upload that ends late replaces nothing, and is deleted', async () => {
+test('an upload that finishes late replaces nothing, and its object is deleted', async () => {
   const { world, client, done, store, bucket, replicas } = await tiered(3)
   const [leader] = await replicas()
   let release!: (fate: 'ok') => void
@@ -205,14 +210,14 @@ test('an upload that ends late replaces nothing, and is deleted', async () => {
   expect(await done(client.readAll())).toBe(0)
 })
 
-test('a sweep rules an upload out before it deletes its object', async () => {
+test("a sweep invalidates a pending upload before it deletes the upload's object", async () => {
   const { world, store, bucket, done } = begin()
   store.sweepMs = 5000
   store.limits.objectBytes = 1
   await world.grow(1)
   const client = new TierClient(world)
   await done(client.create())
-  // An object is there, and its page waits.
+  // Let an object be uploaded, but hold back its index page.
   let release!: (fate: 'ok') => void
   bucket.intercept = ({ method, key }) =>
     method === 'put' && key.endsWith('.1') ? new Promise((resolve) => (release = resolve)) : undefined
@@ -222,11 +227,11 @@ test('a sweep rules an upload out before it deletes its object', async () => {
   await world.until('its object is deleted', () => store.objects().length < count)
   bucket.intercept = undefined
   release('ok')
-  await world.until('the disk has the tail', () => firstOnDisk(world.nodes[0]) >= 40)
+  await world.until('the disk has only the tail', () => firstOnDisk(world.nodes[0]) >= 40)
   expect(await done(client.readAll())).toBe(0)
 })
 
-test('a trim by hand of the only replica gives up nothing that the bucket has', async () => {
+test('a manual trim of the only replica loses nothing that the bucket has', async () => {
   const { world, client, done, bucket, restart, logged, status } = await tiered(1)
   const [node] = world.nodes
   const trim = async (before: number): Promise<void> => {
@@ -244,7 +249,7 @@ test('a trim by hand of the only replica gives up nothing that the bucket has', 
   expect((await status()).first).toBe(0)
 })
 
-/** The leader stands still with an upload under way, and the only replica that answers has missed that upload and `missed` batches before it. */
+/** Rescues from a replica that has missed `missed` batches and a further upload, which was in flight when the leader froze. */
 async function rescued(missed: number) {
   const { world, client, done, bucket, store, replicas } = await tiered(5)
   const [leader, other, late] = await replicas()
@@ -262,7 +267,7 @@ async function rescued(missed: number) {
   world.pause(leader)
   world.kill(other, false)
   world.start(late)
-  await world.until('it serves', () => late.node !== undefined)
+  await world.until('the node serves', () => late.node !== undefined)
   await world.pass(5000)
   const { end } = await done(world.at(late).rescue(TOPIC, 0, 0))
   release('ok')
@@ -286,11 +291,11 @@ test('a rescue continues where the bucket ends', async () => {
   expect(await reopen()).toEqual({ epoch: 2, lastSequence: stored - 2 })
 })
 
-test('a rescue gives up records that are being uploaded, and the bucket gets those that replace them', async () => {
+test('a rescue discards records that are being uploaded, and the bucket gets their replacements', async () => {
   expect((await rescued(0)).end).toBe(61)
 })
 
-test('the collector spares an upload that the metadata can still take', async () => {
+test('garbage collection spares an upload that can still be committed to the metadata', async () => {
   const { world, done, store } = await tiered(1)
   const [node] = world.nodes
   const last = store.objects().findLast(({ level }) => level === 0)!
@@ -301,7 +306,7 @@ test('the collector spares an upload that the metadata can still take', async ()
   expect(await garbage(last.version + 1)).toEqual([`topics/${last.partition}/${last.name}`])
 })
 
-test('a backup begins inside the bucket, with the sequences of its producers', async () => {
+test("a backup starts at an offset that only the bucket has, and includes the producers' sequences", async () => {
   const { world, client, done } = await tiered(1)
   await done(client.cluster.trim(client.place, 14))
   const fs = new SimulatedDisk()
@@ -320,7 +325,7 @@ test('a backup begins inside the bucket, with the sequences of its producers', a
   expect(log.producers.epochOf(producerIdOf('till'))).toBe(1)
 })
 
-test('a compacted topic stays local, and a topic that has left the disks cannot become one', async () => {
+test('a compacted topic stays local, and a topic with offloaded records cannot be made compacted', async () => {
   const { world, client, done, store } = await tiered(1)
   const compact = () => done(client.cluster.openTopic(TOPIC, { cleanup: 'compact' }))
   await expect(compact()).rejects.toThrow('only the object store has offsets below')
@@ -334,7 +339,7 @@ test('a compacted topic stays local, and a topic that has left the disks cannot 
   )
 })
 
-test('nothing is uploaded until all members have the store, and from then on none runs without it', async () => {
+test('nothing is uploaded until all members have the store, and afterwards no node runs without it', async () => {
   const { world, store, done, logged, restart } = begin()
   world.flags.store = undefined
   await world.grow(3)
@@ -346,10 +351,10 @@ test('nothing is uploaded until all members have the store, and from then on non
   await logged('restart node 3 with it')
   await world.pass(3000)
   expect(store.objects()).toEqual([])
-  // It has registered with the store, and is down before it has noted that the cluster depends on it.
+  // Node 3 registers with the store, but dies before it records that the cluster depends on the store.
   expect(await restart(three, { store: STORE_URL })).toBe('')
   world.kill(three, false)
-  await world.until('the disks have the tail', () => firstOnDisk(one) >= 40)
+  await world.until('the disks have only the tail', () => firstOnDisk(one) >= 40)
   three.flags.store = undefined
   world.start(three)
   await logged('start node 3 with that store')
@@ -359,18 +364,20 @@ test('nothing is uploaded until all members have the store, and from then on non
 
   expect(await restart(one, { store: undefined })).toContain(`keeps records in the object store ${STORE_URL}`)
   expect(await restart(one, { store: 's3://bucket/empty' })).toContain('start node 1 with that store')
-  // An earlier release ends with this text.
+  // An earlier release exits with this text.
   const file = one.disk.open('/data/node-1/node.json', 'read')
   const text = Buffer.alloc(4096)
   expect(JSON.parse(text.toString('utf8', 0, file.read(text, 0, text.length, 0))).excluded).toContain('cannot read')
   for (const url of [undefined, 's3://bucket/empty']) {
     const joining = world.add(false, { flags: { store: url }, isWanted: false })
-    await world.until('it is refused', () => joining.ending.includes(`start node ${joining.id} with that store`))
+    await world.until('the request is refused', () =>
+      joining.ending.includes(`start node ${joining.id} with that store`),
+    )
   }
   expect(store.bucket.keys('empty/')).toEqual([])
 })
 
-test('wrong credentials, a missing bucket, and the prefix of a log or of another cluster are refused at the start', async () => {
+test('a node refuses to start with wrong credentials, a missing bucket, or the prefix of a log or another cluster', async () => {
   const { world, bucket, restart } = begin()
   await world.grow(1)
   const [node] = world.nodes
@@ -382,7 +389,7 @@ test('wrong credentials, a missing bucket, and the prefix of a log or of another
   bucket.objects.set('log/commits/1', Uint8Array.of(1))
   expect(await restart(node, { store: 's3://bucket/log' })).toContain('belong to no cluster, such as commits/1')
   const founder = world.add(true, { isWanted: false })
-  await world.until('it is refused', () => founder.ending.includes('belongs to another cluster'))
+  await world.until('the request is refused', () => founder.ending.includes('belongs to another cluster'))
   bucket.objects.delete('shop/cluster')
   expect(await restart(node, { store: STORE_URL })).toContain("no longer has this cluster's object")
 })
@@ -395,13 +402,13 @@ test('a log that is mirrored to a store is not adopted', () => {
   expect(() => adopt(unlocked(fs) as never, options)).toThrow("copy the whole log with 'walrus backup'")
 })
 
-test('an added partition goes to the store, and is read from there after a failover', async () => {
+test('an added partition is uploaded to the store, and is read from there after a failover', async () => {
   const { world, client, done, restart } = await tiered(3)
   await done(client.cluster.alterTopic(TOPIC, { partitions: 2 }, client.place.createdMs))
   const added = new TierClient(world)
   await done(added.create({}, 1))
   await done(added.append(30))
-  await world.until('the disks have the tail', () => world.nodes.every((node) => firstOnDisk(node, 1) >= 40))
+  await world.until('the disks have only the tail', () => world.nodes.every((node) => firstOnDisk(node, 1) >= 40))
   const { holder } = await done(world.serving[0].node!.parts.reads.partitionStatus(TOPIC, 1))
   expect(await restart(world.nodes[holder - 1])).toBe('')
   await done(added.append(1))

@@ -4,7 +4,7 @@ import { caKeyOf } from '#cluster/security/secret.js'
 import type { HandshakeFailure, OnHandshake, Tls, TlsPeer } from '#cluster/tls.js'
 import type { SimulatedSocket } from './sockets.js'
 
-/** Each flight is one record of this size. A plain reader takes its header for the length of a frame of 16 MiB, as with Node 20's TLS. */
+/** Each flight is one fixed-size record. As with Node 20's TLS, a plain reader mistakes this header for a frame length of 16 MiB. */
 const HEADER = Buffer.from([0x16, 0x03, 0x01, 0x01, 0x00])
 const RECORD_BYTES = HEADER.length + 256
 
@@ -72,7 +72,7 @@ class Handshake {
     this.#socket.sendHandshake(Buffer.concat([HEADER, Buffer.from(text.padEnd(RECORD_BYTES - HEADER.length))]))
   }
 
-  /** `otherwise`: the failure if something else arrives. */
+  /** `otherwise` is the failure to report if anything other than a flight arrives. */
   receive(otherwise: HandshakeFailure['failure'], onFlight: (text: string) => void): void {
     this.#expected = { otherwise, onFlight }
   }

@@ -5,7 +5,7 @@ import { World, type WorldNode } from './world.js'
 
 const CANNOT_KNOW = /^ERR NOT_CONNECTED: this node cannot check credentials now/
 
-/** Three nodes with a secret. `follower` does not lead the metadata. */
+/** Three nodes with a secret. `follower` is not the Raft leader. */
 async function cluster() {
   const world = new World(1)
   // Snapshots are frequent, so a node starts with some of the tokens.
@@ -34,7 +34,7 @@ async function cluster() {
   return { world, leader, follower, done, create, isolate, answerTo, untilHealed }
 }
 
-test('a node that has missed a new token does not refuse it for good', async () => {
+test('a node that has missed a new token fails with a retryable error, and accepts the token later', async () => {
   const { follower, create, isolate, answerTo, untilHealed } = await cluster()
   isolate(follower)
   const token = await create('billing')
@@ -52,7 +52,7 @@ test('a node that starts from a snapshot with a revoked token does not accept it
   await done(world.at(leader).revokeToken('leaked', false))
   isolate(follower)
   world.start(follower)
-  await world.until('it listens', async () => (await answerTo(token)) !== 'ERR nobody listens')
+  await world.until('it listens', async () => (await answerTo(token)) !== 'ERR connection failed')
   expect(await answerTo(token)).toMatch(CANNOT_KNOW)
   await untilHealed()
   expect(await answerTo(token)).toMatch(/^ERR UNAUTHENTICATED: token leaked is unknown or was revoked/)

@@ -17,7 +17,7 @@ const TASK_MS_MAX = 20
 /** A world's bucket. All nodes that are added afterwards use it. */
 export class WorldStore {
   readonly bucket: SimulatedBucket
-  /** A few batches make an object, and a few objects an index of several levels. */
+  /** Small, so that a few batches fill an object, and a few objects need a multi-level index. */
   limits: TierLimits = { objectBytes: 1024, blockBytes: 512, fanout: 2 }
   sweepMs = 30_000
   readonly #world: World
@@ -30,8 +30,8 @@ export class WorldStore {
   }
 
   /**
-   * Starts copies of the cluster's disks in a world of their own, with the same addresses and the same objects. The two worlds have
-   * separate clocks and networks. `areClones`: the folders cannot be told from the originals, as after a snapshot of the disks.
+   * Starts copies of the cluster's disks in a separate world, with the same addresses and the same objects. The two worlds have separate
+   * clocks and networks. With `areClones`, the folders are indistinguishable from the originals, as after a disk snapshot.
    */
   startCopy(disks: readonly SimulatedDisk[], areClones = false): { world: World; store: WorldStore } {
     const world = this.#world.successor()
@@ -90,7 +90,7 @@ const folderIds = new WeakMap<SimulatedDisk, string>()
 let folders = 0
 
 function folderIdOf(disk: SimulatedDisk): string {
-  // Of one length, so that a story does not depend on those before it.
+  // Fixed length, so that a story does not depend on earlier stories.
   if (!folderIds.has(disk)) folderIds.set(disk, String(++folders).padStart(9, '0'))
   return folderIds.get(disk)!
 }

@@ -9,48 +9,48 @@ import { monitor } from './monitor.js'
 import { Rules } from './rules.js'
 import { World, type WorldNode } from './world.js'
 
-/** How long a cluster may take until all is well, once nothing fails any more; and until it does without one node. */
+/** How long a cluster may take to recover after the last fault, or to continue without one node. */
 const HEALED_MS = 60_000
 
-/** Of a node in a second: beats, ticks, and what copies tell each other. */
+/** Limit on an idle node's events per second: heartbeats, ticks and messages between replicas. */
 const EVENTS_MAX = 40
 
-/** Most stories are short, because most faults show soon, and a story's cost is its time. So many are long. */
+/** The share of long stories. Most are short, because most bugs show early and a story's cost grows with its virtual time. */
 const LONG_SHARE = 1 / 25
-/** In so many the last faults take their time; in the others they all end at once. */
+/** The share of stories whose last faults run their course. In the others, all faults end at once. */
 const LASTING_SHARE = 1 / 4
-/** So many end with a node that stays away. */
+/** The share of stories that end with a lasting outage of one node. */
 const OUTAGE_SHARE = 1 / 8
-/** In so many somebody looks at the status while things fail. */
+/** The share of stories that poll the status during the faults. */
 const MONITORED_SHARE = 1 / 3
 
-/** For so long faults keep coming while a load is busy. It then has as long again without them. */
+/** How long faults continue while a load is busy. The load then has the same time again to finish without faults. */
 const BUSY_MS = 100_000
 
-/** Further users of a story's cluster. */
+/** An additional workload on a story's cluster. */
 export interface Load {
-  /** The story goes on for as long as this is true. */
+  /** The story continues while this is true. */
   readonly isBusy?: boolean
-  /** Something is about to happen. */
+  /** Called just before each fault. */
   wake(): void
-  /** Nothing fails any more. Resolves when each has its answers. */
+  /** Called after the last fault. Resolves once all requests are answered. */
   end(): Promise<void>
-  /** Rejects where a promise was broken. They want nothing more afterwards. */
+  /** Rejects if a guarantee was violated. The load sends no requests afterwards. */
   check(): Promise<void>
 }
 
-/** Nodes with their clients, to whom things happen; at the end all of it has to have been harmless. */
+/** Runs nodes and clients under random faults, and then checks that the cluster has recovered without loss. */
 export class WorldStory {
   readonly world: World
   readonly counts = new Map<string, number>()
-  /** What may happen in it. With none, nothing fails. */
+  /** The events to choose from. If empty, nothing fails. */
   events: readonly WorldEvent[] = EVENTS
-  /** How many nodes it may begin with. */
+  /** The initial cluster sizes to choose from. */
   sizes: readonly number[] = [1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5]
   readonly #rules = new Rules()
   readonly #traffic: Traffic[] = []
-  /** What ends the faults that last. */
-  readonly #mends = new Set<() => void>()
+  /** Each function ends an active fault. */
+  readonly #activeFaults = new Set<() => void>()
   readonly #isLong: boolean
   #load: Load | undefined
 
@@ -90,7 +90,7 @@ export class WorldStory {
       // A node that was flapping has to stay up first.
       await requireBalanced(this.world, HEALED_MS + DOWN_MS)
       await this.#requireKept()
-      if (this.#load) await this.world.settled('the programs have had everything', this.#load.check(), HEALED_MS)
+      if (this.#load) await this.world.settled('the load passes its checks', this.#load.check(), HEALED_MS)
       const logs = this.world.serving.map(({ log }) => log!.requireCounted())
       await this.world.settled('the logs are written', Promise.all(logs))
       await requireBalanced(this.world, HEALED_MS)
@@ -125,20 +125,20 @@ export class WorldStory {
     this.#moveReplicas(100)
   }
 
-  /** Each story has only some kinds of events, so that the rare ones meet. */
+  /** Each story uses only a few kinds of events, so that rare ones coincide. */
   async #disturb(): Promise<void> {
     const { world } = this
     const { random } = world
     const kinds = Array.from({ length: this.#isLong ? 12 : 2 + below(random, 4) }, () => chosen(random, this.events))
     for (let count = this.#isLong ? 15 + below(random, 15) : 2 + below(random, 4); count > 0; count--) {
-      const mend = this.#happen(oneOf(random, kinds), await this.#moment())
+      const endFault = this.#inject(oneOf(random, kinds), await this.#moment())
       const lastsMs = random() * oneOf(random, [100, 2000, 6000, 15_000])
-      if (mend !== undefined) world.clock.after(lastsMs, mend)
+      if (endFault !== undefined) world.clock.after(lastsMs, endFault)
       if (random() < 0.5) this.#moveReplicas(1000)
       await world.pass(random() * oneOf(random, [10, 300, 1000, 4000]))
       await setImmediate()
     }
-    if (random() < LASTING_SHARE) await world.pass(15_000, () => this.#mends.size === 0)
+    if (random() < LASTING_SHARE) await world.pass(15_000, () => this.#activeFaults.size === 0)
   }
 
   async #disturbWhileBusy(): Promise<void> {
@@ -153,8 +153,8 @@ export class WorldStory {
   }
 
   /**
-   * Waits for a moment at which a fault hurts: clients' requests are under way, or a lease or the lead changes hands. Returns the node
-   * that it hurts most, or any.
+   * Waits for a vulnerable moment: requests are in flight, or a lease or the Raft leadership is changing hands. Returns the most affected
+   * node, or a random one.
    */
   async #moment(): Promise<WorldNode> {
     const { world } = this
@@ -162,7 +162,7 @@ export class WorldStory {
     const rules = this.#rules
     const roundMs = 3 * net.delayMsMax + ways.syncMsMax
     const { turns } = rules
-    if (this.#mends.size > 0 && random() < 0.5) await world.pass(4000, () => rules.turns > turns)
+    if (this.#activeFaults.size > 0 && random() < 0.5) await world.pass(4000, () => rules.turns > turns)
     this.#moveReplicas(2 * roundMs)
     this.#load?.wake()
     for (const client of this.#clients) client.wake(random() * roundMs)
@@ -180,8 +180,8 @@ export class WorldStory {
     return this.#traffic.flatMap(({ clients }) => clients)
   }
 
-  /** Returns what ends the fault, if it lasts. */
-  #happen([name, , action]: WorldEvent, node: WorldNode): (() => void) | undefined {
+  /** For a lasting fault, returns a function that ends it. */
+  #inject([name, , action]: WorldEvent, node: WorldNode): (() => void) | undefined {
     const { world } = this
     const other = oneOf(world.random, world.nodes)
     const topics = [...this.#traffic.map(({ ledger }) => ledger.topic), '__cursors']
@@ -190,16 +190,16 @@ export class WorldStory {
     world.say(`EVENT: ${what}`)
     const end = action({ world, node, other, topics, clients: this.#clients })
     if (typeof end !== 'function') return undefined
-    const mend = (): void => {
-      if (!this.#mends.delete(mend)) return
+    const endFault = (): void => {
+      if (!this.#activeFaults.delete(endFault)) return
       world.say(`OVER: ${what}`)
       end()
     }
-    this.#mends.add(mend)
-    return mend
+    this.#activeFaults.add(endFault)
+    return endFault
   }
 
-  /** As an operator does it: again until it is done. */
+  /** Retries a command until it succeeds, as an operator would. */
   #operate(what: string, ask: (cluster: ReturnType<World['at']>) => Promise<unknown>): Promise<void> {
     const { world } = this
     const isDone = (): Promise<boolean> =>
@@ -213,67 +213,67 @@ export class WorldStory {
     return world.until(what, () => world.serving.length > 0 && world.settled(what, isDone()), HEALED_MS)
   }
 
-  /** Nothing fails any more. Within a bound all is well, and every client has its answer. */
+  /** Ends all faults. The cluster must then recover, and every client must get its replies, within a bounded time. */
   async #heal(): Promise<void> {
     const { world } = this
-    world.say('NOTHING FAILS ANY MORE')
+    world.say('THE FAULTS END')
     world.isCalm = true
-    for (const mend of this.#mends) mend()
+    for (const endFault of this.#activeFaults) endFault()
     for (const node of world.nodes) start(world, node)
     for (const client of this.#clients) client.insist()
     const ended = Promise.all([...this.#traffic.map((traffic) => traffic.end()), this.#load?.end()])
-    const isThere = ({ node, isExcluded, isLost, isAstray }: WorldNode): boolean =>
+    const isUp = ({ node, isExcluded, isLost, isAstray }: WorldNode): boolean =>
       isExcluded || isLost || (node !== undefined && node.obstacle !== 'this node is stopping' && !isAstray)
-    const areThere = (): boolean => {
-      // Its log tells the operator to name another member.
+    const areUp = (): boolean => {
+      // The node's log advises the operator to join through another member.
       for (const node of world.nodes.filter(({ isMisled }) => isMisled && world.serving.length > 0)) {
         world.kill(node, false)
         world.start(node)
       }
-      return world.commands === 0 && world.nodes.every(isThere)
+      return world.commands === 0 && world.nodes.every(isUp)
     }
-    await world.until('all nodes serve, and all commands have ended', areThere, HEALED_MS)
+    await world.until('all nodes serve, and all commands have ended', areUp, HEALED_MS)
     for (const { id, isLost, isExcluded } of world.nodes) {
       if (isLost && !isExcluded) await this.#operate(`node ${id} is removed`, (cluster) => cluster.remove(id))
     }
     await world.settled('all clients have their answers', ended, HEALED_MS)
-    await this.#requireWell()
+    await this.#requireHealthy()
   }
 
-  /** A node that was drained is told to stay. */
-  #requireWell(copiesMin = 1): Promise<void> {
+  /** Waits until the cluster is healthy, and undoes any drain. */
+  #requireHealthy(copiesMin = 1): Promise<void> {
     const { world } = this
     const stay = (id: number): Promise<unknown> => world.at(world.serving[0]).undoDrain(id)
-    const isSo = (): Promise<boolean> =>
+    const isHealthy = (): Promise<boolean> =>
       world.settled(
         'the status',
         isWell(world, { copiesMin: Math.min(copiesMin, world.serving.length), onDraining: stay }),
       )
-    return world.until('all nodes are up, and all copies have caught up', isSo, HEALED_MS)
+    return world.until('all nodes are up, and all replicas have caught up', isHealthy, HEALED_MS)
   }
 
-  /** With one node away, however that is and however long, each topic takes and gives a record by any other node. */
+  /** Asserts that during a lasting outage of one node, each topic accepts and delivers a record through another node. */
   async #requireOneDispensable(): Promise<void> {
     const { world } = this
     const { random } = world
     await this.#requireNew()
     if (world.serving.length < 3) return
-    await this.#requireWell(3)
+    await this.#requireHealthy(3)
     const { serving } = world
     if (serving.length < 3) return
     const leading = serving.filter(({ id }) => this.#rules.leading.includes(id))
     const away = oneOf(random, leading.length > 0 ? leading : serving)
-    const mend = this.#happen(chosen(random, OUTAGES), away)!
+    const endFault = this.#inject(chosen(random, OUTAGES), away)!
     const others = serving.filter((node) => node !== away)
     await this.#requireNew(oneOf(random, others))
-    mend()
+    endFault()
     await world.until('the node is back', () => away.node !== undefined || away.isExcluded, HEALED_MS)
-    await this.#requireWell()
+    await this.#requireHealthy()
   }
 
   async #requireNew(node?: WorldNode): Promise<void> {
     const passed = Promise.all(this.#traffic.map((traffic) => traffic.pass(node)))
-    await this.world.settled('each topic takes a new entry, and gives all that it has', passed, HEALED_MS)
+    await this.world.settled('each topic accepts a new entry, and delivers all its entries', passed, HEALED_MS)
   }
 
   async #requireKept(): Promise<void> {
@@ -281,7 +281,7 @@ export class WorldStory {
     for (const traffic of this.#traffic) {
       const { ledger } = traffic
       let entries = await requireKept(this.world, ledger)
-      // A `PUT` whose client has gone may be stored after the last `GET`. Its entry has to be delivered too.
+      // A `PUT` from a disconnected client may be stored after the last `GET`. Its entry must be delivered too.
       if (!ledger.gets.some(({ value }) => value === entries.at(-1))) {
         await this.world.settled('late entries are delivered', traffic.drain(), HEALED_MS)
         entries = await requireKept(this.world, ledger)
@@ -290,7 +290,7 @@ export class WorldStory {
     }
   }
 
-  /** Where nobody wants anything, nodes soon only say that they are there: they decide nothing, and write nothing. */
+  /** Asserts that without requests, the nodes soon exchange only heartbeats and make no disk calls. */
   async #requireIdle(): Promise<void> {
     const { world } = this
     const idleMs = this.#isLong ? 10_000 : 1500

@@ -3,11 +3,11 @@ import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { maybeSecured, runStory } from './run-story.js'
 import { WorldStory } from './world-story.js'
 
-/** A third of the stories have the real thresholds, which their few partitions never reach. */
+/** Enough seeds to exercise the WAL. A third of the stories use the real thresholds, which their few partitions never reach. */
 const SEEDS_FOR_WAL = 20
 
-describe('whole clusters with their clients, while nodes, disks and ways between them fail', () => {
-  it('keep what was acknowledged, give each entry to one client, and come right by themselves', {
+describe('clusters with clients, under node, disk and network faults', () => {
+  it('keep acknowledged entries, deliver each entry to one client, and recover automatically', {
     timeout: 0,
   }, async () => {
     let sharedSyncs = 0
@@ -24,7 +24,7 @@ describe('whole clusters with their clients, while nodes, disks and ways between
   })
 })
 
-it('a node that loses its power during a TLS handshake catches up afterwards', async () => {
+it('a node that loses power during a TLS handshake catches up afterwards', async () => {
   await expect(maybeSecured(91_259, new WorldStory(91_259)).run()).resolves.toBeUndefined()
 })
 

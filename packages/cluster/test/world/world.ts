@@ -18,11 +18,11 @@ import { RAFT_PORT, SimulatedNet } from './sockets.js'
 
 export const CLIENT_PORT = 8080
 export const SECRET_FILE = '/etc/walrus/secret'
-const LOOK_MS = 200
+const POLL_MS = 200
 const EVENTS_AT_ONCE_MAX = 100_000
-/** Before whoever looks after a node starts it again. */
+/** The delay before a supervisor restarts a node. */
 const RESTART_MS = 1000
-const USUAL: Ways = {
+const DEFAULTS: Ways = {
   leaseEntriesMax: 50,
   leaseCheckMs: 1000,
   segmentBytes: 16_384,
@@ -35,46 +35,46 @@ const USUAL: Ways = {
   entriesMax: 100_000,
 }
 
-/** A host with a disk, on which a node is to run. */
+/** A host and a disk that run one node. */
 export interface WorldNode {
   readonly id: number
-  /** Where it is; a node may come back at another one. */
+  /** Can change, because a node may restart on another host. */
   host: number
   disk: SimulatedDisk
-  /** Its secret, by path. A change is there at once. */
+  /** The node's secret files, by path. Changes are visible at once. */
   readonly files: Map<string, string>
-  /** The node's life, if it has one. */
+  /** The node's current process, if it is running. */
   program: Program | undefined
-  /** Once it serves clients. */
+  /** Set once the node serves clients. */
   node: ClusterNode | undefined
-  /** Whether it is started again when it ends. */
+  /** Whether the node is restarted when it exits. */
   isWanted: boolean
-  /** It has no part in the cluster any more, and says so. */
+  /** The node has reported that it is no longer a member of the cluster. */
   isExcluded: boolean
-  /** It does not start, and says that another one is to take its place. */
+  /** The node refuses to start, and asks to be replaced. */
   isLost: boolean
   isHanging: boolean
-  /** How much longer the syncs of its topics take. */
+  /** The extra delay of topic syncs. */
   slowMs: number
-  /** Of its present life, or of the last one. */
+  /** The log output of the current or last incarnation. */
   log: SimulatedLog | undefined
-  /** Nobody takes what it writes to its log, as after Ctrl-S. */
+  /** Its log output is not being read, as after Ctrl-S. */
   isUnread: boolean
-  /** In place of the usual ones, from its next start on. */
+  /** Overrides the default flags from the next start. */
   flags: Partial<FilledNodeOptions>
-  /** It is to join by an address at which nobody answers. */
+  /** Its join address does not answer. */
   isMisled: boolean
-  /** Why its last life ended. */
+  /** Why its last incarnation exited. */
   ending: string
-  /** It is started without `--join` until it has served: the first node, or by mistake. */
+  /** The node starts without `--join` until it has served, either as the first node or by mistake. */
   isAlone: boolean
-  /** It has begun a cluster of its own by mistake, and nobody talks to it. */
+  /** The node has founded its own cluster by mistake, and clients ignore it. */
   isAstray: boolean
 }
 
 /**
- * Whole nodes, as `walrus serve` runs them, in one thread: their clocks, sockets, disks and threads are simulated, and nothing else is.
- * One seed decides on all that happens by chance.
+ * Runs complete nodes in one thread, as `walrus serve` would. Only their clocks, sockets, disks and threads are simulated. One seed
+ * determines all random choices.
  */
 export class World {
   readonly clock = new VirtualClock()
@@ -86,28 +86,28 @@ export class World {
   readonly #watches = new Set<{ owner: Owner; isSo: () => boolean; action: () => void }>()
   #hosts = 0
   #eventsAtOnce = 0
-  /** How many events nodes have had. */
+  /** How many events the nodes have handled. */
   events = 0
-  /** What data threads have gone through, by name. */
+  /** Counts of data thread events, by name. */
   readonly threadCounts = new Map<string, number>()
-  /** To be changed before the first node is added. */
-  readonly ways = { ...USUAL }
+  /** Change before adding the first node. */
+  readonly ways = { ...DEFAULTS }
   /** The zone of each node that is added. */
   zoneOf: (node: number) => string | undefined = () => undefined
   /** Each node that is added gets a copy of these flags and files. Other programs read the files here. */
   readonly flags: Partial<FilledNodeOptions> = {}
   readonly files = new Map<string, string>()
-  /** Of operators and clients that have none of their own. */
+  /** The default for operators and clients. */
   credentials: Credentials = {}
-  /** What has to hold after each event; to be set before the first node is added. */
+  /** Invariants to check after each event. Set before adding the first node. */
   rules: Rules | undefined
-  /** Of the nodes that have the flag `store`. */
+  /** The object store of nodes with the flag `store`. */
   store: { threadOf(node: WorldNode, machine: NodeMachine, url: string): TierThread } | undefined
-  /** Nothing is to fail any more, and operators leave the nodes alone. */
+  /** Once set, no further faults or operator commands start. */
   isCalm = false
-  /** Operators' commands that have no answer yet. */
+  /** The number of operator commands in flight. */
   commands = 0
-  /** When a node last went on after it had stood still. */
+  /** When a frozen node was last resumed. */
   wentOnMs = Number.NEGATIVE_INFINITY
   #failure: Error | undefined
 
@@ -117,7 +117,7 @@ export class World {
     this.#trace = trace
   }
 
-  /** An empty world that begins now, with the same settings: for the cluster that replaces this one. */
+  /** An empty world with the same time and settings, for the cluster that replaces this one. */
   successor(): World {
     const world = new World(Math.floor(this.random() * 2 ** 31), this.#trace)
     world.clock.moveTo(this.clock.nowMs())
@@ -127,7 +127,7 @@ export class World {
     return world
   }
 
-  /** Nodes that are added from now on have a new secret, and so have operators and clients. Returns it. */
+  /** Creates and returns a secret for all nodes, operators and clients that are added from now on. */
   useSecret(flags: Partial<FilledNodeOptions> = {}): string {
     const secret = this.makeSecret()
     this.files.set(SECRET_FILE, `${secret}\n`)
@@ -140,7 +140,7 @@ export class World {
     return makeSecret((count) => randomBytes(this.random, count))
   }
 
-  /** Adds nodes to a new cluster, and lets time pass until so many serve. */
+  /** Adds nodes, and advances time until `size` of them are serving. */
   async grow(size: number): Promise<void> {
     if (this.nodes.length === 0) this.add()
     await this.until('the first node serves', () => this.serving.length > 0)
@@ -152,7 +152,7 @@ export class World {
     this.#trace?.(`${(this.clock.nowMs() / 1000).toFixed(3)} ${line}`)
   }
 
-  /** Something has happened that must not: whoever lets time pass gets the error. */
+  /** Fails the story. The call that is advancing time throws the error. */
   fail(error: Error): void {
     this.#failure ??= error
   }
@@ -173,7 +173,7 @@ export class World {
     return this.nodes.filter(({ node, isAstray }) => node !== undefined && !isAstray)
   }
 
-  /** A program that is no node, such as a client or an operator's command, on a host of its own; or a further thread on that host. */
+  /** Starts a process other than a node, such as a client or a command, on a new host. With `host`, adds a thread to that host. */
   program(host = ++this.#hosts, disk = new SimulatedDisk()): Program {
     return this.#program(host, { disk, files: this.files, isHanging: () => false })
   }
@@ -183,7 +183,7 @@ export class World {
     return new Program({ host, clock, net, random, ways, ...own })
   }
 
-  /** A new node, which founds a cluster or joins that of the others; unless `--join` is forgotten. */
+  /** Adds a node, which founds the cluster or joins it. With `isJoinForgotten`, it founds a separate cluster by mistake. */
   add(isJoinForgotten = false, given: Partial<WorldNode> = {}): WorldNode {
     const host = ++this.#hosts
     const node: WorldNode = {
@@ -222,7 +222,7 @@ export class World {
       slowMs: () => node.slowMs,
       startTier: (machine, url) => this.store!.threadOf(node, machine, url),
       onFailed: (error) => {
-        // Errors of disks and of other nodes have a code.
+        // Disk errors and remote errors have a code. Any other error is a bug.
         if (!('code' in error)) this.fail(error)
       },
       ...(node.isAstray ? {} : this.rules?.watch(id)),
@@ -233,7 +233,7 @@ export class World {
     node.ending = ''
     node.isMisled = false
     this.say(`node ${id} starts`)
-    // As the docs say: all but the first start of the first node name another one, and where the others are.
+    // As the docs advise, every start except the first node's first names a member to join, and the peers' addresses.
     const isMember = (other: WorldNode): boolean =>
       other !== node && !other.isExcluded && !other.isLost && !other.isAstray
     const others = node.isAlone ? [] : this.nodes.filter(isMember)
@@ -268,7 +268,7 @@ export class World {
           node.node = joined
           node.isAlone = false
           node.isMisled &&= node.isAstray
-          // As `walrus serve` does it.
+          // As in `walrus serve`.
           joined.excluded.catch((error: Error) =>
             joined.close().finally(() => this.#ended(node, program, error.message)),
           )
@@ -278,7 +278,7 @@ export class World {
     })
   }
 
-  /** Nodes differ, and a node's number changes with its starts. */
+  /** The thread count can differ between nodes, and between starts of one node. */
   #threadsOf({ id }: WorldNode): number {
     const { threads, threadsVary } = this.ways
     return threadsVary ? threads - ((id + Math.floor(this.clock.nowMs() / 1000)) % threads) : threads
@@ -294,7 +294,7 @@ export class World {
     return new Promise((resolve) => program.machine.soon(() => resolve(node.moveReplica(partition, thread))))
   }
 
-  /** Lets time pass until each serving node has its replica of the partition in that thread, and the routes are known. */
+  /** Moves each serving node's replica of the partition to `thread`, and advances time until the routes are known. */
   async moveAll(partition: string, thread: number): Promise<void> {
     for (const node of thread === 0 ? [] : this.serving) {
       if (!(await this.settled('the replica moves', this.moveReplica(node, partition, thread))))
@@ -303,7 +303,7 @@ export class World {
     await this.pass(1000)
   }
 
-  /** Returns what lets it continue, unless its node has ended it by then. */
+  /** Returns a function that resumes the thread, unless its node has terminated it by then. */
   hangThread(thread: ProgramThread<Program>): () => void {
     thread.program.pauseThread(thread, true)
     return () => {
@@ -328,16 +328,16 @@ export class World {
     })
   }
 
-  /** Hands over, and ends; or is killed, where that takes too long. */
+  /** Stops the node gracefully. It hands over its leases first, unless that takes too long. */
   async stop(node: WorldNode): Promise<void> {
     const { program } = node
-    this.say(`node ${node.id} is told to stop`)
+    this.say(`node ${node.id} is stopping`)
     node.isWanted = false
     await node.node?.close().catch(() => {})
-    if (program !== undefined && node.program === program) this.#ended(node, program, 'it was told to')
+    if (program !== undefined && node.program === program) this.#ended(node, program, 'graceful stop')
   }
 
-  /** The process dies at once, with the power or without. */
+  /** Kills the process at once, optionally with a power loss. */
   kill(node: WorldNode, losesPower: boolean): void {
     if (node.program === undefined) return
     this.say(`node ${node.id} dies${losesPower ? ' and loses its power' : ''}`)
@@ -355,22 +355,22 @@ export class World {
     this.#waiting.delete(program)
   }
 
-  /** The process stands still, and goes on later as if nothing had been. */
+  /** Freezes the process, as SIGSTOP does. */
   pause(node: WorldNode): void {
     if (node.program === undefined || node.program.isStopped) return
-    this.say(`node ${node.id} stands still`)
+    this.say(`node ${node.id} is frozen`)
     node.program.isStopped = true
   }
 
   goOn(node: WorldNode): void {
     const { program } = node
     if (program === undefined || !program.isStopped) return
-    this.say(`node ${node.id} goes on`)
+    this.say(`node ${node.id} is resumed`)
     this.wentOnMs = this.clock.nowMs()
     this.resume(program)
   }
 
-  /** Ends a program's `isStopped`, and delivers the events that have waited for it. */
+  /** Resumes a frozen process, and delivers its queued events. */
   resume(program: Program): void {
     program.isStopped = false
     for (const owner of [program, ...program.threads]) this.#deliver(owner)
@@ -381,12 +381,12 @@ export class World {
     this.#waiting.delete(owner)
   }
 
-  /** A node that is down comes back at another address. */
+  /** Gives a node that is down a new address. */
   move(node: WorldNode): void {
     if (node.program === undefined) node.host = ++this.#hosts
   }
 
-  /** Runs the action behind the first event after which it is so, unless the owner has ended: for what threads do in shared memory. */
+  /** Runs `action` after the first event that makes the condition true, unless the owner has ended. Simulates waits on shared memory. */
   when(owner: Owner, isSo: () => boolean, action: () => void): void {
     this.#watches.add({ owner, isSo, action })
   }
@@ -399,14 +399,14 @@ export class World {
     }
   }
 
-  /** Lets time pass: so much, or up to the event after which `isOver`. */
+  /** Advances time by `ms`, or until `isOver` returns true after an event. */
   async pass(ms: number, isOver?: () => boolean): Promise<void> {
     const { clock } = this
     const endMs = clock.nowMs() + ms
-    // What the caller has done by itself has its effects first.
+    // First settle the effects of the caller's own actions.
     for (const { program } of this.nodes) if (program !== undefined && !program.isStopped) await program.settle()
     this.#watch()
-    this.#requireSound()
+    this.#throwIfFailed()
     while (clock.nextMs <= endMs) {
       const program = this.#begin()
       if (program === undefined) continue
@@ -417,10 +417,10 @@ export class World {
     clock.moveTo(endMs)
   }
 
-  /** The next event happens. Returns the program that it happened to, which has to settle. */
+  /** Runs the next event. Returns the process that handled it, which the caller must settle. */
   #begin(): Program | undefined {
     this.#eventsAtOnce = this.clock.nextMs > this.clock.nowMs() ? 0 : this.#eventsAtOnce + 1
-    if (this.#eventsAtOnce > EVENTS_AT_ONCE_MAX) throw new Error('something goes on for ever without waiting')
+    if (this.#eventsAtOnce > EVENTS_AT_ONCE_MAX) throw new Error('livelock: events keep running without time advancing')
     const event = this.clock.take()
     const { owner, action } = event
     if (owner.isOver || action === undefined) return undefined
@@ -430,8 +430,8 @@ export class World {
       this.#waiting.set(owner, waiting)
       return undefined
     }
-    const whole = owner instanceof ProgramThread ? owner.program : owner
-    const program = whole instanceof Program ? whole : undefined
+    const parent = owner instanceof ProgramThread ? owner.program : owner
+    const program = parent instanceof Program ? parent : undefined
     switchTo(program?.machine)
     action()
     return program
@@ -443,27 +443,27 @@ export class World {
     if (node !== undefined) {
       this.events++
       this.rules?.look(node.id)
-      // A disk on which the process was to die.
+      // The disk has reached the call at which the process was set to die.
       if (node.disk.isDead) this.kill(node, node.disk.isPowerLostWithProcess)
     }
     this.#watch()
-    this.#requireSound()
+    this.#throwIfFailed()
   }
 
-  #requireSound(): void {
+  #throwIfFailed(): void {
     if (this.#failure !== undefined) throw this.#failure
   }
 
-  /** Lets time pass until it is so. Throws where that takes too long. */
+  /** Advances time until the condition holds. Throws after `withinMs`. */
   async until(what: string, isSo: () => boolean | Promise<boolean>, withinMs = 60_000): Promise<void> {
     const endMs = this.clock.nowMs() + withinMs
     while (!(await isSo())) {
-      if (this.clock.nowMs() > endMs) throw new Error(`did not come true within ${withinMs / 1000} s: ${what}`)
-      await this.pass(LOOK_MS)
+      if (this.clock.nowMs() > endMs) throw new Error(`timed out after ${withinMs / 1000} s waiting until: ${what}`)
+      await this.pass(POLL_MS)
     }
   }
 
-  /** Lets time pass until the promise has settled. */
+  /** Advances time until the promise settles. */
   async settled<Value>(what: string, promise: Promise<Value>, withinMs = 60_000): Promise<Value> {
     let isSettled = false
     promise.then(
@@ -477,7 +477,7 @@ export class World {
     await ticks()
     this.#watch()
     for (const endMs = this.clock.nowMs() + withinMs; !isSettled; ) {
-      if (this.clock.nextMs > endMs) throw new Error(`did not come to its end within ${withinMs / 1000} s: ${what}`)
+      if (this.clock.nextMs > endMs) throw new Error(`timed out after ${withinMs / 1000} s waiting for: ${what}`)
       const program = this.#begin()
       if (program === undefined) continue
       await program.settle()
@@ -486,7 +486,7 @@ export class World {
     return promise
   }
 
-  /** Any node, as `walrus cluster` reaches it. */
+  /** Connects to a node as `walrus cluster` does. */
   at(node: WorldNode, operator = this.program(), credentials = this.credentials): ReturnType<typeof clusterAt> {
     const address = { host: addressOf(node.host), port: CLIENT_PORT }
     return clusterAt(address, operator.machine, undefined, undefined, credentials)

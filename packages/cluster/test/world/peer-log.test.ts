@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { quietCluster } from './quiet-cluster.js'
 
-/** Three nodes. `news` has what they have logged about each other since its last call. */
+/** Three nodes. `news` returns what they have logged about each other since its previous call. */
 async function logging() {
   const { world, lines } = await quietCluster(3)
   await world.pass(3000)
@@ -16,7 +16,7 @@ async function logging() {
 
 const both = (what: string): string[] => [`node 1: node 3 ${what}`, `node 2: node 3 ${what}`]
 
-test('each node logs once that another one has died, and once that it is back', async () => {
+test('each node logs once when a peer dies, and once when it returns', async () => {
   const { world, node, news } = await logging()
   world.kill(node, true)
   expect(await news()).toEqual(both('does not answer'))
@@ -25,13 +25,13 @@ test('each node logs once that another one has died, and once that it is back', 
   expect(await news()).toEqual(both('is back'))
 })
 
-test('a planned stop is logged as one', async () => {
+test('a planned stop is logged as a stop rather than a failure', async () => {
   const { world, node, news } = await logging()
-  await world.settled('it has stopped', world.stop(node))
+  await world.settled('the node has stopped', world.stop(node))
   expect(await news()).toEqual(both('has stopped'))
 })
 
-test('a node that was frozen does not blame the others', async () => {
+test('a node that was frozen does not report its peers as unresponsive', async () => {
   const { world, node, news } = await logging()
   world.pause(node)
   expect(await news()).toEqual(both('does not answer'))

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
-import { KeepingStory } from './keeping-story.js'
+import { TopicAdminStory } from './topic-admin-story.js'
 
-test('a topic is trimmed, compacted, deleted and made again while nodes fail, and has what was written', {
+test('a topic keeps its records through trims, compaction, deletion and recreation while nodes fail', {
   timeout: 0,
 }, async () => {
-  const { failed } = await runSeeds({ from: 1, seeds: 6, only: 'keeping' }, async (seed, counts, trace) => {
-    const story = new KeepingStory(seed, trace)
+  const { failed } = await runSeeds({ from: 1, seeds: 6, only: 'topic-admin' }, async (seed, counts, trace) => {
+    const story = new TopicAdminStory(seed, trace)
     try {
       await story.run()
     } finally {

@@ -31,12 +31,12 @@ const SETTINGS: TopicRequest[] = [
 const KINDS = /dies at|with all others|restarted|is stopped|lose messages|fails at times|is cut from/
 const FAULTS = [...OUTAGES, ...EVENTS.filter(([name]) => KINDS.test(name))]
 
-/** What the program knows of the topic that has the name now. */
+/** The client's model of the topic's current incarnation. */
 interface Known {
   place: DistantPartition
   producer: { id: number; epoch: number }
   sequence: number
-  /** By offset; a value is `LIFE SEQUENCE`, and null is a tombstone. */
+  /** By offset. A value is `INCARNATION SEQUENCE`, and null is a tombstone. */
   records: ({ key: number; value: string | null } | undefined)[]
   trimmed: number
   mayRetain: boolean
@@ -44,20 +44,20 @@ interface Known {
 }
 
 /**
- * A program appends to a topic, trims it, changes its settings, deletes it and makes it again, one thing after the other, while nodes
- * fail. It reads what it has written; and in the end each copy has that, and no node has files of a deleted topic.
+ * While nodes fail, one client appends to a topic, trims it, changes its settings, deletes it and recreates it, one operation at a time. It
+ * must read back what it wrote. In the end every replica must have those records, and no node may have files of a deleted topic.
  */
-export class KeepingStory {
+export class TopicAdminStory {
   readonly world: World
   readonly counts = new Map<string, number>()
   #machine!: NodeMachine
   #cluster!: ClusterDestination
   #known!: Known
-  #lives = 0
+  #incarnation = 0
 
   constructor(seed: number, trace?: (line: string) => void) {
     this.world = new World(seed, trace)
-    // A program cannot follow where all nodes move.
+    // The client would lose the cluster if all nodes changed their addresses.
     this.world.move = () => {}
     this.world.ways.leaseEntriesMax = oneOf(this.world.random, [20, 1000])
     this.world.ways.entriesMax = oneOf(this.world.random, [5, 100_000])
@@ -78,43 +78,44 @@ export class KeepingStory {
     this.#machine = world.program().machine
     const addresses = world.nodes.map(({ host }) => ({ host: addressOf(host), port: CLIENT_PORT }))
     this.#cluster = new ClusterDestination(this.#machine, addresses, 30_000)
-    await world.settled('the topic is made', this.#make())
-    const mends = new Set<() => void>()
+    await world.settled('the topic is created', this.#create())
+    const activeFaults = new Set<() => void>()
     for (let count = 0; count < 14; count++) {
-      if (random() < 0.3) this.#disturb(mends)
-      await world.settled('the program has its answer', this.#act(), 120_000)
+      if (random() < 0.3) this.#disturb(activeFaults)
+      await world.settled('the client has its answer', this.#act(), 120_000)
       await world.pass(random() * oneOf(random, [0, 300, 1500]))
     }
-    for (const mend of mends) mend()
+    for (const endFault of activeFaults) endFault()
     for (const node of world.nodes) start(world, node)
     await world.until(
-      'all is well',
+      'the cluster is healthy',
       async () => world.serving.length === size && (await world.settled('the status', isWell(world))),
     )
-    await world.settled('the program reads', this.#read())
-    await this.#requireCopies()
-    await world.settled('a client of the text protocol gets the rest', this.#requireGiven())
+    await world.settled('the client reads', this.#read())
+    await this.#requireReplicas()
+    await world.settled('a client of the text protocol gets the rest', this.#requireDelivered())
   }
 
-  #disturb(mends: Set<() => void>): void {
+  #disturb(activeFaults: Set<() => void>): void {
     const { world } = this
     const { random, nodes } = world
     const [name, , action] = chosen(random, FAULTS)
     const node = oneOf(random, nodes)
-    const mend = (): void => {
-      if (mends.delete(mend) && typeof end === 'function') end()
+    const endFault = (): void => {
+      if (activeFaults.delete(endFault) && typeof end === 'function') end()
     }
     let end: unknown
     world.clock.after(random() * 50, () => {
       world.say(`EVENT: node ${node.id} ${name}`)
-      if (mends.has(mend)) end = action({ world, node, other: oneOf(random, nodes), topics: [], clients: [] })
+      if (activeFaults.has(endFault))
+        end = action({ world, node, other: oneOf(random, nodes), topics: [], clients: [] })
     })
-    mends.add(mend)
-    world.clock.after(50 + random() * oneOf(random, [2000, 8000]), mend)
+    activeFaults.add(endFault)
+    world.clock.after(50 + random() * oneOf(random, [2000, 8000]), endFault)
   }
 
-  /** Again until the cluster answers. */
-  async #insist<Result>(ask: (cluster: ClusterDestination) => Promise<Result>): Promise<Result> {
+  /** Retries until the cluster answers. */
+  async #retry<Result>(ask: (cluster: ClusterDestination) => Promise<Result>): Promise<Result> {
     for (;;) {
       try {
         return await ask(this.#cluster)
@@ -128,7 +129,7 @@ export class KeepingStory {
   #act(): Promise<void> {
     const [name, action] = oneOf(this.world.random, this.#actions)
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
-    this.world.say(`the program ${name}`)
+    this.world.say(`the client ${name}`)
     return action()
   }
 
@@ -144,17 +145,18 @@ export class KeepingStory {
     if (settings.retention?.records !== undefined) this.#known.mayRetain = true
     if (settings.cleanup !== undefined) this.#known.mayCompact = true
     this.world.say(`  with ${JSON.stringify(settings)}`)
-    const { config } = await this.#insist((cluster) => cluster.openTopic(TOPIC, { ...SMALL, ...settings }))
+    const { config } = await this.#retry((cluster) => cluster.openTopic(TOPIC, { ...SMALL, ...settings }))
     return { topic: TOPIC, createdMs: config.createdMs, partition: 0 }
   }
 
-  async #make(): Promise<void> {
-    this.#lives++
+  async #create(): Promise<void> {
+    this.#incarnation++
     const known = { sequence: 0, records: [undefined], trimmed: 0, mayRetain: false, mayCompact: false } as Known
     this.#known = known
     known.place = await this.#open(oneOf(this.world.random, SETTINGS))
-    const { lastSequences, ...producer } = await this.#insist((cluster) => cluster.openProducer('meter', [known.place]))
-    if (lastSequences[0] !== -1) throw new Error(`a new topic has ${lastSequences[0] + 1} records of its producer`)
+    const { lastSequences, ...producer } = await this.#retry((cluster) => cluster.openProducer('meter', [known.place]))
+    if (lastSequences[0] !== -1)
+      throw new Error(`a recreated topic still has ${lastSequences[0] + 1} records of its producer`)
     known.producer = producer
   }
 
@@ -164,7 +166,7 @@ export class KeepingStory {
     for (let batches = 1 + below(random, 6); batches > 0; batches--) {
       const records = Array.from({ length: 4 }, (_, index) => ({
         key: below(random, KEYS),
-        value: random() < 0.2 ? null : `${this.#lives} ${known.sequence + index}`,
+        value: random() < 0.2 ? null : `${this.#incarnation} ${known.sequence + index}`,
       }))
       const { id, epoch } = known.producer
       const { region, length } = encodeBatch(
@@ -177,7 +179,7 @@ export class KeepingStory {
       stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
       known.sequence += records.length
       const batch = { batch: region.u8.slice(0, length), isFirst: true }
-      const offset = await this.#insist((cluster) => cluster.append(known.place, batch))
+      const offset = await this.#retry((cluster) => cluster.append(known.place, batch))
       if (known.sequence > records.length && offset !== known.records.length)
         throw new Error(`a batch is at ${offset}, not at ${known.records.length}`)
       for (const [index, record] of records.entries()) known.records[offset + index] = record
@@ -187,7 +189,7 @@ export class KeepingStory {
   async #trim(): Promise<void> {
     const known = this.#known
     const before = below(this.world.random, known.records.length + 1)
-    const { first } = await this.#insist((cluster) => cluster.trim(known.place, before))
+    const { first } = await this.#retry((cluster) => cluster.trim(known.place, before))
     if (first < before) throw new Error(`a trim before ${before} has left the records from ${first} on`)
     known.trimmed = Math.max(known.trimmed, before)
   }
@@ -197,27 +199,27 @@ export class KeepingStory {
     const unknown = (error: unknown): void => {
       if (systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
     }
-    await this.#insist((cluster) => cluster.deleteTopic(TOPIC)).catch(unknown)
-    await this.#make()
-    const trimmed = this.#insist((cluster) => cluster.trim(place, 5))
+    await this.#retry((cluster) => cluster.deleteTopic(TOPIC)).catch(unknown)
+    await this.#create()
+    const trimmed = this.#retry((cluster) => cluster.trim(place, 5))
     await trimmed.then(() => Promise.reject(new Error('a deleted topic was trimmed')), unknown)
   }
 
   async #read(): Promise<void> {
     const { place } = this.#known
-    const { first } = await this.#insist((cluster) => cluster.trim(place, 0))
+    const { first } = await this.#retry((cluster) => cluster.trim(place, 0))
     const read = async (offset: number) => {
-      const bytes = (await this.#insist((cluster) => cluster.read(place, offset, 300, offset + 1)))!
+      const bytes = (await this.#retry((cluster) => cluster.read(place, offset, 300, offset + 1)))!
       const region = Region.allocate(bytes.length)
       region.u8.set(bytes)
       return { bytes, first: batchBaseOffset(region, 0), next: 0 }
     }
-    await this.#requireRecords('the program', first, read).catch((error) => {
+    await this.#requireRecords('the client', first, read).catch((error) => {
       if (systemErrorCode(error) !== 'OFFSET_OUT_OF_RANGE' || !this.#known.mayRetain) throw error
     })
   }
 
-  /** From `first` on there is each record, or at least the last one of each key, and nothing else. */
+  /** Asserts that the log from `first` has every record, or at least the last of each key if compacted, and nothing else. */
   async #requireRecords(who: string, first: number, read: (offset: number) => Promise<Parameters<typeof valuesOf>[0]>) {
     const { records, trimmed, mayRetain, mayCompact } = this.#known
     const firstMax = mayRetain ? Math.max(records.length - 30, trimmed) : trimmed
@@ -238,10 +240,10 @@ export class KeepingStory {
     }
   }
 
-  async #requireCopies(): Promise<void> {
+  async #requireReplicas(): Promise<void> {
     const { world } = this
     const { place, trimmed, records } = this.#known
-    const key = `${TOPIC}${this.#lives > 1 ? `~${this.#lives - 1}` : ''}/0`
+    const key = `${TOPIC}${this.#incarnation > 1 ? `~${this.#incarnation - 1}` : ''}/0`
     const isClean = ({ id, disk }: WorldNode): boolean => {
       const folders = disk.list(`/data/node-${id}`).filter((name) => name.includes(TOPIC))
       return folders.every(
@@ -258,7 +260,7 @@ export class KeepingStory {
     for (const id of copies) {
       const { methods } = world.nodes[id - 1].node!.parts.reads
       const status = async () => (await world.settled('the status', methods.copyHere(key)))!
-      await world.until(`node ${id} has all`, async () => (await status()).committed >= records.length)
+      await world.until(`node ${id} has all records`, async () => (await status()).committed >= records.length)
       const first = Math.max((await status()).first, trimmed)
       await world.settled(
         `node ${id} is read`,
@@ -267,19 +269,21 @@ export class KeepingStory {
     }
   }
 
-  async #requireGiven(): Promise<void> {
+  async #requireDelivered(): Promise<void> {
     const { world } = this
     const { records, trimmed, mayRetain } = this.#known
     const { text } = oneOf(world.random, world.nodes).node!.parts
     const { signal } = new AbortController()
-    const given: string[] = []
+    const delivered: string[] = []
     for (let value = await text.get(TOPIC, signal); value !== undefined; value = await text.get(TOPIC, signal))
-      if (value.length > 0) given.push(Buffer.from(value).toString())
+      if (value.length > 0) delivered.push(Buffer.from(value).toString())
     // A producer that was opened twice leaves a hole.
     const kept = Array.from(records).slice(trimmed)
     const values = kept.map((record) => record?.value)
-    if (given.join() !== values.filter((value) => given.includes(value!)).join()) throw new Error(`GET gave ${given}`)
+    if (delivered.join() !== values.filter((value) => delivered.includes(value!)).join())
+      throw new Error(`GET returned ${delivered}`)
     const last = new Map(kept.slice(mayRetain ? -30 : 0).map((record) => [record?.key, record?.value]))
-    for (const value of last.values()) if (value && !given.includes(value)) throw new Error(`GET did not give ${value}`)
+    for (const value of last.values())
+      if (value && !delivered.includes(value)) throw new Error(`GET did not return ${value}`)
   }
 }
