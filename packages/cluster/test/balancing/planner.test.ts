@@ -5,7 +5,7 @@ import { below, type Random, randomOf, SEED } from '../../../core/test/support/r
 
 type Nodes = Map<number, PlannedNode>
 
-/** Nodes 1, 2 … with these zones; `-` is none. */
+/** Nodes 1, 2, … with one zone letter each; `-` means no zone. */
 const nodesOf = (zones: string): Nodes =>
   new Map(
     [...zones].map((zone, index) => [
@@ -46,7 +46,7 @@ const zonesOf = (nodes: Nodes, ids: readonly number[]): number =>
 function randomPartitions(random: Random, nodeCount: number, copiesOf: () => number): PlannedPartition[] {
   return Array.from({ length: 1 + below(random, 6) }, (_, topic) => {
     const count = Math.min(copiesOf(), nodeCount)
-    // The last nodes have often just joined.
+    // The last nodes are often empty, as if they had just joined.
     const used = count + below(random, nodeCount - count + 1)
     const placements = Array.from({ length: 1 + below(random, random() < 0.5 ? 3 : 20) }, () => {
       const free = Array.from({ length: used }, (_, index) => index + 1)
@@ -67,7 +67,7 @@ function forSeeds(check: (random: Random) => void): void {
   }
 }
 
-/** With zones, draining and dead nodes, and partitions that cannot move. */
+/** A cluster with zones, draining and dead nodes, and partitions that cannot move. */
 function randomCluster(random: Random): { nodes: Nodes; partitions: PlannedPartition[] } {
   const zones = ['-', 'ab', 'abc', 'aabc-'][below(random, 4)]
   const nodes = nodesOf(Array.from({ length: 2 + below(random, 7) }, () => zones[below(random, zones.length)]).join(''))
@@ -83,7 +83,7 @@ function randomCluster(random: Random): { nodes: Nodes; partitions: PlannedParti
   return { nodes, partitions }
 }
 
-test('a plan keeps the number of replicas, uses available nodes only, and leaves nothing to plan', () => {
+test('a plan preserves the number of replicas, uses only available nodes, and needs no further moves', () => {
   forSeeds((random) => {
     const { nodes, partitions } = randomCluster(random)
     const moves = planMoves(nodes, partitions)
@@ -101,7 +101,7 @@ test('a plan keeps the number of replicas, uses available nodes only, and leaves
   })
 })
 
-test('planning again after any part of a plan comes to an end, with few more moves', () => {
+test('replanning after each single move converges, with few extra moves', () => {
   forSeeds((random) => {
     let { nodes, partitions } = randomCluster(random)
     let moves = planMoves(nodes, partitions)
@@ -113,7 +113,7 @@ test('planning again after any part of a plan comes to an end, with few more mov
   })
 })
 
-test("without zones, nodes differ by one replica and one lease at most, and by one of each topic's replicas", () => {
+test('without zones, nodes differ by at most one in their replicas, their leases, and their replicas of each topic', () => {
   forSeeds((random) => {
     const nodes = nodesOf('-'.repeat(3 + below(random, 4)))
     const before = randomPartitions(random, nodes.size, () => 3)
@@ -130,7 +130,7 @@ test("without zones, nodes differ by one replica and one lease at most, and by o
   })
 })
 
-test('each partition ends in as many zones as there can be', () => {
+test('each partition ends up in as many zones as possible', () => {
   forSeeds((random) => {
     const nodes = nodesOf(Array.from({ length: 3 + below(random, 6) }, () => 'aabc'[below(random, 4)]).join(''))
     const before = randomPartitions(random, nodes.size, () => 1 + below(random, 5))
@@ -148,7 +148,7 @@ test('a node that joins gets its share of each topic, and nothing else is copied
     expect(countsOf(nodes, topic)).toEqual({ replicas: [9, 9, 9, 9], leases: [3, 3, 3, 3] })
 })
 
-test('a drain copies only the replicas of the draining node, into the zone that it leaves', () => {
+test('a drain copies only the replicas of the draining node, and keeps them in the same zone', () => {
   const [nodes, before] = [nodesOf('aabbcc'), placed('aabbcc', [12])]
   Object.assign(nodes.get(1)!, { isDraining: true, isAvailable: false })
   const moves = planMoves(nodes, before)
@@ -156,7 +156,7 @@ test('a drain copies only the replicas of the draining node, into the zone that 
   expect(moves[0].reason).toBe('drain')
 })
 
-test('a lease is passed along where the fullest and the emptiest node share no partition', () => {
+test('leases move through an intermediate node if the busiest and the idlest node share no partition', () => {
   const leaders: [number, number[]][] = [
     [1, [1, 2]],
     [1, [1, 2]],
@@ -167,14 +167,14 @@ test('a lease is passed along where the fullest and the emptiest node share no p
     't',
     leaders.map(([holder, copies]) => ({ holder, copies })),
   )
-  // With it the replicas are even.
+  // This partition evens out the replica counts.
   partitions.push(...topicOf('u', [{ holder: 4, copies: [3, 4] }]).map((one) => ({ ...one, isFixed: true })))
   const moves = planMoves(nodes, partitions)
   expect(copiedBy(moves)).toBe(0)
   expect(countsOf(nodes, applied(partitions, moves)).leases).toEqual([1, 1, 1])
 })
 
-test("the cluster's own topics move for zones, and not for balance", () => {
+test('internal topics move to spread over zones, but not to balance load', () => {
   const own = topicOf('own', Array(3).fill({ copies: [1, 2, 3], holder: 1 })).map((one) => ({
     ...one,
     isInternal: true,
@@ -183,11 +183,14 @@ test("the cluster's own topics move for zones, and not for balance", () => {
   expect(planMoves(nodesOf('abbc'), own).map(({ reason }) => reason)).toEqual(['zones', 'zones', 'zones'])
 })
 
-test.each(['---', '----', '-----', 'abcabc', 'aabc'])('new topics on nodes %s need no replica moved', (zones) => {
-  const partitions = placed(zones, [1, 1, 12, 1, 5, 1, 1, 8, 1])
-  expect(copiedBy(planMoves(nodesOf(zones), partitions))).toBe(0)
-  expect(gapOf(countsOf(nodesOf(zones), partitions).leases)).toBeLessThanOrEqual(1)
-})
+test.each(['---', '----', '-----', 'abcabc', 'aabc'])(
+  'new topics on nodes %s are placed so that no replica needs to move',
+  (zones) => {
+    const partitions = placed(zones, [1, 1, 12, 1, 5, 1, 1, 8, 1])
+    expect(copiedBy(planMoves(nodesOf(zones), partitions))).toBe(0)
+    expect(gapOf(countsOf(nodesOf(zones), partitions).leases)).toBeLessThanOrEqual(1)
+  },
+)
 
 test.each([
   ['one topic', [4000]],

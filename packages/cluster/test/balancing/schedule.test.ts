@@ -69,7 +69,7 @@ test('a new node gets nothing until it has been up for a moment, and then a few 
   expect(status().movesDone).toBeGreaterThanOrEqual(18)
 })
 
-test('a cluster whose leaders decline their moves is not balanced, unless other moves make up for them', () => {
+test('a cluster whose leaders decline their moves is unbalanced, unless other moves compensate', () => {
   const held = clusterOf(3, [1, 1, 1])
   for (let moves = held.after(UP_MS); moves.length > 0; moves = held.after(750))
     for (const { partition } of moves) held.pin(partition)
@@ -85,7 +85,7 @@ test('a cluster whose leaders decline their moves is not balanced, unless other 
   expect(status().isBalanced).toBe(true)
 })
 
-test('a node gets a limited number of leases with each beat', () => {
+test('a node receives a limited number of leases per heartbeat', () => {
   const { after } = clusterOf(3, Array(300).fill(1))
   expect(after(UP_MS)).toHaveLength(2 * LEASES_AT_ONCE_MAX)
 })
@@ -98,7 +98,7 @@ test('nothing moves while a node is briefly down, and the others are balanced if
   expect(after(1).map(({ to }) => to)).toEqual(Array(2).fill({ copies: [1, 2, 3], holder: 2 }))
 })
 
-test('a flapping node holds up no others, and gets nothing until it has stayed up', () => {
+test('a flapping node does not block other moves, and receives nothing until it is stable', () => {
   const { after, dead, lease, status } = clusterOf(3, [1, 1, 1, 1])
   for (let count = 0; count < FLAPPING_FAILURES; count++) {
     dead.add(3)
@@ -121,7 +121,7 @@ test('a drain does not wait for nodes to settle', () => {
   expect(after(1).map(({ to }) => to.copies)).toEqual(Array(3).fill([1, 4, 3]))
 })
 
-test('a full lease that has rotated is not answered with a move until a minute later', () => {
+test('no move is planned for a minute after a full lease has rotated', () => {
   const { after, lease } = clusterOf(3, inTurn(3))
   after(UP_MS)
   lease('t/0', { holder: 2, first: LEASE_ENTRIES })
@@ -129,7 +129,7 @@ test('a full lease that has rotated is not answered with a move until a minute l
   expect(after(1)).toHaveLength(1)
 })
 
-test('a failover from a full lease is not taken for a rotation', () => {
+test('a failover from a full lease is not mistaken for a rotation', () => {
   const { after, catalog, lease } = clusterOf(4, [1])
   for (const [id, node] of catalog.nodes) Object.assign(node, { zone: 'aabc'[id - 1], generation: 2 })
   after(0)
@@ -138,7 +138,7 @@ test('a failover from a full lease is not taken for a rotation', () => {
   expect(after(1)).toMatchObject([{ reason: 'zones' }])
 })
 
-test('copying goes on when the lease rotates meanwhile', () => {
+test('a replica move continues if the lease rotates in the meantime', () => {
   const { after, lease } = clusterOf(4, inTurn(3))
   const [{ partition, from, to }] = after(UP_MS)
   const holder = (from.holder % 3) + 1
@@ -146,7 +146,7 @@ test('copying goes on when the lease rotates meanwhile', () => {
   expect(after(750)[0]).toMatchObject({ partition, from: { holder }, to: { copies: to.copies } })
 })
 
-test('a lease that does not move is left alone, and another one moves in its place', () => {
+test('a stalled lease move is set aside, and another lease moves instead', () => {
   const { after, status } = clusterOf(3, [1, 1, 2])
   const [stalled] = after(UP_MS)
   const [next] = after(STALLED_MS + 1)
@@ -158,16 +158,16 @@ test('a node keeps its moves while any of its new replicas makes progress', () =
   const { after, report } = clusterOf(4, inTurn(3))
   const copying = (ms: number): PlannedMove[] => after(ms).filter(({ to }) => to.copies.includes(4))
   const [slow, stuck] = copying(UP_MS)
-  const lookAfterReports = (lag: number): number => {
+  const movesAfterReports = (lag: number): number => {
     after(STUCK_MS)
     report(slow.partition, [[4, lag]])
     report(stuck.partition, [])
     return copying(1).length
   }
-  expect([90, 89, 88, 88].map(lookAfterReports)).toEqual([2, 2, 2, 0])
+  expect([90, 89, 88, 88].map(movesAfterReports)).toEqual([2, 2, 2, 0])
 })
 
-test('partitions that an earlier version leads stay, and do not hold up the others', () => {
+test('partitions led by an earlier version do not move, and do not block the others', () => {
   const { after, catalog } = clusterOf(3, [1, 1, 1, 1, 2, 2, 2, 2])
   delete catalog.nodes.get(1)!.canBalance
   catalog.nodes.get(1)!.generation++

@@ -2,10 +2,10 @@ import { defineJournaledActor } from '@walrus-log/actors'
 
 /** @typedef {{ id: string, from: string, to: string, cents: number }} Transfer */
 /** @typedef {{ id: string, cents: number }} Deposit */
-/** @typedef {{ id: string, name: string, dueMs: number, repeats: boolean }} Hold It moves no money, and replaces the account's hold of that name. */
+/** @typedef {{ id: string, name: string, dueMs: number, repeats: boolean }} Hold Moves no money. Replaces the account's hold with the same name. */
 /**
- * `number` counts the account's events and `balance` is its state after this one, so an account that starts from a wrong state leaves
- * the proof in the log.
+ * `number` counts the account's events and `balance` is its balance after this one, so an account that starts from a wrong state leaves
+ * evidence in the log.
  *
  * @typedef {'deposited' | 'sent' | 'received' | 'held' | 'released' | 'expired'} Kind
  * @typedef {{ kind: Kind, id: string, cents: number, to?: string, name?: string, timeMs?: number }} Movement
@@ -14,7 +14,7 @@ import { defineJournaledActor } from '@walrus-log/actors'
 
 /**
  * @typedef {object} Account
- * @property {(transfer: Transfer) => boolean | Promise<boolean>} send answers false if the balance is too low
+ * @property {(transfer: Transfer) => boolean | Promise<boolean>} send returns false if the balance is too low
  * @property {(transfer: Transfer) => Promise<boolean>} receive
  * @property {(records: { value: Deposit }[]) => Promise<boolean>} onRecords
  * @property {(hold: Hold) => Promise<boolean>} hold
@@ -24,16 +24,16 @@ import { defineJournaledActor } from '@walrus-log/actors'
  */
 /** @typedef {{ events: number, balance: number, padding: string }} State */
 
-/** An account may be overdrawn by so much. */
+/** The overdraft limit of an account. */
 export const CREDIT_CENTS = 80
-/** Of a repeating reminder, which its first call cancels. */
+/** The interval of a repeating reminder, which is cancelled when it first fires. */
 const REPEAT_MS = 20
 
 /** @param {Movement} movement */
 export const changeOf = ({ kind, cents }) => (kind === 'sent' ? -cents : cents)
 
 /**
- * It does not look for duplicates itself: message ids, source offsets and reminders have to prevent them.
+ * The account does not check for duplicates: message ids, source offsets and reminders must prevent them.
  *
  * @type {import('@walrus-log/actors').JournaledOptions<Account, State, AccountEvent, { paddingBytes: number, hasHolds: boolean }>}
  */
@@ -46,7 +46,7 @@ const account = {
   }),
   commands({ args }, journal) {
     const { state, persist } = journal
-    // An entity that takes these functions tracks its commands in another way, so a bank without holds leaves them alone.
+    // Accessing these functions changes how an entity tracks its commands, so a bank without holds does not access them.
     const { remind, cancelReminder } = args.hasHolds ? journal : /** @type {typeof journal} */ ({})
     /** @param {Movement} movement */
     const book = (movement) =>

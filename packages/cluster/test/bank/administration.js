@@ -1,27 +1,31 @@
-// What operators do to the running bank: they add partitions, and reset groups.
+// Administration of the running bank: adding partitions and resetting groups.
 
 /** @typedef {import('./bank.js').Teller} Teller */
 /** @typedef {import('@walrus-log/actors').Topic<any>} Topic */
 
-/** A topic grows by at most so many partitions. */
+/** The maximum number of partitions added to a topic. */
 const ADDED_MAX = 2
 
 /** @param {unknown} error */
 const codeOf = (error) => /** @type {{ code?: string }} */ (error)?.code
 
-/** @param {Teller} teller @param {Topic} topic @param {number} initial its first number of partitions */
+/** @param {Teller} teller @param {Topic} topic @param {number} initial the topic's original partition count */
 export async function addPartition(teller, topic, initial) {
   const partitions = Math.min(topic.config.partitions + 1, initial + ADDED_MAX)
   await teller.attempt(async () => {
     await topic.alter({ partitions }).catch((error) => {
-      // Another application has added more, which the oracle confirms.
+      // Another application has already added more partitions. The oracle verifies this.
       if (codeOf(error) !== 'INVALID_ARGUMENT') throw error
     })
     teller.acknowledge({ type: 'partitions', topic: topic.name, count: partitions })
   })
 }
 
-/** Returns undefined if it is refused, because the group has members or no cursors yet. @param {Topic} topic @param {Parameters<Topic['resetGroup']>} args */
+/**
+ * Returns undefined if the reset is refused because the group has members, or has no cursors yet.
+ *
+ * @param {Topic} topic @param {Parameters<Topic['resetGroup']>} args
+ */
 export async function tryReset(topic, ...args) {
   try {
     return await topic.resetGroup(...args)
@@ -31,16 +35,16 @@ export async function tryReset(topic, ...args) {
   }
 }
 
-/** Reads a topic in a group of its own, rewinds partition 0, and checks that its next consumer continues exactly there. */
+/** Reads a topic in its own group, rewinds partition 0, and checks that the next consumer resumes at exactly that offset. */
 export class Review {
   #teller
   #topic
   #group
-  /** Where the group may continue: several offsets after resets whose outcome is unknown. Empty: anywhere. @type {number[]} */
+  /** Offsets at which the group may resume: several after resets with an unknown outcome, any if empty. @type {number[]} */
   #expected = []
-  /** Targets of resets without an answer, which may still arrive. @type {number[]} */
+  /** Target offsets of unanswered resets, which may still take effect. @type {number[]} */
   #inDoubt = []
-  /** The last few offsets that it has read. @type {number[]} */
+  /** The last few offsets read. @type {number[]} */
   #read = []
 
   /** @param {Teller} teller @param {Topic} topic @param {string} group */
@@ -73,7 +77,7 @@ export class Review {
     const consumer = this.#topic.consumer(this.#group, { follow: false, checkpoint: { every: 16 } })
     await consumer.each(({ partition, offset }) => partition === 0 && this.#see(offset), { order: 'partition' })
     if (this.#expected.length === 0) return
-    // An earlier consumer that could not leave may still have the partition.
+    // An earlier consumer that failed to leave the group may still own the partition.
     const plan = await this.#topic.resetGroup(this.#group, { to: 'start', partition: 0, dryRun: true })
     this.#check(plan.partitions[0].from ?? -1)
   }

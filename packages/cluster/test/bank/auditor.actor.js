@@ -9,7 +9,7 @@ import { defineJournaledActor } from '@walrus-log/actors'
 /** @typedef {{ partition: number, offset: number, cents: number }} Counted */
 
 /**
- * Counts each record of the receipts once. Its subscription delivers at least once, so it remembers each partition's next offset.
+ * Counts each receipt once. Its subscription delivers at least once, so it remembers each partition's next offset.
  *
  * @type {import('@walrus-log/actors').JournaledOptions<Auditor, State, Counted, undefined>}
  */

@@ -8,7 +8,7 @@
 //   teller ── schedule ──▶ deposits; teller ── hold ──▶ account ── reminder ──▶ account (due-work.js)
 //   operator ──▶ adds partitions to deposits and receipts, and resets groups of deposits (administration.js)
 //
-// An application tolerates what an outage causes. Any other error is a fault.
+// An application tolerates the errors that an outage causes. Any other error is a fault.
 
 import account from './account.actor.js'
 import { addPartition, Review, tryReset } from './administration.js'
@@ -21,21 +21,21 @@ import { placeHolds, placeOrders } from './due-work.js'
 /** @typedef {import('./account.actor.js').Transfer} Transfer */
 /** @typedef {import('./account.actor.js').AccountEvent} AccountEvent */
 /**
- * @typedef {object} BankOptions What all applications of one bank have in common.
+ * @typedef {object} BankOptions Settings shared by all applications of one bank.
  * @property {number} accounts
  * @property {number} partitions
  * @property {number} segmentBytes
  * @property {number} askTimeoutMs
  * @property {number} [copies]
- * @property {boolean} [counts] false: no `activity` and no `positions`
- * @property {number} [dueMsMax] with it, tellers place holds and standing orders that are due within this time
- * @property {number} [administers] the share of a teller's steps at which its application adds a partition or resets a group
- * @property {number} [segmentEntries] of activity and positions: 16
+ * @property {boolean} [counts] if false, the topics `activity` and `positions` are not used
+ * @property {number} [dueMsMax] if set, tellers place holds and standing orders that are due within this time
+ * @property {number} [administers] the fraction of a teller's steps at which its application adds a partition or resets a group
+ * @property {number} [segmentEntries] for `activity` and `positions`; default 16
  * @property {number} [paddingBytes] in each account's state
  * @property {Omit<import('@walrus-log/actors').EntitiesOptions, 'topic' | 'args'>} [entities] with `threads`, the accounts run on shared threads
  */
 /**
- * What an application was told by the cluster. The oracle holds the log against it.
+ * An acknowledgement that an application received from the cluster. The oracle checks the log against it.
  *
  * @typedef {{ type: 'transfer', transfer: Transfer, isAccepted: boolean }
  *   | { type: 'deposit', id: string }
@@ -48,7 +48,7 @@ import { placeHolds, placeOrders } from './due-work.js'
  */
 /**
  * @typedef {object} ApplicationOptions
- * @property {number} seat names its producers and its auditor. One application has a seat at a time
+ * @property {number} seat identifies its producers and its auditor. Only one application uses a seat at a time
  * @property {string} name unique among all applications that ever run
  * @property {number} tellers how many transfers it has in flight
  * @property {number} pauseMsMax between two steps of a teller
@@ -61,22 +61,22 @@ import { placeHolds, placeOrders } from './due-work.js'
  */
 
 /**
- * @typedef {object} Teller What an application lends to its loops in other files.
- * @property {() => Promise<boolean>} next pauses, and resolves to whether trading goes on
- * @property {(count: number) => number} below a random whole number
- * @property {() => string} account a random one
- * @property {() => string} id a new one
+ * @typedef {object} Teller The functions that an application provides to its loops in other files.
+ * @property {() => Promise<boolean>} next pauses, and resolves to whether trading continues
+ * @property {(count: number) => number} below returns a random integer below `count`
+ * @property {() => string} account returns a random account name
+ * @property {() => string} id returns a new id
  * @property {(key: string, id: string) => ReturnType<import('@walrus-log/actors').EntityRef<Account>['ask']['with']>} ask
- * @property {<Result>(call: () => Promise<Result>) => Promise<Result>} insist repeats the call during an outage
- * @property {(call: () => Promise<unknown>) => Promise<void>} attempt gives the call up in an outage
+ * @property {<Result>(call: () => Promise<Result>) => Promise<Result>} retry repeats the call during an outage
+ * @property {(call: () => Promise<unknown>) => Promise<void>} attempt abandons the call during an outage
  * @property {(acknowledgement: Acknowledgement) => void} acknowledge
  * @property {(error: unknown) => void} fail
  */
 
-/** After these a call may be made again. */
+/** A call that fails with one of these codes may be retried. */
 const OUTAGE_CODES = ['NO_QUORUM', 'NOT_CONNECTED', 'UNKNOWN_OUTCOME', 'ASK_TIMEOUT']
 const RETRY_MS = 50
-/** A seat has so many keys in the compacted topic. */
+/** The number of keys per seat in the compacted topic. */
 export const POSITION_KEYS = 4
 
 /** @param {unknown} error @returns {boolean} */
@@ -95,7 +95,7 @@ class PrinterError extends Error {}
 /** @param {number} index */
 export const accountName = (index) => `account ${index}`
 
-/** Opens the bank's own topics, or creates them. @param {Walrus} walrus @param {BankOptions} options */
+/** Opens or creates the bank's topics. @param {Walrus} walrus @param {BankOptions} options */
 export async function openTopics(walrus, { partitions, segmentBytes, copies, counts = true, segmentEntries = 16 }) {
   const json = /** @type {const} */ ({ codec: 'json', segmentBytes, copies })
   const [deposits, receipts, activity, positions, dead] = await Promise.all([
@@ -150,16 +150,16 @@ export class Application {
     this.#options = options
   }
 
-  /** Resolves when all of its parts run. */
+  /** Resolves once all parts of the application are running. */
   async start() {
     const walrus = this.#walrus
     const { seat, tellers } = this.#options
-    const topics = await this.#insist(() => openTopics(walrus, this.#bank))
-    const accounts = await this.#insist(() => openAccounts(walrus, this.#bank))
+    const topics = await this.#retry(() => openTopics(walrus, this.#bank))
+    const accounts = await this.#retry(() => openAccounts(walrus, this.#bank))
     this.#accounts = accounts
-    const events = await this.#insist(() => walrus.topic('accounts'))
+    const events = await this.#retry(() => walrus.topic('accounts'))
     const name = `auditor-${seat}`
-    const ref = await this.#insist(() => walrus.spawn(this.#options.auditor ?? auditor, { name }))
+    const ref = await this.#retry(() => walrus.spawn(this.#options.auditor ?? auditor, { name }))
     this.#auditor = ref
     await this.#subscribe(() => walrus.subscribe(topics.receipts, ref, { group: name, inFlight: 1, commitEvery: 5 }))
     const subscribe = () =>
@@ -169,7 +169,7 @@ export class Application {
     if (tellers === 0) return
     const { dueMsMax, administers } = this.#bank
     const teller = this.#teller()
-    // The accounts get all deposits again, and have to skip them. It is refused while another application is a member.
+    // Redelivers all deposits, which the accounts must skip. The reset is refused while another application is in the group.
     const replayDeposits = async () => {
       await stopBooking()
       await teller.attempt(async () => {
@@ -188,25 +188,25 @@ export class Application {
     this.#trading = loops.map((loop) => loop.catch(this.#fail))
   }
 
-  /** Begins no more transfers and deposits, and resolves when the open ones are answered. Consumers go on. */
+  /** Starts no more transfers or deposits, and resolves once those in flight are answered. Consumers keep running. */
   async stopTrading() {
     this.#isTrading = false
     await Promise.all(this.#trading)
   }
 
-  /** A planned stop, which does not wait for open transfers. The caller closes the log afterwards. */
+  /** A graceful stop that does not wait for transfers in flight. The caller closes the log afterwards. */
   async close() {
     this.#isTrading = false
     this.#isClosing = true
     await Promise.allSettled(this.#consumers.map((consumer) => consumer.close()))
   }
 
-  /** What the accounts and this application's auditor answer. */
+  /** Queries the balances of all accounts and the totals of this application's auditor. */
   async answers() {
     const timeout = this.#bank.askTimeoutMs
     const names = Array.from({ length: this.#bank.accounts }, (_, index) => accountName(index))
-    const balances = await Promise.all(names.map((name) => this.#insist(() => this.#ask(name).balance())))
-    const audit = await this.#insist(async () => this.#auditor?.ask.with({ timeout }).totals())
+    const balances = await Promise.all(names.map((name) => this.#retry(() => this.#ask(name).balance())))
+    const audit = await this.#retry(async () => this.#auditor?.ask.with({ timeout }).totals())
     return { balances: Object.fromEntries(names.map((name, index) => [name, balances[index]])), audit }
   }
 
@@ -218,7 +218,7 @@ export class Application {
   }
 
   /** @template Result @param {() => Promise<Result>} call @returns {Promise<Result>} */
-  async #insist(call) {
+  async #retry(call) {
     for (; ; await this.#options.pause(RETRY_MS)) {
       try {
         return await call()
@@ -234,9 +234,13 @@ export class Application {
     return this.#accounts.get(key).ask.with({ id, timeout: this.#bank.askTimeoutMs })
   }
 
-  /** Resolves to a function that stops it. @param {() => Promise<import('@walrus-log/actors').Subscription<unknown>>} subscribe */
+  /**
+   * Resolves to a function that stops the subscription.
+   *
+   * @param {() => Promise<import('@walrus-log/actors').Subscription<unknown>>} subscribe
+   */
   async #subscribe(subscribe) {
-    const subscription = await this.#insist(subscribe)
+    const subscription = await this.#retry(subscribe)
     let isStopped = false
     this.#consumers.push({ close: () => subscription.stop() })
     void subscription.ended.then(({ reason, error }) => {
@@ -257,7 +261,7 @@ export class Application {
       account: () => accountName(this.#below(this.#bank.accounts)),
       id: () => this.#id(),
       ask: (key, id) => this.#ask(key, id),
-      insist: (call) => this.#insist(call),
+      retry: (call) => this.#retry(call),
       async attempt(call) {
         await call().catch((error) => isOutage(error) || Promise.reject(error))
       },
@@ -297,7 +301,7 @@ export class Application {
     /** @param {import('@walrus-log/actors').Consumer<AccountEvent>} consumer @param {Promise<unknown>} each */
     const watch = (consumer, each) => {
       this.#consumers.push(consumer)
-      each.then(() => this.#isClosing || this.#fail(new Error('each resolved while it follows')), this.#fail)
+      each.then(() => this.#isClosing || this.#fail(new Error('each() resolved while following')), this.#fail)
     }
     const clearing = events.consumer('clearing', { checkpoint: { every: 4 } })
     /** @type {import('@walrus-log/actors').Deliver<AccountEvent>} */
@@ -316,7 +320,7 @@ export class Application {
     watch(late, late.each(print, { retryMs }))
   }
 
-  /** Resolves to whether trading goes on. */
+  /** Pauses, then resolves to whether trading continues. */
   async #next() {
     const { pause, random, pauseMsMax } = this.#options
     await pause(random() * pauseMsMax)
@@ -336,12 +340,12 @@ export class Application {
     while (await this.#next()) {
       const [from, to] = [0, 1].map(() => accountName(this.#below(this.#bank.accounts)))
       const transfer = { id: this.#id(), from, to, cents: 1 + this.#below(40) }
-      const isAccepted = await this.#insist(() => this.#ask(from, transfer.id).send(transfer))
+      const isAccepted = await this.#retry(() => this.#ask(from, transfer.id).send(transfer))
       this.#options.onAcknowledged({ type: 'transfer', transfer, isAccepted })
     }
   }
 
-  /** A deposit without an answer is not sent again. @param {import('@walrus-log/actors').Producer<object>} producer */
+  /** An unanswered deposit is not retried. @param {import('@walrus-log/actors').Producer<object>} producer */
   async #deposit(producer) {
     while (await this.#next()) {
       const id = this.#id()
@@ -356,13 +360,13 @@ export class Application {
   }
 
   /**
-   * Appends 0, 1, 2 … under the seat's name, from where its predecessors stopped.
+   * Appends 0, 1, 2, … as the seat's named producer, continuing where the seat's previous application stopped.
    *
    * @param {CountedTopic} name @param {import('@walrus-log/actors').Topic<object>} topic
    */
   async #count(name, topic) {
     const { seat, onAcknowledged } = this.#options
-    await this.#insist(async () => {
+    await this.#retry(async () => {
       const producer = topic.producer({ producerId: `seat-${seat}` })
       try {
         await producer.ready()

@@ -1,8 +1,8 @@
-// What the bank does later: holds that expire by a reminder of their account, and standing orders, which are scheduled deposits.
+// The bank's deferred work: holds, which an account's reminder expires, and standing orders, which are scheduled deposits.
 
 /** @typedef {import('./bank.js').Teller} Teller */
 
-/** An account has so many names for its holds, so that a new hold often replaces a pending one. */
+/** Each account has few hold names, so that a new hold often replaces a pending one. */
 const HOLD_NAMES = 2
 
 /** Places holds, and releases some. @param {Teller} teller @param {number} dueMsMax */
@@ -11,17 +11,17 @@ export async function placeHolds(teller, dueMsMax) {
     const account = teller.account()
     const name = `hold ${teller.below(HOLD_NAMES)}`
     const hold = { id: teller.id(), name, dueMs: dueTime(teller, dueMsMax), repeats: teller.below(4) === 0 }
-    await teller.insist(() => teller.ask(account, hold.id).hold(hold))
+    await teller.retry(() => teller.ask(account, hold.id).hold(hold))
     teller.acknowledge({ type: 'hold', kind: 'held', id: hold.id })
     if (teller.below(3) > 0) continue
     const id = teller.id()
-    await teller.insist(() => teller.ask(account, id).release({ id, name }))
+    await teller.retry(() => teller.ask(account, id).release({ id, name }))
     teller.acknowledge({ type: 'hold', kind: 'released', id })
   }
 }
 
 /**
- * Schedules deposits, and cancels some. A call without an answer is not made again, so it promises nothing.
+ * Schedules deposits, and cancels some. An unanswered call is not retried, so its outcome is not checked.
  *
  * @param {Teller} teller @param {number} dueMsMax @param {import('@walrus-log/actors').Topic<object>} deposits
  */
@@ -30,7 +30,7 @@ export async function placeOrders(teller, dueMsMax, deposits) {
     const order = { id: teller.id(), cents: 50 + teller.below(50), dueMs: dueTime(teller, dueMsMax) }
     await teller.attempt(async () => {
       const { id } = await deposits.schedule(order, { at: order.dueMs, key: teller.account() })
-      // An order is reported once its fate is decided, because a backup may begin in between.
+      // Report the order only after the attempt to cancel it, because a backup may begin in between.
       const isCancelled = teller.below(3) === 0 && (await deposits.unschedule(id))
       teller.acknowledge({ type: 'order', id: order.id, isCancelled })
     })

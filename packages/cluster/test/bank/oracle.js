@@ -1,4 +1,4 @@
-// Checks the bank end to end: its topics against each other, and against what its applications were told.
+// Checks the bank end to end: its topics against each other, and against the acknowledgements that its applications received.
 
 import assert from 'node:assert/strict'
 import { CREDIT_CENTS, changeOf } from './account.actor.js'
@@ -36,7 +36,7 @@ export async function readBooks(walrus) {
     for await (const batch of (await walrus.topic(name)).read())
       for (const { partition, key, timestamp, value } of batch)
         records.push({ partition, key: Buffer.from(key ?? []).toString(), timestamp, value })
-    // A reader interleaves partitions as their batches arrive, and two readings of the same books must be equal.
+    // A reader interleaves partitions as their batches arrive, so sort to make two reads of the same books comparable.
     return records.sort((one, other) => one.partition - other.partition).map(({ partition: _, ...record }) => record)
   }
   /** Retention may remove records while they are being read. @param {string} name @returns {ReturnType<typeof read>} */
@@ -82,7 +82,11 @@ function replay({ events }) {
   return { accounts, holds, ...booked }
 }
 
-/** Only the pending hold of a name expires, and never early. @param {Map<string, AccountEvent>} holds @param {string} name @param {AccountEvent} event */
+/**
+ * Checks that only the pending hold of a name expires, and never early.
+ *
+ * @param {Map<string, AccountEvent>} holds @param {string} name @param {AccountEvent} event
+ */
 function replayHold(holds, name, event) {
   const pending = holds.get(name)
   if (event.kind === 'expired') {
@@ -101,8 +105,8 @@ function replayHold(holds, name, event) {
 }
 
 /**
- * Throws unless the books are those of one moment after all of `acknowledged`: nothing is lost or doubled, and no effect lacks its cause.
- * This holds for a backup, and for a bank that has stopped trading.
+ * Throws unless the books are a consistent cut that includes all of `acknowledged`: nothing is lost or duplicated, and every effect has its
+ * cause. This holds for a backup, and for a bank that has stopped trading.
  *
  * @param {Books} books
  * @param {readonly Acknowledgement[]} acknowledged
@@ -127,15 +131,26 @@ export function checkConsistent(books, acknowledged) {
     assert.ok(received.has(value.id), `${value.id} is a dead letter, and was not received`)
     assert.ok(isPoison(value.cents), `${value.id} is a dead letter, and its receipt would have succeeded`)
   }
-  for (const told of acknowledged) {
-    if (told.type === 'deposit') assert.ok(deposits.has(told.id), `the acknowledged deposit ${told.id} is lost`)
-    if (told.type === 'order')
-      assert.ok(!told.isCancelled || !deposits.has(told.id), `the cancelled order ${told.id} was appended`)
-    if (told.type === 'hold') assert.ok(booked[told.kind].has(told.id), `${told.id} was ${told.kind}, and that is lost`)
-    if (told.type === 'partitions')
-      assert.ok(books.partitions[told.topic] >= told.count, `${told.topic} has lost its added partitions`)
-    if (told.type !== 'transfer') continue
-    const { transfer, isAccepted } = told
+  for (const acknowledgement of acknowledged) {
+    if (acknowledgement.type === 'deposit')
+      assert.ok(deposits.has(acknowledgement.id), `the acknowledged deposit ${acknowledgement.id} is lost`)
+    if (acknowledgement.type === 'order')
+      assert.ok(
+        !acknowledgement.isCancelled || !deposits.has(acknowledgement.id),
+        `the cancelled order ${acknowledgement.id} was appended`,
+      )
+    if (acknowledgement.type === 'hold')
+      assert.ok(
+        booked[acknowledgement.kind].has(acknowledgement.id),
+        `${acknowledgement.id} was ${acknowledgement.kind}, and that is lost`,
+      )
+    if (acknowledgement.type === 'partitions')
+      assert.ok(
+        books.partitions[acknowledgement.topic] >= acknowledgement.count,
+        `${acknowledgement.topic} has lost its added partitions`,
+      )
+    if (acknowledgement.type !== 'transfer') continue
+    const { transfer, isAccepted } = acknowledgement
     const what = isAccepted ? 'was accepted, and is not booked' : 'was declined, and is booked'
     assert.equal(sent.has(transfer.id), isAccepted, `the transfer ${transfer.id} ${what}`)
   }
@@ -158,9 +173,9 @@ function checkCounts({ activity, positions }, acknowledged) {
     assert.ok(value.count > (lastOfKey.get(key) ?? -1), `position ${key} goes back to ${value.count}`)
     lastOfKey.set(key, value.count)
   }
-  for (const told of acknowledged) {
-    if (told.type !== 'count') continue
-    const { topic, seat, count } = told
+  for (const acknowledgement of acknowledged) {
+    if (acknowledgement.type !== 'count') continue
+    const { topic, seat, count } = acknowledgement
     // Retention may have removed all records of a seat.
     const last =
       topic === 'activity' ? (lastOfSeat.get(seat) ?? count) : (lastOfKey.get(`${seat} ${count % POSITION_KEYS}`) ?? -1)
@@ -169,18 +184,18 @@ function checkCounts({ activity, positions }, acknowledged) {
 }
 
 /**
- * What the consumers still have to do, or undefined if every order is appended, every deposit is booked, every hold is over, and
- * every transfer is credited, has its receipt and is audited. A bank that has stopped trading must get there.
+ * Describes work that the consumers still have to do. Returns undefined if every order is appended, every deposit is booked, every hold has
+ * ended, and every transfer is credited, has its receipt and is audited. A bank that has stopped trading must reach that state.
  *
  * @param {Books} books
- * @param {readonly Answers[]} answers of each running application
+ * @param {readonly Answers[]} answers from each running application
  * @param {readonly Acknowledgement[]} acknowledged
  */
 export function unfinished(books, answers, acknowledged = []) {
   const { deposited, sent, holds } = replay(books)
-  for (const told of acknowledged)
-    if (told.type === 'order' && !told.isCancelled && !deposited.has(told.id))
-      return `the order ${told.id} is not booked`
+  for (const acknowledgement of acknowledged)
+    if (acknowledgement.type === 'order' && !acknowledgement.isCancelled && !deposited.has(acknowledgement.id))
+      return `the order ${acknowledgement.id} is not booked`
   for (const [name, { id }] of holds) return `${name}, ${id}, has not expired`
   const receipts = new Set(books.receipts.map(({ value }) => value.id))
   const deposit = books.deposits.find(({ value }) => !deposited.has(value.id))
@@ -192,11 +207,12 @@ export function unfinished(books, answers, acknowledged = []) {
 }
 
 /**
- * Throws unless the bank is consistent and finished, and the accounts hold exactly the money that was deposited. Returns what it has checked.
+ * Throws unless the bank is consistent and finished, and the accounts hold exactly the money that was deposited. Returns counts of what it
+ * checked.
  *
  * @param {Books} books
  * @param {readonly Acknowledgement[]} acknowledged
- * @param {readonly Answers[]} answers of each running application, asked for after the bank had finished
+ * @param {readonly Answers[]} answers from each running application, requested after the bank had finished
  */
 export function checkFinished(books, acknowledged, answers) {
   const { accounts, sent, expired } = checkConsistent(books, acknowledged)

@@ -1,4 +1,4 @@
-// One application of the bank as a process of its own. It tells its parent what is acknowledged, and ends with 1 at the first fault.
+// Runs one application of the bank as a child process. Reports acknowledgements to its parent, and exits with 1 at the first fault.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { Cluster } from '#cluster/index.js'
@@ -32,7 +32,7 @@ await application.start()
 
 process.once('SIGTERM', async () => {
   await application.close()
-  // In an outage, `close` reports the records that it could not store, or the entities that it had to end by force.
+  // In an outage, `close` reports the records that it could not store, or the entities that it had to terminate.
   await walrus.close().catch((error) => {
     if (!isOutage(error) && error.code !== 'STOP_TIMEOUT') fail(error)
     console.error(error)

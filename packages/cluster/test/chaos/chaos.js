@@ -1,4 +1,4 @@
-// Runs the bank on three real nodes and three real applications, sends them signals at random, and then asks the oracle.
+// Runs the bank on three real nodes and three real applications, sends them random signals, and then checks the result with the oracle.
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -24,13 +24,13 @@ const BANK = {
 }
 const IDS = [1, 2, 3]
 const SIGNALS = /** @type {const} */ (['SIGKILL', 'SIGSTOP', 'SIGTERM'])
-/** Between two signals. */
+/** The longest pause between two signals. */
 const CALM_MS_MAX = 8_000
-/** Longer than it takes to give a silent node (3 s) or application (5 s) up. */
+/** Longer than the timeouts after which a silent node (3 s) or application (5 s) is considered dead. */
 const DOWN_MS_MAX = 8_000
-/** So often all nodes get a signal at once, or all applications. */
+/** The probability that a signal goes to all nodes, or all applications, at once. */
 const ALL_AT_ONCE = 0.08
-/** Only against what never ends. */
+/** Only a guard against hangs. */
 const WAIT_MS_MAX = 150_000
 
 const COMMAND = fileURLToPath(new URL('../../../command/dist/main.js', import.meta.url))
@@ -39,7 +39,7 @@ const APPLICATION = fileURLToPath(new URL('./application.js', import.meta.url))
 /** @param {string[]} words */
 const command = (...words) => promisify(execFile)(process.execPath, [COMMAND, ...words])
 
-/** @param {() => Promise<string | undefined> | string | undefined} missing says what is not so yet */
+/** @param {() => Promise<string | undefined> | string | undefined} missing describes the unmet condition, if any */
 async function until(missing) {
   const endMs = performance.now() + WAIT_MS_MAX
   for (let what = await missing(); what !== undefined; what = await missing()) {
@@ -58,7 +58,7 @@ const untilReady = (members) =>
 export class Chaos {
   #directory
   #random
-  #say
+  #log
   /** @type {Member[]} */
   #nodes = []
   /** @type {Member[]} */
@@ -75,13 +75,13 @@ export class Chaos {
   #onFault = () => {}
 
   /** @param {string} directory for the nodes' data and all logs @param {() => number} random @param {(line: string) => void} say */
-  constructor(directory, random, say) {
+  constructor(directory, random, log) {
     this.#directory = directory
     this.#random = random
-    this.#say = say
+    this.#log = log
   }
 
-  /** Resolves to lines that say what was checked, and rejects at the first fault. @param {number} seconds @returns {Promise<string[]>} */
+  /** Resolves to a summary of the checks, or rejects at the first fault. @param {number} seconds @returns {Promise<string[]>} */
   run(seconds) {
     return /** @type {Promise<string[]>} */ (
       new Promise((resolve, reject) => {
@@ -111,7 +111,7 @@ export class Chaos {
     const cutShort = this.#applications.reduce((sum, { stopsCutShort }) => sum + stopsCutShort, 0)
     const signals = SIGNALS.map((signal) => `${this.#signals[signal]} ${signal}`).join(', ')
     return [
-      `${seconds} s with ${signals}; no process ended by itself, and outages cut ${cutShort} planned stops short`,
+      `${seconds} s with ${signals}; no process exited unexpectedly, and outages cut ${cutShort} graceful stops short`,
       ...lines,
       'the files of all three nodes verify',
     ]
@@ -180,7 +180,7 @@ export class Chaos {
         const downMs = Math.round(this.#random() * DOWN_MS_MAX)
         if (member.isDisturbed) continue
         this.#signals[signal]++
-        this.#say(
+        this.#log(
           `${elapsed.toFixed(1)} s: ${signal} to ${member.name} for ${downMs} ms (${this.#acknowledged.length} acknowledged)`,
         )
         member.disturb(signal, downMs).catch(this.#onFault)
@@ -188,7 +188,7 @@ export class Chaos {
     }
   }
 
-  /** Has the applications stop trading, and answer for the accounts and their auditors. */
+  /** Makes the applications stop trading, and collects their account balances and audit totals. */
   async #ask() {
     this.#answers = []
     for (const application of this.#applications) application.send({})
@@ -204,7 +204,7 @@ export class Chaos {
         const before = books
         const answers = await this.#ask()
         books = await readBooks(walrus)
-        // Messages of killed applications may still be handled.
+        // Messages from killed applications may still be processed.
         return (
           unfinished(books, answers, this.#acknowledged) ??
           (isDeepStrictEqual(before, books) ? undefined : 'the bank is still busy')
@@ -216,14 +216,14 @@ export class Chaos {
         this.#answers,
       )
       const removed =
-        this.#acknowledged.filter((told) => told.type === 'count').length -
+        this.#acknowledged.filter((acknowledgement) => acknowledgement.type === 'count').length -
         books.activity.length -
         books.positions.length
       return [
-        `${this.#acknowledged.length} acknowledgements: none lost, none doubled`,
+        `${this.#acknowledged.length} acknowledgements: none lost, none duplicated`,
         `${deposits} deposits of ${cents} cents: each booked once, and the ${BANK.accounts} accounts hold exactly that`,
-        `${transfers} transfers: each debited once, credited once and with a receipt, ${dead} of them by way of the dead letters`,
-        `${expired} reminders and ${orders} scheduled records: none early, lost, doubled, or run after its cancellation`,
+        `${transfers} transfers: each debited once, credited once and with a receipt, ${dead} of them through the dead letters`,
+        `${expired} reminders and ${orders} scheduled records: none early, lost, duplicated, or run after its cancellation`,
         `${resets} resets of groups; deposits and receipts have grown to ${books.partitions['deposits']} and ${books.partitions['receipts']} partitions`,
         `${books.receipts.length} receipts: each counted once by each of ${IDS.length} auditors`,
         `at least ${Math.max(removed, 0)} records removed by retention and compaction, and none that had to stay`,

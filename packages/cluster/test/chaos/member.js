@@ -14,12 +14,12 @@ import { setTimeout as pause } from 'node:timers/promises'
  * @property {(message: any) => void} [onMessage]
  */
 
-/** An application's `close` was cut short. That is a fault only when no signals are being sent. */
+/** The exit code of an application whose `close` was cut short. This is a fault only when no signals are being sent. */
 export const EXIT_CUT_SHORT = 75
-/** A planned stop may wait for several time limits in an outage, but it ends. */
+/** In an outage, a graceful stop may wait through several timeouts, but it must finish. */
 const STOP_MS_MAX = 120_000
 
-/** A node or an application: a process that is started again after each signal. Any other end is a fault. */
+/** The process of a node or an application, which is restarted after each signal. Any other exit is a fault. */
 export class Member {
   #options
   #incarnation = 0
@@ -27,7 +27,7 @@ export class Member {
   #child
   #isEnding = false
   #isKilled = false
-  /** It has finished starting, so it handles SIGTERM. */
+  /** The process has finished starting, so it handles SIGTERM. */
   isReady = false
   isDisturbed = false
   stopsCutShort = 0
@@ -50,11 +50,11 @@ export class Member {
     const becomeReady = () => {
       if (this.#child === child) this.isReady = true
     }
-    // A node prints one line, when it is ready.
+    // A node prints a single line, once it is ready.
     child.stdout?.on('data', becomeReady)
     child.on('message', (message) => (Object.hasOwn(Object(message), 'isReady') ? becomeReady() : onMessage?.(message)))
     child.once('exit', (code, signal) => {
-      if (!this.#isEnding) onFault(new Error(`${this.name} ended by itself with ${signal ?? code}; see ${logFile}`))
+      if (!this.#isEnding) onFault(new Error(`${this.name} exited unexpectedly with ${signal ?? code}; see ${logFile}`))
     })
   }
 
@@ -84,10 +84,10 @@ export class Member {
     child.kill(signal)
     const [code] = await once(child, 'exit', { signal: AbortSignal.timeout(STOP_MS_MAX) }).catch(() => ['no exit'])
     if (code === EXIT_CUT_SHORT && this.isDisturbed) this.stopsCutShort++
-    else if (isPlanned && code !== 0) throw new Error(`${this.name} answered SIGTERM with ${code}; see ${logFile}`)
+    else if (isPlanned && code !== 0) throw new Error(`${this.name} exited after SIGTERM with ${code}; see ${logFile}`)
   }
 
-  /** For good. */
+  /** Kills the process and prevents further restarts. */
   kill() {
     this.#isKilled = true
     this.#isEnding = true

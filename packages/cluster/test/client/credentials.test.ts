@@ -23,15 +23,20 @@ const pem = (kind: string): string => `-----BEGIN ${kind}-----\n${secret.slice(5
 
 describe('Cluster.connect', () => {
   test.each([
-    ['nothing', {}, {}, {}],
+    ['no credentials', {}, {}, {}],
     ['empty variables', {}, { WALRUS_TOKEN: '', WALRUS_TOKEN_FILE: '' }, {}],
-    ['a token with its newline', {}, { WALRUS_TOKEN: `${token}\n`, WALRUS_TOKEN_FILE: '' }, { token }],
+    ['a token with a trailing newline', {}, { WALRUS_TOKEN: `${token}\n`, WALRUS_TOKEN_FILE: '' }, { token }],
     ['a relative path', {}, { WALRUS_TOKEN_FILE: 'a.token' }, { tokenFile: path.resolve('a.token') }],
-    ['an option over the variables', { secret }, { WALRUS_TOKEN: token, WALRUS_TOKEN_FILE: 'a' }, { secret }],
-    ['no secret from the environment', {}, { WALRUS_SECRET: secret, WALRUS_SECRET_FILE: 'a' }, {}],
+    [
+      'an option in preference to the variables',
+      { secret },
+      { WALRUS_TOKEN: token, WALRUS_TOKEN_FILE: 'a' },
+      { secret },
+    ],
+    ['a secret in the environment, but ignores it', {}, { WALRUS_SECRET: secret, WALRUS_SECRET_FILE: 'a' }, {}],
     ['PEM as bytes', { tls: { ca: Buffer.from(root.cert) } }, {}, { tls: { ca: root.cert } }],
     ['a client certificate', { tls: { cert, key } }, {}, { tls: { cert, key } }],
-  ])('takes %s', (_, options, env, credentials) => {
+  ])('accepts %s', (_, options, env, credentials) => {
     expect(fillConnectOptions(options, env).credentials).toEqual(credentials)
   })
 
@@ -49,13 +54,13 @@ describe('Cluster.connect', () => {
     [{ tls: { ca: key } }, {}, 'option tls.ca holds no certificate'],
     [{ tls: { ca: pem('CERTIFICATE') } }, {}, 'option tls.ca is damaged'],
     [{ tls: { rejectUnauthorized: false } }, {}, 'there is no option tls.rejectUnauthorized'],
-  ])('refuses wrong credentials (%#)', (options, env, message) => {
+  ])('rejects invalid credentials (%#)', (options, env, message) => {
     expect(() => fillConnectOptions(options as never, env)).toThrow(message)
     if ('tls' in options) expect(() => fillJoinOptions(options as never, env)).toThrow(message)
   })
 })
 
-test('Cluster.join gives the secret to its node, and to its client unless that has a token', () => {
+test('Cluster.join passes the secret to its node, and to its client unless the client has a token', () => {
   const alone = fillJoinOptions({ allowPlain: true, tlsName: ['walrus.example'] }, { WALRUS_SECRET: secret })
   expect(alone.settings).toMatchObject({ secret, allowPlain: true, tlsNames: ['walrus.example'] })
   expect(alone.connect.credentials).toEqual({ secret })
@@ -64,7 +69,7 @@ test('Cluster.join gives the secret to its node, and to its client unless that h
   expect(both.connect.credentials).toEqual({ token })
 })
 
-test("a command takes the environment's token before its secret", () => {
+test('a command prefers the token in the environment to the secret', () => {
   const of = (env: Record<string, string>) => credentialsOf({}, env, { mayUseSecret: true })
   expect([of({ WALRUS_SECRET: secret }), of({ WALRUS_SECRET: secret, WALRUS_TOKEN: token })]).toEqual([
     { secret },

@@ -4,7 +4,7 @@ import { thisMachine } from '#cluster/machine.js'
 import { type Store, storeSuite } from '../metadata/store-suite.js'
 import { NodeGroup } from './node-group.js'
 
-/** Changes come from a node that follows. */
+/** Proposes its changes through a follower. */
 function storeOf(group: NodeGroup): Store {
   const { metadata } = group.node(2)
   const reopen = async (): Promise<Store> => {
@@ -16,10 +16,10 @@ function storeOf(group: NodeGroup): Store {
   return { registers: metadata.registers, change: (change) => group.until(metadata.change(change)), reopen }
 }
 
-describe('Metadata that three nodes keep', () => {
+describe('Metadata replicated on three nodes', () => {
   storeSuite(async () => storeOf(await NodeGroup.of(3)))
 
-  it('is the same on each, and each tells which keys have changed', async () => {
+  it('is identical on all nodes, and each node reports the changed keys', async () => {
     const group = await NodeGroup.of(3)
     await group.set(1, 'a', 1)
     await group.set(3, 'a', 2, null)
@@ -30,7 +30,7 @@ describe('Metadata that three nodes keep', () => {
     for (const { changed } of group.nodes.values()) expect(changed).toEqual(['a', 'a', 'a', 'b'])
   })
 
-  it('of two changes that expect the same, one takes effect, and both nodes know which', async () => {
+  it('applies exactly one of two conflicting changes, and both proposers see the winner', async () => {
     const group = await NodeGroup.of(3)
     const changes = [2, 3].map((id) => group.node(id).metadata.change({ expected: [['a', 0]], set: [['a', id]] }))
     const effects = await group.until(Promise.all(changes))
@@ -39,7 +39,7 @@ describe('Metadata that three nodes keep', () => {
     for (const id of [2, 3]) expect(group.node(id).metadata.registers.get('a')?.value).toBe(winner)
   })
 
-  it('a refresh brings what others had decided before', async () => {
+  it('includes all earlier committed changes after a refresh', async () => {
     const group = await NodeGroup.of(3)
     group.cutOff.add(3)
     await group.set(1, 'a', 1)
@@ -50,7 +50,7 @@ describe('Metadata that three nodes keep', () => {
     expect(metadata.registers.get('a')?.value).toBe(1)
   })
 
-  it('many who wait for a leader have one look for it, and a wish that is repeated is one', async () => {
+  it('shares one leader lookup among all waiting callers, and merges identical proposals', async () => {
     vi.useFakeTimers()
     try {
       const asked = { proposals: 0, questions: 0 }
@@ -80,7 +80,7 @@ describe('Metadata that three nodes keep', () => {
       }
       expect(asked.questions).toBeLessThan(1200)
       expect(asked.proposals).toBe(2)
-      // Whoever asks in spite of an outage that is known waits for nothing, and leaves nothing behind.
+      // During a known outage, a refresh fails at once and leaves no pending request.
       const outage = AbortSignal.abort(new Error('no majority'))
       const { questions } = asked
       for (let time = 0; time < 1000; time++) await expect(metadata.refresh(outage)).rejects.toThrow('no majority')
@@ -89,7 +89,7 @@ describe('Metadata that three nodes keep', () => {
       await vi.advanceTimersByTimeAsync(200)
       await Promise.all(refreshed)
       expect(asked.questions).toBeLessThan(questions + 10)
-      // What nobody decides is proposed again, and more and more rarely.
+      // An undecided change is proposed again, with backoff.
       await vi.advanceTimersByTimeAsync(60_000)
       expect(asked.proposals).toBeLessThan(20)
       metadata.close()
@@ -98,7 +98,7 @@ describe('Metadata that three nodes keep', () => {
     }
   })
 
-  it('a change waits for a majority, and ends with its signal', async () => {
+  it('holds a change until there is a majority, or until its signal is aborted', async () => {
     const group = await NodeGroup.of(3)
     group.crash(2)
     group.crash(3)

@@ -12,36 +12,36 @@ import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 
 const RAFT_DIRECTORY = '/raft'
 
-/** What a node has of the metadata, put together as a node does it. */
+/** The metadata components of a node, assembled as in a real node. */
 export interface GroupNode {
   id: number
   disk: SimulatedDisk
-  /** Undefined: the node is down. */
+  /** Undefined while the node is down. */
   peer: Peer | undefined
   metadata: Metadata
   peerGroup: RaftVoters
-  /** Keys in the order in which they changed here. */
+  /** Keys in the order in which they changed on this node. */
   changed: string[]
-  /** By which its disk has failed. */
+  /** The error with which its disk failed. */
   failure: unknown
 }
 
-/** Nodes that keep metadata together, on simulated disks. Time passes, and messages arrive, when the test says so. */
+/** Nodes that replicate metadata on simulated disks. The test controls the clock and the delivery of messages. */
 export class NodeGroup {
   readonly nodes = new Map<number, GroupNode>()
-  /** Who neither sends nor receives. */
+  /** Nodes that can neither send nor receive. */
   readonly cutOff = new Set<number>()
   readonly sent: Message[] = []
   readonly contradictions: string[] = []
-  #underWay: Message[] = []
+  #inFlight: Message[] = []
 
-  /** Node 1 begins the cluster. */
+  /** Node 1 founds the cluster. */
   constructor() {
     this.start(1)
     this.pass(1)
   }
 
-  /** Several nodes with a vote each. */
+  /** Creates a group of `count` voters. */
   static async of(count: number): Promise<NodeGroup> {
     const group = new NodeGroup()
     for (let id = 2; id <= count; id++) {
@@ -56,7 +56,7 @@ export class NodeGroup {
     await this.until(this.node(1).peerGroup.add(id, { host: 'localhost', port: id }))
   }
 
-  /** Starts a node from what its disk has. */
+  /** Starts a node from the state on its disk. */
   start(id: number): GroupNode {
     const disk = this.nodes.get(id)?.disk ?? new SimulatedDisk()
     const node = { id, disk, changed: [], failure: undefined } as unknown as GroupNode
@@ -90,7 +90,7 @@ export class NodeGroup {
       user: {
         send: (messages) => {
           this.sent.push(...messages)
-          this.#underWay.push(...messages)
+          this.#inFlight.push(...messages)
         },
         restored: (snapshot) => metadata.restored(snapshot),
         applied: (entries) => metadata.appliedEntries(entries),
@@ -104,7 +104,7 @@ export class NodeGroup {
     })
   }
 
-  /** Other nodes' answers are there at once, or there are none. */
+  /** Calls to other nodes are answered immediately, or time out. */
   #linksOf(from: number): Links {
     const to = (id: number): Remote<NodeCalls> =>
       remoteOf<NodeCalls>(async (name, args) => {
@@ -117,7 +117,7 @@ export class NodeGroup {
     return { to } as unknown as Links
   }
 
-  /** The power goes. */
+  /** Simulates a power failure. */
   crash(id: number): void {
     const node = this.node(id)
     node.peer = undefined
@@ -133,7 +133,7 @@ export class NodeGroup {
     return [...this.nodes.values()].find(({ peer }) => peer?.raft.status.role === 'leader')
   }
 
-  /** Peers tick, and messages travel until there are none. */
+  /** Ticks all peers, and delivers all messages after each tick. */
   pass(ticks: number): void {
     for (let tick = 0; tick < ticks; tick++) {
       for (const { peer } of this.nodes.values()) peer?.raft.tick()
@@ -142,11 +142,11 @@ export class NodeGroup {
   }
 
   settle(): void {
-    // An output may follow from what was written in the turn before.
+    // A write in one turn may produce output in the next.
     for (let quiet = 0; quiet < 2; quiet++) {
       for (const { peer } of this.nodes.values()) peer?.turn()
-      const messages = this.#underWay
-      this.#underWay = []
+      const messages = this.#inFlight
+      this.#inFlight = []
       for (const message of messages) {
         quiet = -1
         if (this.cutOff.has(message.from) || this.cutOff.has(message.to)) continue
@@ -155,7 +155,7 @@ export class NodeGroup {
     }
   }
 
-  /** Lets time pass until the promise has settled. */
+  /** Advances time until the promise settles. */
   async until<Value>(promise: Promise<Value>): Promise<Value> {
     let isSettled = false
     const watched = promise.finally(() => {
@@ -169,7 +169,7 @@ export class NodeGroup {
     return watched
   }
 
-  /** Sets one register to values, one after the other, from a node's side. */
+  /** Sets a register to each of the values in turn, through node `id`. */
   async set(id: number, key: string, ...values: unknown[]): Promise<void> {
     const { metadata } = this.node(id)
     for (const value of values) {
@@ -178,7 +178,7 @@ export class NodeGroup {
   }
 }
 
-/** Asks and tells the peer that the node has at that moment, as the ref of a restarted actor does. */
+/** A ref that forwards to the node's current peer, like the ref of a restarted actor. */
 function refTo(node: GroupNode): ActorRef<RaftPeer> {
   const methods: RaftPeer = {
     receive: (message) => node.peer!.receive(message),

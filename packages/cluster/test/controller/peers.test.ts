@@ -8,8 +8,8 @@ import { NodeGroup } from './node-group.js'
 const packr = new Packr({ useRecords: false, moreTypes: false })
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, number) => number)
 
-describe('The log of the metadata', () => {
-  it('is cut behind snapshots, and nothing is missing afterwards', async () => {
+describe('The metadata log', () => {
+  it('is compacted after snapshots without losing state', async () => {
     const group = new NodeGroup()
     await group.set(1, 'a', ...numbers(1100))
     group.crash(1)
@@ -19,7 +19,7 @@ describe('The log of the metadata', () => {
     expect(group.node(1).metadata.registers.get('a')?.value).toBe(1099)
   })
 
-  it('is there for a node that joins when it was cut: by a snapshot, and what came behind', async () => {
+  it('reaches a node that joins after compaction as a snapshot and the following entries', async () => {
     const group = new NodeGroup()
     await group.set(1, 'a', ...numbers(2100))
     group.sent.length = 0
@@ -35,7 +35,7 @@ describe('The log of the metadata', () => {
     expect(group.node(2).metadata.registers.state()).toEqual(one)
   })
 
-  it('a node may make a snapshot while a newer one comes from the leader', async () => {
+  it("ignores a node's own snapshot if a newer one has arrived from the leader", async () => {
     const group = await NodeGroup.of(3)
     const { raft } = group.node(3).peer!
     const { applied } = raft.status
@@ -52,8 +52,8 @@ describe('The log of the metadata', () => {
   })
 })
 
-describe('A disk that fails', () => {
-  it('has its node acknowledge nothing more, and nothing is lost when the peer begins again', async () => {
+describe('A disk failure', () => {
+  it('stops the node from acknowledging entries, and nothing is lost when its peer restarts', async () => {
     const group = await NodeGroup.of(3)
     await group.set(1, 'a', 1)
     const node = group.node(2)
@@ -75,8 +75,8 @@ describe('A disk that fails', () => {
   })
 })
 
-describe('The members of a group', () => {
-  it('one that leaves is asked for nothing more, and the others go on without it', async () => {
+describe('Raft membership', () => {
+  it('the group continues without a removed member', async () => {
     const group = await NodeGroup.of(3)
     await group.until(group.node(1).peerGroup.remove(3))
     group.crash(3)
@@ -84,7 +84,7 @@ describe('The members of a group', () => {
     expect(group.leader!.peer!.raft.status.members.map(({ id }) => id)).toEqual([1, 2])
   })
 
-  it('the one that leads can leave: another one leads first', async () => {
+  it('the leader can be removed after it has transferred leadership', async () => {
     const group = await NodeGroup.of(3)
     const { id } = group.leader!
     const other = id === 1 ? 2 : 1
@@ -96,7 +96,7 @@ describe('The members of a group', () => {
     await group.set(other, 'a', 1)
   })
 
-  it('one whose disk is lost is replaced by a new one, while the others go on', async () => {
+  it('a member that lost its disk is replaced while the group keeps working', async () => {
     const group = await NodeGroup.of(3)
     await group.set(1, 'a', 1)
     group.crash(3)
@@ -109,7 +109,7 @@ describe('The members of a group', () => {
     expect(group.node(1).metadata.registers.get('a')?.value).toBe(2)
   })
 
-  it('a sixth node has no vote until another one leaves', async () => {
+  it('a sixth node becomes a voter only after another voter leaves', async () => {
     const group = await NodeGroup.of(6)
     const voters = (): number[] =>
       group.leader!.peer!.raft.status.members.filter(({ isVoter }) => isVoter).map(({ id }) => id)
@@ -119,7 +119,7 @@ describe('The members of a group', () => {
     expect(voters()).toEqual([1, 2, 3, 5, 6])
   })
 
-  it('one that leads and stops gives the lead to one that answers', async () => {
+  it('a stopping leader transfers leadership to a responsive member', async () => {
     const group = await NodeGroup.of(3)
     const { id, peerGroup } = group.leader!
     const [gone, next] = [1, 2, 3].filter((other) => other !== id)
@@ -128,7 +128,7 @@ describe('The members of a group', () => {
     expect(group.leader!.id).toBe(next)
   })
 
-  it('a change of the members is answered when it is committed', async () => {
+  it('a membership change is confirmed only once it is committed', async () => {
     const group = await NodeGroup.of(3)
     const { id, peer } = group.leader!
     group.cutOff.add(id)
@@ -141,8 +141,8 @@ describe('The members of a group', () => {
   })
 })
 
-describe('What another node sends', () => {
-  it('is taken in every form that peers use', () => {
+describe('Input from another node', () => {
+  it('passes validation for every message type that peers send', () => {
     const group = new Group({ 1: '1 1', 2: '1 1', 3: '1 2' })
     group.elect(3)
     group.cutOff.add(3)
@@ -174,7 +174,7 @@ describe('What another node sends', () => {
     expect(group.sent.map(wrongFormOf).filter(Boolean)).toEqual([])
   })
 
-  it('changes nothing where it has another form, and is told', async () => {
+  it('is reported and ignored if it is malformed', async () => {
     const group = await NodeGroup.of(3)
     const { peer } = group.node(2)
     const kinds = new Map(group.sent.map((message) => [message.type, { ...message, to: 2, from: 1 }]))
@@ -191,7 +191,7 @@ describe('What another node sends', () => {
     expect(group.contradictions[0]).toMatch(/^malformed message/)
   })
 
-  it('does not get into the log where no node could read it', async () => {
+  it('is not appended to the log if nodes could not decode it', async () => {
     const group = await NodeGroup.of(3)
     const methods = group.leader!.peerGroup.methods as NodeMethods
     const run = async (name: keyof NodeMethods, data: unknown): Promise<unknown> => runNodeCall(methods, name, [data])

@@ -7,7 +7,7 @@ import { withSyncs } from '../raft/simulation/file-store.js'
 const SEGMENT_BYTES = 4096
 const members = [{ id: 1, isVoter: true, context: '' }]
 
-/** The write of one entry, or of a snapshot up to it. */
+/** A write of the entry at `index`, or of a snapshot up to `index`. */
 function writeOf(index: number, isSnapshot = false): Write {
   const data = Buffer.from(`${index} ${'x'.repeat(50)}`)
   const snapshot = isSnapshot ? { index, term: 1, members, data } : null
@@ -24,11 +24,11 @@ interface Opened {
   store: RaftStore
   synced: number[]
   failures: unknown[]
-  /** Each ends a sync that has begun. */
+  /** Each function completes one pending sync. */
   syncs: (() => void)[]
 }
 
-/** With `isLate`, syncs end when the test says so. */
+/** With `isLate`, the test decides when syncs complete. */
 function open(disk: SimulatedDisk, isLate = false): Opened {
   const synced: number[] = []
   const failures: unknown[] = []
@@ -43,8 +43,8 @@ function open(disk: SimulatedDisk, isLate = false): Opened {
   return { store, synced, failures, syncs }
 }
 
-describe('The store of a peer', () => {
-  it('lets go of the files before a snapshot, and begins with that snapshot', () => {
+describe('RaftStore', () => {
+  it('deletes the segments before a snapshot, and reopens from that snapshot', () => {
     const disk = new SimulatedDisk()
     const { store } = open(disk)
     let filesMax = 0
@@ -52,7 +52,7 @@ describe('The store of a peer', () => {
       store.write(writeOf(index, index % 100 === 1))
       filesMax = Math.max(filesMax, disk.list('/raft').filter((name) => name.endsWith('.log')).length)
     }
-    // All entries take more than 100, those behind a snapshot 6, and up to two stay before it.
+    // All entries fill over 100 segments, and those after a snapshot fill 6. Up to two earlier segments remain.
     expect(filesMax).toBeLessThan(10)
     disk.losePower(() => 0.5)
     const { snapshot, entries } = open(disk).store.stored()
@@ -60,7 +60,7 @@ describe('The store of a peer', () => {
     expect(entries.map(({ index }) => index)).toEqual(Array.from({ length: 99 }, (_, at) => 1902 + at))
   })
 
-  it('has one sync under way, and the next one is for all that was written meanwhile', () => {
+  it('runs one sync at a time, and the next sync covers all writes made in the meantime', () => {
     const { store, synced, syncs } = open(new SimulatedDisk(), true)
     for (let index = 1; index <= 4; index++) store.write(writeOf(index, index === 1))
     expect(syncs).toHaveLength(1)
@@ -72,7 +72,7 @@ describe('The store of a peer', () => {
     expect(syncs).toHaveLength(0)
   })
 
-  it('does not open where its files are gone, or records at their end', () => {
+  it('refuses to open if its files or its last records are missing', () => {
     for (const isCut of [false, true]) {
       const disk = new SimulatedDisk()
       const { store } = open(disk)
@@ -84,18 +84,18 @@ describe('The store of a peer', () => {
     }
   })
 
-  it('opens again where nothing tells of named producers, as after a disk was full while a segment was sealed', () => {
+  it('reopens without producer files, as after the disk filled up while a segment was being sealed', () => {
     const disk = new SimulatedDisk()
-    for (let life = 0; life < 3; life++) {
+    for (let run = 0; run < 3; run++) {
       const { store } = open(disk)
-      for (let index = life * 100 + 1; index <= life * 100 + 100; index++) store.write(writeOf(index, index % 20 === 1))
+      for (let index = run * 100 + 1; index <= run * 100 + 100; index++) store.write(writeOf(index, index % 20 === 1))
       store.close()
       for (const name of disk.list('/raft')) if (name.endsWith('.producers')) disk.remove(`/raft/${name}`)
     }
     expect(open(disk).store.stored().snapshot.index).toBe(281)
   })
 
-  it('opens again after a write has failed while a sync was under way', () => {
+  it('reopens after a write failed during a sync', () => {
     const disk = new SimulatedDisk()
     const { store, syncs } = open(disk, true)
     store.write(writeOf(1, true))
@@ -106,7 +106,7 @@ describe('The store of a peer', () => {
     expect(open(disk).store.stored()).toMatchObject({ snapshot: { index: 1 }, entries: [] })
   })
 
-  it('calls nothing durable any more after a sync has failed', () => {
+  it('reports no write as durable after a sync has failed', () => {
     const disk = new SimulatedDisk()
     const { store, synced, failures, syncs } = open(disk, true)
     store.write(writeOf(1, true))

@@ -18,7 +18,7 @@ import { TextConnection } from '../support/text-connection.js'
 
 const packr = new Packr({ useRecords: false, moreTypes: false })
 
-/** The metadata that a node which has ended would begin with. */
+/** The Raft state that a stopped node would load at its next start. */
 function storedAt(nodes: NodeProcesses, id: number): Stored {
   const store = new RaftStore({
     machine: thisMachine,
@@ -34,7 +34,7 @@ function storedAt(nodes: NodeProcesses, id: number): Stored {
   }
 }
 
-/** A connection for many calls, as a node has it. */
+/** A persistent connection, like the ones between nodes. */
 function linksTo(nodes: NodeProcesses, id: number): Links {
   return linksAt(id, { host: '127.0.0.1', port: nodes.places.get(id)!.raftPort })
 }
@@ -53,17 +53,17 @@ function linksAt(id: number, address: Address): Links {
   return links
 }
 
-test('a long log is cut behind a snapshot, which a node that joins gets in chunks', async () => {
+test('a long log is compacted into a snapshot, which a joining node receives in chunks', async () => {
   const nodes = new NodeProcesses()
   await nodes.start(1)
   const links = linksTo(nodes, 1)
   const propose = async (id: number): Promise<void> => {
     const key = `test/${id}`
     const change: Decided = [9, 1, id, { expected: [[key, 0]], set: [[key, 'x'.repeat(1000)]] }]
-    await until('it is proposed', () => links.to(1).propose(packr.pack(change)))
+    await until('the change is proposed', () => links.to(1).propose(packr.pack(change)))
   }
   for (let first = 0; first < 1200; first += 20) {
-    await Promise.all(Array.from({ length: 20 }, (_, place) => propose(first + place)))
+    await Promise.all(Array.from({ length: 20 }, (_, index) => propose(first + index)))
   }
   await links.close()
   await nodes.start(2, { join: 1 })
@@ -71,14 +71,14 @@ test('a long log is cut behind a snapshot, which a node that joins gets in chunk
   const [first, second] = [1, 2].map((id) => storedAt(nodes, id))
   for (const { snapshot, entries } of [first, second]) {
     expect(snapshot.index).toBeGreaterThan(1000)
-    // Entries leave in messages of up to 256 KiB, and so do snapshots.
+    // Entries and snapshots are sent in messages of up to 256 KiB.
     expect(snapshot.data.byteLength).toBeGreaterThan(1000 * 1000)
     expect(entries.length).toBeLessThan(1000)
   }
   expect(Buffer.compare(second.snapshot.data, first.snapshot.data)).toBe(0)
 })
 
-test('nodes that have nothing to do write nothing', async () => {
+test('idle nodes write nothing to disk', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(2)
   const connection = new TextConnection(nodes.places.get(2)!.clientPort)
@@ -87,20 +87,20 @@ test('nodes that have nothing to do write nothing', async () => {
     readdirSync(nodes.folderOf(id), { recursive: true, encoding: 'utf8' })
       .sort()
       .map((name) => [name, statSync(path.join(nodes.folderOf(id), name)).mtimeMs].join(' '))
-  await until('nobody writes for two seconds', async () => {
+  await until('no node writes for two seconds', async () => {
     const before = [1, 2].map(filesOf)
-    // Some rounds of heartbeats.
+    // Several rounds of heartbeats.
     await sleep(2000)
     return [1, 2].every((id) => filesOf(id).join() === before[id - 1].join())
   })
 })
 
-test('a node that leads and is stopped by SIGTERM gives the lead away before it ends', async () => {
+test('a Raft leader that receives SIGTERM transfers leadership before it exits', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   const leaderAt = async (id: number): Promise<number | undefined> =>
     (await nodes.status(id)).nodes.find(({ isLeader }) => isLeader)?.id
-  const old = await until('somebody leads', () => leaderAt(1))
+  const old = await until('a leader is elected', () => leaderAt(1))
   const others = [1, 2, 3].filter((id) => id !== old)
   await nodes.stop(old)
   const leaders = await Promise.all(others.map(leaderAt))
@@ -126,27 +126,27 @@ async function loneNode(onEvent: NonNullable<FilledNodeOptions['onEvent']>): Pro
 }
 
 test.each(['submit', 'synced'] as const)(
-  "a mistake in a holder's %s ends that copy alone, and its next life stores the entry once",
+  "a bug in a leader's %s fails only that replica, which stores the entry once after its restart",
   async (method) => {
     const failures: unknown[] = []
     const { parts } = await loneNode((event) => event.type === 'copy-failed' && failures.push(event.message))
     const { signal } = new AbortController()
     await parts.text.register('trips')
     await parts.text.put('trips', Buffer.from('one'), signal)
-    const mistake = vi.spyOn(PartitionLeader.prototype, method).mockImplementationOnce(() => {
-      throw new Error('a mistake of ours')
+    const bug = vi.spyOn(PartitionLeader.prototype, method).mockImplementationOnce(() => {
+      throw new Error('an injected bug')
     })
-    onTestFinished(() => mistake.mockRestore())
+    onTestFinished(() => bug.mockRestore())
     await parts.text.put('trips', Buffer.from('two'), signal)
-    expect(failures[0]).toContain('a mistake of ours')
+    expect(failures[0]).toContain('an injected bug')
     expect((await parts.reads.endsOf('trips/0')).next).toBe(2)
   },
 )
 
-test('a node whose own part fails again and again ends, and does not look alive', async () => {
-  // In the part that hears of the metadata.
+test('a node shuts down if one of its parts fails repeatedly, instead of appearing alive', async () => {
+  // Throws in the part that receives metadata events.
   const node = await loneNode(({ type }) => {
-    if (type === 'contradicted') throw new Error('a mistake of ours')
+    if (type === 'contradicted') throw new Error('an injected bug')
   })
   const links = linksAt(1, node.addresses.raft)
   onTestFinished(() => links.close())
@@ -156,5 +156,5 @@ test('a node whose own part fails again and again ends, and does not look alive'
   })
   const nonsense = { type: 'outdated', from: 9, to: 7, term: 1 } as const
   await until('the node ends', async () => links.send(1, { to: 'raft', message: nonsense }) && error !== undefined)
-  expect(error).toMatchObject({ code: 'ACTOR_FAILED', message: expect.stringContaining('a mistake of ours') })
+  expect(error).toMatchObject({ code: 'ACTOR_FAILED', message: expect.stringContaining('an injected bug') })
 })

@@ -18,7 +18,7 @@ const NEWCOMER = {
 const ENDS: Ends = { first: 0, next: 0 }
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** A client that calls again after each answer, and gives up a revoked partition at once. */
+/** A client that sends the next heartbeat after each answer, and releases revoked partitions at once. */
 interface Member {
   told: Attendance | undefined
   moves: Attendance['moves']
@@ -26,7 +26,7 @@ interface Member {
   isDead: boolean
 }
 
-/** One group at a coordinator, in virtual time. */
+/** One group and its coordinator, in virtual time. */
 class Group {
   readonly #clock = new VirtualClock()
   readonly #partitions: number
@@ -51,12 +51,12 @@ class Group {
 
   async join(id: number): Promise<Member> {
     const member: Member = { told: undefined, moves: [], errors: [], isDead: false }
-    void this.#attend(member, { ...NEWCOMER, id })
+    void this.#sendHeartbeats(member, { ...NEWCOMER, id })
     await this.pass(10)
     return member
   }
 
-  async #attend(member: Member, first: DistantMember): Promise<void> {
+  async #sendHeartbeats(member: Member, first: DistantMember): Promise<void> {
     for (let state = first; !member.isDead; await this.sleep(1)) {
       const told = await this.coordinator.attend(state, this.#partitions).catch((error) => {
         member.errors.push(error)
@@ -85,15 +85,18 @@ describe('a group coordinator', () => {
   test.each([
     [{ offset: 9 }, 5],
     [{ offset: 2, marks: { end: 9, open: [2, 3], retries: [], failed: 0, dead: 0 } }, 2],
-  ])('rewinds the cursor %j to the end of its partition before it grants it, and says so', async (cursor, offset) => {
-    const group = new Group(1)
-    const key = { group: 'g', topic: 't', createdMs: 1, partition: 0 }
-    group.table.maybeTake({ ...key, ...cursor, generation: 1, version: 0 })
-    group.endsOf = async () => ({ first: 0, next: 5 })
-    const { told, moves } = await group.join(1)
-    expect([told?.shares[0].offset, cursorEnd(group.table.get(key)!)]).toEqual([offset, 5])
-    expect(moves).toEqual([{ partition: 0, from: 9, to: 5, reason: 'data-loss' }])
-  })
+  ])(
+    'rewinds the cursor %j to the end of its partition before granting it, and reports the move',
+    async (cursor, offset) => {
+      const group = new Group(1)
+      const key = { group: 'g', topic: 't', createdMs: 1, partition: 0 }
+      group.table.maybeTake({ ...key, ...cursor, generation: 1, version: 0 })
+      group.endsOf = async () => ({ first: 0, next: 5 })
+      const { told, moves } = await group.join(1)
+      expect([told?.shares[0].offset, cursorEnd(group.table.get(key)!)]).toEqual([offset, 5])
+      expect(moves).toEqual([{ partition: 0, from: 9, to: 5, reason: 'data-loss' }])
+    },
+  )
 
   test('keeps its members while a grant fails and then hangs, and grants the partition after the outage', async () => {
     const group = new Group(1)
@@ -113,7 +116,7 @@ describe('a group coordinator', () => {
   })
 
   test.each([1, 4])(
-    'calls a member assigned only when it has the %i partitions of one that has just died',
+    'reports a member as assigned only once it has the %i partitions of a member that just died',
     async (count) => {
       const group = new Group(count)
       const crashed = await group.join(1)
@@ -132,7 +135,7 @@ describe('a group coordinator', () => {
     [1, []],
     [4, [2, 3]],
   ])(
-    'calls a member assigned beside a live one after two heartbeats, with %i partitions',
+    'reports a member that joins a live one as assigned after two heartbeats, with %i partitions',
     async (count, partitions) => {
       const group = new Group(count)
       await group.join(1)
@@ -143,7 +146,7 @@ describe('a group coordinator', () => {
   )
 })
 
-test('a member that an older coordinator drops in the middle of a call calls again', async () => {
+test('a member retries its heartbeat if an older coordinator drops it during the call', async () => {
   const shares = [{ partition: 0, generation: 1, offset: 0, isRevoked: false }]
   const answers = [() => Promise.reject(consumerFenced('g')), async () => ({ shares, moves: [] })]
   const memberships = new Heartbeats(() => answers.shift()?.() ?? new Promise(() => {}))

@@ -34,7 +34,7 @@ async function scene() {
   return { access, server, ask: askerOf(server.name, access) }
 }
 
-test('probes need no token, and tell a reason only to one that may monitor', async () => {
+test('probes need no token, but give a reason only to tokens with the monitor right', async () => {
   const { access, ask } = await scene()
   for (const scheme of ['http', 'https'] as const) {
     expect(await ask(scheme, '/health')).toEqual([200, 'healthy'])
@@ -44,7 +44,7 @@ test('probes need no token, and tell a reason only to one that may monitor', asy
   expect(await ask('https', '/ready', access.create('scraper', { monitor: true }))).toEqual([503, 'no majority'])
 })
 
-test('the metrics need HTTPS and a token that may monitor', async () => {
+test('metrics require HTTPS and a token with the monitor right', async () => {
   const { access, ask, server } = await scene()
   const token = access.create('scraper', { monitor: true })
   expect(await ask('https', '/metrics', token)).toEqual(METRICS)
@@ -57,7 +57,7 @@ test('the metrics need HTTPS and a token that may monitor', async () => {
   expect(server.report().refusals).toMatchObject({ unauthenticated: 2, plain: 1, forbidden: 1 })
 })
 
-test('plain scrapes go on while plain connections are allowed, or anonymous may monitor', async () => {
+test('scrapes without TLS work if plain connections are allowed, or if anonymous has the monitor right', async () => {
   const { access, ask } = await scene()
   access.change({ isPlainAllowed: true })
   expect(await ask('http', '/metrics')).toEqual(METRICS)
@@ -67,7 +67,7 @@ test('plain scrapes go on while plain connections are allowed, or anonymous may 
   expect(await ask('http', '/metrics')).toEqual(METRICS)
 })
 
-test('idle sockets do not fail a probe', async () => {
+test('idle sockets do not make a probe fail', async () => {
   const { server, ask } = await scene()
   for (let n = 0; n < 64; n++) {
     const socket = connect(Number(server.name.split(':')[1]), '127.0.0.1').on('error', () => {})
@@ -78,7 +78,7 @@ test('idle sockets do not fail a probe', async () => {
   expect(await ask('http', '/health')).toEqual([200, 'healthy'])
 })
 
-test('while a node starts, the secret gets its metrics, and a token is told to retry', async () => {
+test('while a node starts, metrics are served to the secret, and tokens are asked to retry', async () => {
   const system = await ActorSystem.start({ polling: false })
   onTestFinished(() => system.close())
   const access = new TestAccess(thisMachine)

@@ -8,10 +8,10 @@ import { firstRequestOf } from '#cluster/node/http/first-request.js'
 import type { Examined } from '#cluster/node/http/health.js'
 import { startHttp } from '#cluster/node/http/server.js'
 
-const WELL: Examined = { examine: async () => ({ isWell: true, obstacle: undefined }), measure: async () => [] }
+const HEALTHY: Examined = { examine: async () => ({ isWell: true, obstacle: undefined }), measure: async () => [] }
 
 async function open(examined: Partial<Examined> = {}): Promise<string> {
-  const http = await startHttp('127.0.0.1', 0, { ...WELL, ...examined })
+  const http = await startHttp('127.0.0.1', 0, { ...HEALTHY, ...examined })
   onTestFinished(() => http.close())
   return http.name
 }
@@ -27,14 +27,14 @@ function dial(name: string): Socket {
   return socket
 }
 
-test('a node that cannot take records says why, and lives', async () => {
+test('a node that cannot accept records reports why it is not ready, and stays healthy', async () => {
   const name = await open({ examine: async () => ({ isWell: true, obstacle: 'no majority' }) })
   expect(await ask(name, '/ready')).toEqual([503, 'no majority\n'])
   expect(await ask(name, '/health')).toEqual([200, 'healthy\n'])
   expect((await ask(name, '/metrics'))[1]).toContain('\nwalrus_node_ready 0\n')
 })
 
-test('only the three pages are there, and only to be read', async () => {
+test('only the three endpoints exist, and they are read-only', async () => {
   const name = await open()
   expect(await ask(name, '/ready?now')).toEqual([200, 'ready\n'])
   for (const path of ['/', '/ready/', '/constructor', '/..%2fmetrics']) expect((await ask(name, path))[0]).toBe(404)
@@ -42,13 +42,13 @@ test('only the three pages are there, and only to be read', async () => {
   expect(await ask(name, '/ready', 'HEAD')).toEqual([200, ''])
 })
 
-test('whatever a topic is called, it stays a label', async () => {
+test('special characters in a topic name are escaped in its label', async () => {
   const values = [{ value: 1, labels: { topic: 'a"} 2\n\\' } }]
   const name = await open({ measure: async () => [{ name: 'm', help: 'M', type: 'gauge', values }] })
   expect((await ask(name, '/metrics'))[1]).toContain('\nm{topic="a\\"} 2\\n\\\\"} 1\n')
 })
 
-test('those who ask at the same time have one answer, and a failure is not kept', async () => {
+test('concurrent scrapes share one measurement, and a failure is not cached', async () => {
   const measure = vi.fn(async (): Promise<never[]> => {
     if (measure.mock.calls.length === 1) throw new Error('not now')
     return []
@@ -60,7 +60,7 @@ test('those who ask at the same time have one answer, and a failure is not kept'
   expect((await ask(name, '/metrics'))[0]).toBe(200)
 })
 
-test('a client that is slow, or says too much, is hung up on', async () => {
+test('a slow client is disconnected, and an oversized request is refused', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   onTestFinished(() => void vi.useRealTimers())
   const name = await open()
@@ -70,13 +70,13 @@ test('a client that is slow, or says too much, is hung up on', async () => {
   expect((await ask(name, '/health'))[0]).toBe(200)
   vi.advanceTimersByTime(10_000)
   await once(slow, 'close')
-  const loud = dial(name)
-  loud.write(`GET /metrics HTTP/1.1\r\nx: ${'x'.repeat(10_000)}\r\n\r\n`)
-  const [answer] = await once(loud, 'data')
+  const oversized = dial(name)
+  oversized.write(`GET /metrics HTTP/1.1\r\nx: ${'x'.repeat(10_000)}\r\n\r\n`)
+  const [answer] = await once(oversized, 'data')
   expect(String(answer)).toMatch(/^HTTP\/1.1 431 /)
 })
 
-test('requests that follow the first one on a connection are not parsed', async () => {
+test('only the first request on a connection is parsed', async () => {
   let parsed = 0
   const count = (): void => void parsed++
   subscribe('http.server.request.start', count)
@@ -88,7 +88,7 @@ test('requests that follow the first one on a connection are not parsed', async 
   expect(parsed - asked).toBe(1)
 })
 
-test('a request ends at its empty line however it is split, and may fill the limit', async () => {
+test('a request ends at its empty line however it is split, and may be as long as the limit', async () => {
   const head = 'GET / HTTP/1.1\r\nHost:a\r\n\r\n'
   const sent = Buffer.from(head + head)
   for (let at = 1; at < sent.length; at++) {

@@ -25,7 +25,7 @@ const lease = (holder: number, first: number): LeaseEntry => ({ holder, generati
 const topic: TopicEntry = { partitions: 2, copies: 3, createdMs: 1 }
 
 describe('The catalog', () => {
-  it('has the nodes, the topics, and the leases of each partition in their order', () => {
+  it('lists the nodes, the topics, and the leases of each partition in order', () => {
     const registers = new Registers()
     const catalog = new Catalog(registers)
     const set = (...entries: [string, unknown][]): Set<string> => {
@@ -50,7 +50,7 @@ describe('The catalog', () => {
     ])
   })
 
-  it('a node that was removed is not there', () => {
+  it('omits a removed node', () => {
     const registers = new Registers()
     const catalog = new Catalog(registers)
     for (const value of [node(7), null]) {
@@ -60,12 +60,12 @@ describe('The catalog', () => {
     expect(catalog.nodes.size).toBe(0)
   })
 
-  it('is the same from a snapshot, whose keys come in any order', () => {
+  it('is restored from a snapshot whose keys arrive in any order', () => {
     const registers = new Registers()
     const partition = partitionKey('trips', 0)
-    const leases = Array.from({ length: 12 }, (_, place): [string, LeaseEntry] => [
-      leaseKey(partition, place + 1),
-      lease(1, 10 * place),
+    const leases = Array.from({ length: 12 }, (_, index): [string, LeaseEntry] => [
+      leaseKey(partition, index + 1),
+      lease(1, 10 * index),
     ])
     for (const entry of leases) registers.apply({ set: [entry] })
     const restored = new Registers()
@@ -73,13 +73,13 @@ describe('The catalog', () => {
     const catalog = new Catalog(restored)
     catalog.update([...restored.keys()].sort())
     expect(catalog.chains.get(partition)!.map(({ number, first }) => [number, first])).toEqual(
-      leases.map(([, { first }], place) => [place + 1, first]),
+      leases.map(([, { first }], index) => [index + 1, first]),
     )
-    // The next snapshot names the same leases, which are no news.
+    // A later snapshot with the same leases reports no changes.
     expect(catalog.update(restored.keys())).toEqual(new Set())
   })
 
-  it('finds the partition of a topic whose name has strokes', () => {
+  it('finds the partition of a topic whose name contains slashes', () => {
     const registers = new Registers()
     const partition = partitionKey('eu/trips/2024', 3)
     registers.apply({ set: [[leaseKey(partition, 1), lease(1, 0)]] })

@@ -3,7 +3,7 @@ import { Catalog, type LeaseEntry, leaseKey, nodeKey } from '#cluster/metadata/c
 import { type Change, Registers } from '#cluster/metadata/registers.js'
 import { Leases } from '#cluster/node/leases.js'
 
-/** Node 1 has led since its first start, which is also the last one that it has registered. It proposes the next lease. */
+/** Node 1 has led since generation 1, the last one that it registered. It proposes the next lease as `generation`. */
 async function epochOffsetsAfterLease(generation: number): Promise<number[]> {
   const registers = new Registers()
   const catalog = new Catalog(registers)
@@ -31,10 +31,10 @@ async function epochOffsetsAfterLease(generation: number): Promise<number[]> {
   return catalog.historyOf('trips/0').map(({ offset }) => offset)
 }
 
-test('a leader that continues its own log begins no epoch', async () => {
+test('a leader that continues its own log starts no new epoch', async () => {
   expect(await epochOffsetsAfterLease(1)).toEqual([0])
 })
 
-test('a restarted leader takes no lease before it has registered, and then begins an epoch', async () => {
+test('a restarted leader gets no lease until it has registered, and then starts a new epoch', async () => {
   expect(await epochOffsetsAfterLease(2)).toEqual([0, 50])
 })

@@ -12,38 +12,40 @@ function pruned(chain: readonly Lease[], trimmed: number): Lease[] {
     .map((lease) => (lease === base ? { ...lease, isAfterPruned: true } : lease))
 }
 
-test('every lease ends where it did before any pruning, or below the trimmed offset', () => {
+test('pruning leaves the end of every lease unchanged, or below the trimmed offset', () => {
   for (let seed = 1; seed <= 100; seed++) {
     const random = randomOf(seed)
-    const whole: Lease[] = [{ number: 1, holder: 1, generation: 1, first: 0, copies: [1, 2, 3] }]
+    const unpruned: Lease[] = [{ number: 1, holder: 1, generation: 1, first: 0, copies: [1, 2, 3] }]
     const rescues: number[] = []
-    let [chain, trimmed] = [[...whole], 0]
+    let [chain, trimmed] = [[...unpruned], 0]
     for (let number = 2; number <= 100; number++) {
-      const before = whole.at(-1)!
+      const before = unpruned.at(-1)!
       const isRescue = before.copies.length === 3 && random() < 0.03
       const first = isRescue
         ? Math.max(trimmed, before.first - below(random, 20))
         : before.first + below(random, 2) * 10
       const lease = { ...before, number, first, copies: isRescue ? [1] : [1, 2, 3] }
       if (isRescue) rescues.push(number)
-      whole.push(lease)
+      unpruned.push(lease)
       chain.push(lease)
       if (random() < 0.05) trimmed += below(random, first - trimmed + 1)
       if (random() < 0.1) chain = pruned(chain, trimmed)
     }
     chain = pruned(chain, trimmed)
-    for (const { number } of whole) {
+    for (const { number } of unpruned) {
       const end = leaseEnd(chain, number)
       if (isEndForgotten(chain, number)) expect(end, `seed ${seed}`).toBeLessThan(trimmed)
-      else expect(end, `seed ${seed}`).toBe(leaseEnd(whole, number))
+      else expect(end, `seed ${seed}`).toBe(leaseEnd(unpruned, number))
     }
     expect(chain.map(({ number }) => number)).toEqual(expect.arrayContaining([1, 100, ...rescues]))
-    const withRecords = whole.filter(({ number, first }) => leaseEnd(whole, number) > Math.max(first, trimmed - 1))
+    const withRecords = unpruned.filter(
+      ({ number, first }) => leaseEnd(unpruned, number) > Math.max(first, trimmed - 1),
+    )
     expect(chain.length, `seed ${seed}`).toBeLessThanOrEqual(withRecords.length + 2 * rescues.length + LEASES_KEPT + 2)
   }
 })
 
-test('only the registers of deleted partitions and the old traces of tokens can go', () => {
+test('only the registers of deleted partitions and old token tombstones can be pruned', () => {
   const registers = new Registers()
   const catalog = new Catalog(registers)
   const gone = ['lease/t/0/1', 'trimmed/t/0', 'history/t/0']

@@ -15,22 +15,22 @@ function storeOf(registers: Registers): Store {
 describe('Registers', () => {
   storeSuite(async () => storeOf(new Registers()))
 
-  it('the same changes give the same registers, also behind a state that was restored in between', () => {
+  it('reach the same state from the same changes, even if they are restored from a snapshot in between', () => {
     const changes = Array.from({ length: 60 }, (_, number): Change => {
       const key = `key ${number % 7}`
-      // Some expect what is not so.
+      // Some changes expect a wrong version.
       return { expected: number % 5 === 0 ? [[key, number]] : [], set: [[key, number % 4 === 0 ? null : number]] }
     })
-    const whole = new Registers()
-    const effects = changes.map((change) => whole.apply(change))
+    const uninterrupted = new Registers()
+    const effects = changes.map((change) => uninterrupted.apply(change))
     expect(new Set(effects)).toEqual(new Set([true, false]))
-    let parts = new Registers()
-    for (const [place, change] of changes.entries()) {
-      expect(parts.apply(change)).toBe(effects[place])
+    let restored = new Registers()
+    for (const [index, change] of changes.entries()) {
+      expect(restored.apply(change)).toBe(effects[index])
       const next = new Registers()
-      next.restore(parts.state())
-      parts = next
+      next.restore(restored.state())
+      restored = next
     }
-    expect(parts.state()).toEqual(whole.state())
+    expect(restored.state()).toEqual(uninterrupted.state())
   })
 })

@@ -1,17 +1,17 @@
 import { expect, it } from 'vitest'
 import type { Change, Registers } from '#cluster/metadata/registers.js'
 
-/** The cluster's metadata, as those above it know it, however its copies are kept equal. */
+/** The interface of the cluster's metadata, regardless of how it is replicated. */
 export interface Store {
   registers: Registers
   change(change: Change): Promise<boolean>
-  /** Has the registers come from what is stored of them. */
+  /** Reloads the registers from storage. */
   reopen(): Promise<Store>
 }
 
-/** What every store has to do. */
+/** Tests that every store must pass. */
 export function storeSuite(open: () => Promise<Store>): void {
-  it('a change takes effect where the versions are as expected, and gives what it sets a new one', async () => {
+  it('a change applies if all versions match, and gives the registers that it sets a new version', async () => {
     const { registers, change } = await open()
     expect([registers.get('a'), registers.versionOf('a')]).toEqual([undefined, 0])
     expect(await change({ expected: [['a', 0]], set: [['a', 'one']] })).toBe(true)
@@ -22,7 +22,7 @@ export function storeSuite(open: () => Promise<Store>): void {
     expect(registers.versionOf('a')).toBeGreaterThan(first)
   })
 
-  it('a change is refused as a whole where one version is another', async () => {
+  it('a change is rejected entirely if one version does not match', async () => {
     const { registers, change } = await open()
     await change({ expected: [['a', 0]], set: [['a', 1]] })
     const version = registers.versionOf('a')
@@ -31,7 +31,7 @@ export function storeSuite(open: () => Promise<Store>): void {
     expect([registers.get('a')?.value, registers.versionOf('a'), registers.get('b')]).toEqual([1, version, undefined])
   })
 
-  it('a change may expect something of a register that it does not set', async () => {
+  it('a change can depend on the version of a register that it does not set', async () => {
     const { registers, change } = await open()
     await change({ expected: [['a', 0]], set: [['a', 1]] })
     const isSetWith = (version: number): Promise<boolean> =>
@@ -46,7 +46,7 @@ export function storeSuite(open: () => Promise<Store>): void {
     expect(await isSetWith(registers.versionOf('a'))).toBe(true)
   })
 
-  it('a register that was taken away is not there, and does not come back by an old change', async () => {
+  it('a deleted register is absent, and a stale change does not bring it back', async () => {
     const { registers, change } = await open()
     const first: Change = { expected: [['a', 0]], set: [['a', 1]] }
     await change(first)
@@ -57,7 +57,7 @@ export function storeSuite(open: () => Promise<Store>): void {
     expect(registers.get('a')?.value).toBe(2)
   })
 
-  it('all that is known outlives the process: values, versions, and that something was taken away', async () => {
+  it('values, versions and deletions survive a restart', async () => {
     const store = await open()
     await store.change({
       expected: [

@@ -21,7 +21,7 @@ async function connect(nodes: NodeProcesses): Promise<Walrus> {
   return walrus
 }
 
-/** Adds to an entity and to a journaled actor, and appends under a name. Resolves to what each of them has counted. */
+/** Increments an entity and a journaled actor, and appends with a named producer. Resolves to the three counts. */
 async function step(walrus: Walrus): Promise<number[]> {
   const stock = await walrus.entities(counter, { topic: 'stock', partitions: 2 })
   const ledger = await walrus.spawn(counter, { name: 'ledger' })
@@ -32,7 +32,7 @@ async function step(walrus: Walrus): Promise<number[]> {
   return counts
 }
 
-test("a cluster's backup goes on as a log on one host and as a new cluster; a node's folder is backed up through its cluster", async () => {
+test("a cluster's backup works as an embedded log and as a new cluster, and a node's folder is backed up through its cluster", async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   const walrus = await connect(nodes)
@@ -74,7 +74,7 @@ test("a cluster's backup goes on as a log on one host and as a new cluster; a no
   expect(await step(await connect(adopted))).toEqual([6, 6, 6])
 })
 
-test("a node's files are refused if it has no replicas or runs without its cluster, and copied with a warning once it is stopped", async () => {
+test("a backup of a node's files is refused if it has no replicas or runs without its cluster, and warns if it is stopped", async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(2)
   const { dataDir } = nodes.places.get(1)!
@@ -91,7 +91,7 @@ test("a node's files are refused if it has no replicas or runs without its clust
   expect(await run(...adopt)).toMatchObject({ code: 2, stderr: expect.stringContaining('is not one consistent cut') })
 
   await nodes.kill(1, 2)
-  // As a node holds it that runs, but does not answer.
+  // Hold the lock, like a node that is running but unresponsive.
   const lock = lockDirectory(path.join(dataDir, 'node-1'))
   const refused = await backUp().finally(() => lock.release())
   expect(refused).toMatchObject({ code: 2, stderr: expect.stringMatching(/no consistent cut.*--cluster/) })

@@ -11,7 +11,7 @@ const hello = { version: PROTOCOL_VERSION, node: 0, generation: 0, disk: '', clu
 const call = (id: number, name: string, ...args: unknown[]): Buffer =>
   encodeMessage({ to: 'answerer', call: ['call', id, name, args] })
 
-/** A node's side, on a clock that the test moves. `read` is answered with a MiB, `never` never, and all else with its name. */
+/** The node's side of client connections, on a manual clock. `read` returns 1 MiB, `never` hangs, and any other call returns its name. */
 async function serve(limits: Partial<ClientLimits> = {}) {
   const seen = { reads: 0, nowMs: 0, timers: new Set<() => void>() }
   const connections = new ClientConnections({
@@ -50,7 +50,7 @@ async function serve(limits: Partial<ClientLimits> = {}) {
   }
   const requireServing = async (): Promise<void> => {
     const { messages } = open(encodeMessage(hello), call(1, 'ping'))
-    await until('it is answered', async () => messages.length === 2)
+    await until('the call is answered', async () => messages.length === 2)
     expect(messages[1]).toEqual({ to: 'asker', answer: ['answer', 1, 'ping'] })
   }
   return { connections, seen, accepted, open, requireServing }
@@ -61,19 +61,19 @@ damaged[10] ^= 1
 
 test.each([
   ['a wrong checksum', damaged],
-  ['a length that is too great', Buffer.from([255, 255, 255, 255])],
-  ['a length of nothing', Buffer.alloc(4)],
-  ['no message', encodeMessage(null)],
+  ['an excessive length', Buffer.from([255, 255, 255, 255])],
+  ['a length of zero', Buffer.alloc(4)],
+  ['a null message', encodeMessage(null)],
   ["a node's message", encodeMessage({ to: 'copy', partition: 1 })],
   ['a call without arguments', encodeMessage({ to: 'answerer', call: ['call', 1, 'ping'] })],
-])('a frame with %s ends its connection, and no other', async (_what, frame) => {
+])('a frame with %s closes only its own connection', async (_what, frame) => {
   const { open, requireServing, connections } = await serve()
   await open(encodeMessage(hello), frame).closed
   await requireServing()
-  await until('nothing is in hand', async () => connections.bytes === 0)
+  await until('no bytes are buffered', async () => connections.bytes === 0)
 })
 
-test('a program of another version is told so, and its calls are not run', async () => {
+test('a client with another protocol version is refused, and its calls are not run', async () => {
   const { open, seen } = await serve()
   const { messages, closed } = open(encodeMessage({ ...hello, version: 99 }), call(1, 'read'))
   await closed
@@ -81,7 +81,7 @@ test('a program of another version is told so, and its calls are not run', async
   expect(seen.reads).toBe(0)
 })
 
-test('calls of a program that takes no answers wait, and all are answered when it does', async () => {
+test('the calls of a client that stops reading are paused, and all are answered when it resumes', async () => {
   const { open, seen, accepted, connections, requireServing } = await serve({ bytesMax: 2 * MIB })
   const { socket, messages } = open(encodeMessage(hello), ...Array.from({ length: 100 }, (_, id) => call(id, 'read')))
   socket.pause()
@@ -93,27 +93,27 @@ test('calls of a program that takes no answers wait, and all are answered when i
   await until('all are answered', async () => messages.length === 101)
 })
 
-test('where all connections together have too much in hand, the one that has most is hung up on', async () => {
+test('if all connections together buffer too many bytes, the one with the most is closed', async () => {
   const { open, connections, requireServing } = await serve({ allBytesMax: 4 * MIB })
   const small = open(encodeMessage(hello), call(1, 'never', new Uint8Array(MIB)))
-  await until('it has come', async () => connections.bytes > MIB)
+  await until('the call has arrived', async () => connections.bytes > MIB)
   await open(encodeMessage(hello), call(1, 'never', new Uint8Array(8 * MIB)).subarray(0, 7 * MIB)).closed
   await requireServing()
   expect(small.socket.destroyed).toBe(false)
   expect(connections.bytes).toBeLessThan(2 * MIB)
 })
 
-test('a connection that does not greet, or stops within a frame, is hung up on; an idle one is not', async () => {
+test('a connection that sends no hello or stalls within a frame is closed, but an idle one is not', async () => {
   const { open, seen, connections } = await serve({ stallMs: 1000 })
   const idle = open(encodeMessage(hello), call(1, 'ping'))
   const stalled = [open(), open(encodeMessage(hello), call(1, 'ping').subarray(0, 9))]
   await until(
-    'all has come',
+    'all bytes have arrived',
     async () => seen.timers.size === 3 && idle.messages.length === 2 && connections.bytes === 9,
   )
   seen.nowMs = 1000
   for (const action of [...seen.timers]) action()
   await Promise.all(stalled.map(({ closed }) => closed))
   idle.socket.write(call(2, 'ping'))
-  await until('it is answered', async () => idle.messages.length === 3)
+  await until('the call is answered', async () => idle.messages.length === 3)
 })

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { TextConnection } from '../support/text-connection.js'
 import { NodeProcesses, until } from './node-processes.js'
 
-/** What clients of the original Walrus do, and wait for, before they trust a cluster. */
+/** The `STATE` reply, which clients of the original Walrus poll before they trust a cluster. */
 
 interface State {
   current_segment: number
@@ -38,9 +38,9 @@ async function threeNodes(leaseEntries: number) {
   return { nodes, ask, state }
 }
 
-test('each node is a member, and has the whole of the metadata', async () => {
+test('METRICS lists every node as a member, with its metadata replication progress', async () => {
   const { nodes, ask } = await threeNodes(10)
-  const metrics = await until('node 1 knows that all have everything', async () => {
+  const metrics = await until('node 1 reports that all nodes have caught up', async () => {
     const found: Metrics = JSON.parse((await ask(1, 'METRICS'))[0]!)
     const { last_log_index: last, replication, membership_config: config } = found
     const [voters] = config.membership.configs
@@ -50,7 +50,7 @@ test('each node is a member, and has the whole of the metadata', async () => {
   expect(Object.keys(metrics.membership_config.membership.nodes).map(Number)).toEqual(IDS)
   expect(metrics.current_leader).toBe(1)
 
-  // An idle cluster writes no entries, and a node that is gone stays behind.
+  // An idle cluster writes no entries, so register a topic to make the dead node lag.
   await nodes.kill(3)
   expect(await ask(1, 'REGISTER trips')).toEqual(['OK'])
   expect(await ask(1, 'REGISTER prod/orders')).toEqual([expect.stringMatching(/^ERR INVALID_ARGUMENT: topic name/)])
@@ -60,9 +60,9 @@ test('each node is a member, and has the whole of the metadata', async () => {
   })
 })
 
-test('segments are sealed as they are full, by each node in turn, and any node gives their entries back', async () => {
+test('full segments are sealed by each node in turn, and any node returns their entries', async () => {
   const { ask, state } = await threeNodes(10)
-  await until('all nodes can have a lease', async () => {
+  await until('all nodes are voters', async () => {
     const { membership_config: config }: Metrics = JSON.parse((await ask(1, 'METRICS'))[0]!)
     return config.membership.configs[0]!.length === 3
   })
@@ -75,7 +75,7 @@ test('segments are sealed as they are full, by each node in turn, and any node g
     for (let count = 0; count < 10; count++) {
       const entry = `trip ${entries.length}`
       entries.push(entry)
-      // No retries: what one node has answered, the others know.
+      // No retries are needed: once one node has replied, the others know the result.
       expect(await ask(IDS[entry.length % 3]!, `PUT trips ${entry}`)).toEqual(['OK'])
     }
     await until(`segment ${segment} is sealed`, async () => (await state(1)).current_segment > segment)
@@ -90,30 +90,30 @@ test('segments are sealed as they are full, by each node in turn, and any node g
   expect(answers).toEqual([...entries.map((entry) => `OK ${entry}`), 'EMPTY'])
 })
 
-test('clients of all nodes share a cursor, also when a node is killed', async () => {
+test('clients of all nodes share one cursor, even when a node is killed', async () => {
   const { nodes, ask } = await threeNodes(1_000_000)
   expect(await ask(2, 'REGISTER trips')).toEqual(['OK'])
   const entries = Array.from({ length: 600 }, (_, number) => `trip ${number}`)
   for (const answer of await ask(3, ...entries.map((entry) => `PUT trips ${entry}`))) expect(answer).toBe('OK')
 
-  const given: string[] = []
+  const delivered: string[] = []
   const take = async (id: number, count: number): Promise<void> => {
-    for (const answer of await ask(id, ...Array(count).fill('GET trips'))) given.push(answer.slice('OK '.length))
+    for (const answer of await ask(id, ...Array(count).fill('GET trips'))) delivered.push(answer.slice('OK '.length))
   }
   await Promise.all(IDS.map((id) => take(id, 100)))
-  const all = [...given].sort()
+  const all = [...delivered].sort()
   expect(all).toEqual(entries.slice(0, 300).sort())
 
-  // It may die with entries in hand that it has not given out; nobody gets them, and nobody gets one twice.
+  // Kill the node that holds the cursor. No entry may be lost or delivered twice.
   const [killed, ...others] = [await nodes.holderOf('__cursors', 1), ...IDS].filter(
-    (id, place, ids) => ids.indexOf(id) === place,
+    (id, index, ids) => ids.indexOf(id) === index,
   ) as [number, number, number]
   await nodes.kill(killed)
-  await until('all the rest is given out', async () => {
+  await until('the remaining entries are delivered', async () => {
     const answers = (await Promise.all(others.map((id) => ask(id, ...Array(20).fill('GET trips'))))).flat()
-    for (const answer of answers) if (answer.startsWith('OK ')) given.push(answer.slice('OK '.length))
+    for (const answer of answers) if (answer.startsWith('OK ')) delivered.push(answer.slice('OK '.length))
     return answers.includes('EMPTY')
   })
-  expect(new Set(given).size).toBe(given.length)
-  expect(given).toHaveLength(600)
+  expect(new Set(delivered).size).toBe(delivered.length)
+  expect(delivered).toHaveLength(600)
 })

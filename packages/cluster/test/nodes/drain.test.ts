@@ -8,7 +8,7 @@ import { NodeProcesses } from './node-processes.js'
 test.each([
   [3, 1],
   [4, 0],
-])('a node of %i can be drained when so many more have joined: %i', async (count, missing) => {
+])('a drain in a cluster of %i nodes reports that it needs %i more', async (count, missing) => {
   const registers = new Registers()
   const catalog = new Catalog(registers)
   const metadata = {
@@ -29,7 +29,7 @@ test.each([
   expect(await methods.drain(2)).toBe(missing)
 })
 
-test('the command says that a drained node keeps its replicas where nobody can take them, and undoes it', async () => {
+test('the drain command reports that a node keeps its replicas if no other node can take them, and --undo reverts the drain', async () => {
   const nodes = new NodeProcesses()
   const { clientPort } = await nodes.start(1)
   const address = ['--cluster', `127.0.0.1:${clientPort}`]

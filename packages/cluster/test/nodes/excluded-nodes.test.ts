@@ -15,7 +15,7 @@ function connectionTo(nodes: NodeProcesses, id: number): TextConnection {
   return connection
 }
 
-test('a node that is removed ends, and does not start again', async () => {
+test('a removed node exits, and refuses to start again', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   await nodes.kill(3)
@@ -25,19 +25,19 @@ test('a node that is removed ends, and does not start again', async () => {
   expect(late.stderr).toMatch(REMOVED)
 
   const removed = nodes.running.get(2)!
-  // It can be asked itself.
+  // A node can be asked to remove itself.
   await nodes.at(2).remove(2)
   const { code, stderr } = await removed.ended
   expect(code).toBe(1)
   expect(stderr).toMatch(REMOVED)
-  // Nobody has to tell it again.
+  // It remembers its removal without asking another node.
   await nodes.kill(1)
   const again = await nodes.spawn(2).ended
   expect(again.code).toBe(2)
   expect(again.stderr).toMatch(REMOVED)
 })
 
-test('a node is removed while its clients write', async () => {
+test('no acknowledged entry is lost when a node is removed under load', async () => {
   const underLoad = await begin()
   const { nodes, topic } = underLoad
   await nodes.start(4, { join: 1 })
@@ -45,14 +45,14 @@ test('a node is removed while its clients write', async () => {
   await nodes.at(1).remove(3)
   expect((await removed.ended).stderr).toMatch(REMOVED)
   nodes.running.delete(3)
-  await until('node 4 has a copy', async () => {
+  await until('node 4 has a replica', async () => {
     const { topics } = await nodes.status(1)
     return topics.find(({ name }) => name === topic)!.partitions[0]!.copies.includes(4)
   })
   await finish(underLoad)
 })
 
-test('of two processes with copies of one directory, the one that started second ends', async () => {
+test('if two processes run on copies of one directory, the second one exits', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(2)
   const connection = connectionTo(nodes, 2)

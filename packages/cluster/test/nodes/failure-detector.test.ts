@@ -8,8 +8,8 @@ import type { NodeView } from '#cluster/replication/replica-state.js'
 
 const AT = { host: '127.0.0.1', port: 6001 }
 
-/** Node 1, which hears nodes 2 and 3. */
-function begin(keep: () => void = () => {}) {
+/** The failure detector of node 1, whose peers are nodes 2 and 3. */
+function begin(save: () => void = () => {}) {
   const registers = new Registers()
   const catalog = new Catalog(registers)
   for (const id of [1, 2, 3]) registers.apply({ set: [[nodeKey(id), { generation: 1 } as NodeEntry]] })
@@ -36,7 +36,7 @@ function begin(keep: () => void = () => {}) {
       onViews: (seen) => {
         views = new Map(seen)
       },
-      onPlaces: keep,
+      onPlaces: save,
     },
     { 2: { generation: 1, ...AT }, 3: { generation: 1, ...AT } },
   )
@@ -47,25 +47,25 @@ function begin(keep: () => void = () => {}) {
   return { neighbours, remove, peers, renewed, silentMs, views: () => views }
 }
 
-test('a node that is heard, and does not hear this one, is not alive for it, and is dialled anew', () => {
+test('a peer that is heard but does not hear this node counts as dead, and its connection is reopened', () => {
   const { neighbours, renewed, views } = begin()
   neighbours.heard(2, { places: {}, isWell: true, hears: [3] })
   neighbours.heard(3, { places: {}, isWell: true, hears: [1, 2] })
   neighbours.beat()
   expect([1, 2, 3].map((id) => neighbours.isAlive(id))).toEqual([true, false, true])
   expect(renewed).toEqual([2])
-  // Others hear it, which matters for the leases that it has.
+  // Node 3 still hears it, which matters for its leases.
   expect(views().get(3)!.hears).toEqual([1, 2])
-  // Whoever hears that it is not well knows better.
+  // A node's own report that it is unhealthy overrides what others say about it.
   neighbours.heard(2, { places: {}, isWell: false, hears: [1, 3] })
   neighbours.beat()
   expect(views().get(3)!.hears).toEqual([1])
-  // One that has just started does not say whom it hears.
+  // A node that has just started does not report which peers it hears.
   neighbours.heard(2, { places: {}, isWell: true })
   expect(neighbours.isAlive(2)).toBe(true)
 })
 
-test('what a node has said of others counts as long as it is heard', () => {
+test("a node's report about its peers counts only while that node is heard", () => {
   const { neighbours, silentMs, views } = begin()
   neighbours.heard(2, { places: {}, isWell: true, hears: [1, 3] })
   neighbours.beat()
@@ -75,22 +75,22 @@ test('what a node has said of others counts as long as it is heard', () => {
   expect(views().get(2)!.hears).toBeUndefined()
 })
 
-test('a node is looked for at its new address, though the disk has no room for that, and it is kept later', () => {
+test("a peer's new address is used even if the disk is full, and is saved later", () => {
   let isFull = true
-  let kept = 0
+  let saved = 0
   const { neighbours, peers } = begin(() => {
     if (isFull) throw new Error('ENOSPC')
-    kept++
+    saved++
   })
   neighbours.learn({ 4: { generation: 1, ...AT } })
   expect(peers).toEqual([2, 3, 4])
   isFull = false
   neighbours.beat()
   neighbours.beat()
-  expect(kept).toBe(1)
+  expect(saved).toBe(1)
 })
 
-test('a node that was removed is not looked for, also where another node still speaks of it', () => {
+test('a removed node is not dialled, even if another node still reports its address', () => {
   const { neighbours, peers, remove } = begin()
   remove(3)
   for (let beat = 0; beat < 2; beat++) {

@@ -18,7 +18,7 @@ function written(message: unknown): Buffer {
   return frame
 }
 
-/** In chunks of their own memory, as a socket gives them. */
+/** Decodes the bytes in separately allocated chunks, as a socket delivers them. */
 function received(bytes: Buffer): unknown[] {
   const reader = new MessageReader()
   const messages: unknown[] = []
@@ -27,7 +27,7 @@ function received(bytes: Buffer): unknown[] {
   return messages
 }
 
-test('messages with few and with many bytes arrive as they were written, one behind the other', () => {
+test('small and large messages arrive unchanged and in order', () => {
   const loads = [0, 100, 20_000, 65_400, 300_000, 100].map((bytes) => randomBytes(bytes))
   const messages = loads.flatMap((load) => [feedOf(load), callOf(load)])
   const arrived = received(Buffer.concat(messages.map(written)))
@@ -36,7 +36,7 @@ test('messages with few and with many bytes arrive as they were written, one beh
   )
 })
 
-test('a chunk is freed when it has only a part of a long frame, and stays when a message lies in it', () => {
+test('a chunk is freed if it holds only part of a long frame, and kept if it holds a complete message', () => {
   const calls = [100_000, 20_000].map((bytes) => callOf(randomBytes(bytes)))
   const [long, short] = calls.map(written)
   const [begin, end] = [long.subarray(0, CHUNK_BYTES), long.subarray(CHUNK_BYTES)]
@@ -50,7 +50,7 @@ test('a chunk is freed when it has only a part of a long frame, and stays when a
   expect(arrived.map(textOf)).toEqual([...calls, ...calls].map(textOf))
 })
 
-test.each([100, 300_000])('a flipped bit is noticed, except in batches that are fed: %i bytes', (bytes) => {
+test.each([100, 300_000])('a flipped bit is detected, except inside replicated batches: %i bytes', (bytes) => {
   const flipped = (message: unknown, fromEnd: number): Buffer => {
     const frame = written(message)
     frame[frame.length - fromEnd] ^= 1
@@ -59,7 +59,7 @@ test.each([100, 300_000])('a flipped bit is noticed, except in batches that are 
   const load = Buffer.alloc(bytes)
   expect(() => received(flipped(callOf(load), 1))).toThrow()
   for (let before = 1; before <= 60; before++) expect(() => received(flipped(feedOf(load), bytes + before))).toThrow()
-  // The copy that takes them checks them.
+  // The receiving replica verifies the batches' own checksums.
   expect(received(flipped(feedOf(load), 1))).toHaveLength(1)
 })
 
@@ -67,14 +67,14 @@ const NUMBERS = { epoch: 3, session: 2 ** 31 + 5, next: 2 ** 53 - 1, committed: 
 const FED: Fed = { type: 'fed', ...NUMBERS, synced: -1 }
 const FEED: Feed = { type: 'feed', ...NUMBERS, lease: 2, first: 4, trimmed: 6, purged: 8, from: 2 ** 40 }
 
-function shortly(message: ReplicaMessage, partition = 'trips/0'): Buffer {
+function writtenShort(message: ReplicaMessage, partition = 'trips/0'): Buffer {
   const socket = new PassThrough({ highWaterMark: 2 ** 24 })
   writeShortly(socket, { to: 'copy', partition, message })
   return socket.read(socket.readableLength)
 }
 
 test.each(['t/0', 'trips/12', 'Straße/0', `${'ü'.repeat(600)}/0`])(
-  'messages to a copy keep all their fields, short or not: %#',
+  'replica messages keep all their fields, in the short and the general encoding: %#',
   (partition) => {
     const messages: ReplicaMessage[] = [
       FED,
@@ -90,7 +90,7 @@ test.each(['t/0', 'trips/12', 'Straße/0', `${'ü'.repeat(600)}/0`])(
           .map(([name, field]) => [name, field instanceof Uint8Array ? Buffer.from(field).toString('base64') : field])
           .sort(),
       )
-    const arrived = received(Buffer.concat(messages.map((message) => shortly(message, partition)))) as {
+    const arrived = received(Buffer.concat(messages.map((message) => writtenShort(message, partition)))) as {
       message: ReplicaMessage
     }[]
     expect(arrived).toMatchObject(messages.map(() => ({ to: 'copy', partition })))
@@ -98,14 +98,14 @@ test.each(['t/0', 'trips/12', 'Straße/0', `${'ü'.repeat(600)}/0`])(
   },
 )
 
-test.each([1024, 300_000])('%i bytes of batches arrive where they can be used without a copy', (bytes) => {
-  const [{ message }] = received(shortly({ ...FEED, batches: Buffer.alloc(bytes) })) as { message: Feed }[]
+test.each([1024, 300_000])('%i bytes of batches arrive aligned, so they need no copy', (bytes) => {
+  const [{ message }] = received(writtenShort({ ...FEED, batches: Buffer.alloc(bytes) })) as { message: Feed }[]
   expect(message.batches!.byteOffset % 8).toBe(0)
 })
 
-test('a flipped bit in a short form is noticed, and so is one that ends too early', () => {
+test('a flipped bit or a truncation in the short encoding is detected', () => {
   for (const message of [FED, { ...FEED, batches: Buffer.alloc(0) }]) {
-    const frame = shortly(message)
+    const frame = writtenShort(message)
     expect(frame.length).toBeLessThan(100)
     for (let bit = 4 * 8; bit < frame.length * 8; bit++) {
       const flipped = Buffer.from(frame)
@@ -120,7 +120,7 @@ test('a flipped bit in a short form is noticed, and so is one that ends too earl
   }
 })
 
-test('batches that a slow socket has in hand are freed only when it has taken them', () => {
+test('batches queued on a slow socket are freed only after they are written', () => {
   const batches = new Uint8Array(100_000)
   const takes: (() => void)[] = []
   const socket = new Writable({ writev: (_, done) => void takes.push(done) })

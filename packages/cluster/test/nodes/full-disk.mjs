@@ -2,8 +2,8 @@ import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 
-// Loaded before a node's own code, in each of its threads: its disk is full for as long as the folder that WALRUS_TEST_FULL names has a file with
-// the node's id as its name. Where this file says 'hangs', writes do not end until then.
+// Preloaded into each thread of a node. The node's disk is full while the folder named by WALRUS_TEST_FULL contains a file named after the
+// node's id. If that file contains 'hangs', writes block instead.
 
 const { WALRUS_TEST_FULL: folder, WALRUS_TEST_NODE: node } = process.env
 const marker = folder && node && path.join(folder, node)

@@ -2,7 +2,7 @@ import { Writable } from 'node:stream'
 import { expect, test } from 'vitest'
 import { GatheredWrites } from '../../src/net/wire/gathered-writes.js'
 
-/** A connection that records its system calls, and whose turns end when the test says so. */
+/** A connection that records its system calls. The test decides when each turn ends. */
 function connection() {
   const calls: number[][] = []
   const due: (() => void)[] = []
@@ -15,7 +15,7 @@ function connection() {
   })
   const writes = new GatheredWrites({ soon: (action) => void due.push(action) }, socket)
   let sent = 0
-  /** Returns how many callbacks the turn has cost. */
+  /** Returns the number of callbacks that the turn scheduled. */
   const turn = (messages: number) => {
     for (let left = messages; left > 0; left--) {
       socket.write(sent++)
@@ -28,14 +28,14 @@ function connection() {
   return { calls, turn }
 }
 
-test("a turn's first message leaves at once, and the others share a system call", () => {
+test("a turn's first message is sent at once, and the others share a system call", () => {
   const { calls, turn } = connection()
   for (let turns = 0; turns < 100; turns++) turn(3)
   expect(calls.slice(0, 2)).toEqual([[0], [1, 2]])
   expect(calls).toHaveLength(200)
 })
 
-test('lone messages rarely cost a callback, and gathering resumes under load', () => {
+test('single messages rarely schedule a callback, and gathering resumes under load', () => {
   const { calls, turn } = connection()
   let callbacks = 0
   for (let turns = 0; turns < 1000; turns++) callbacks += turn(1)

@@ -12,7 +12,7 @@ import type { ReplicaProtocol } from '#cluster/replication/replica-calls.js'
 const KEY = { group: '__get', topic: 'trips', createdMs: 1, partition: 0 }
 const textsOf = (values: Taken): string | null => values?.map(String).join() ?? null
 
-/** The member of a topic of 100 entries, each of which is its offset. */
+/** A `GetMember` for a topic of 100 entries, each of which contains its offset. */
 function begin(options: Partial<GetMemberOptions> = {}) {
   const commits: number[] = []
   const member = new GetMember({
@@ -29,20 +29,20 @@ function begin(options: Partial<GetMemberOptions> = {}) {
   return { take, commits }
 }
 
-test('a request that is repeated, while it waits or later, gets the entries of the first, and moves the cursor once', async () => {
+test('a repeated request, whether pending or answered, returns the same entries and advances the cursor once', async () => {
   const { take, commits } = begin({ endOf: () => turn(100) })
   expect(await Promise.all([take(1), take(1), take(1, 3)])).toEqual(['0,1', '0,1', '2,3'])
   expect(await take(1)).toBe('0,1')
   expect(commits).toEqual([2, 4])
 })
 
-test('requests have their turns as they came, also where the end is known to the later one', async () => {
+test('requests are served in order of arrival, even if a later one learns the end offset first', async () => {
   const ends = [turn(100), Promise.resolve(100)]
   const { take } = begin({ endOf: () => ends.shift()! })
   expect(await Promise.all([take(1, 2), take(1, 3)])).toEqual(['0,1', '2,3'])
 })
 
-test('no entries are taken for a request that has failed, was given up, or comes once more after EMPTY', async () => {
+test('no entries are consumed by a request that failed, was abandoned, or is repeated after EMPTY', async () => {
   let end: number | undefined
   const { take, commits } = begin({
     endOf: async () => end ?? Promise.reject(new WalrusError('ASK_TIMEOUT', 'the holder is silent; retry')),
@@ -57,23 +57,30 @@ test('no entries are taken for a request that has failed, was given up, or comes
   expect(commits).toEqual([2])
 })
 
-test('neither entries nor EMPTY are given out on the strength of a commit that fails', async () => {
+test('neither entries nor EMPTY are returned if the commit fails', async () => {
   const commit = () => turn().then(() => Promise.reject(new WalrusError('ASK_TIMEOUT', 'the lease is lost; retry')))
   const { take } = begin({ cursors: { commit, receiptOf: () => undefined }, endOf: async () => 2 })
   expect(await Promise.all([take(1), take(1, 3)])).toEqual(['ASK_TIMEOUT', 'ASK_TIMEOUT'])
 })
 
-test('an answer has about a megabyte at most', async () => {
+test('an answer is limited to about a megabyte', async () => {
   const { take, commits } = begin({ read: async (first) => ({ first, values: [Buffer.alloc(400_000)] }) })
   await take(1, 2, 100)
   expect(commits).toEqual([3])
 })
 
-test('a keeper that loses its lease while it makes its log shorter leaves that to the next one', async () => {
+test('a coordinator that loses its lease while shortening the cursor log leaves the work to its successor', async () => {
   let isHolding = true
   const status = async () => ({ isHolding, lease: 1, first: 0, committed: 0, next: 0 })
-  const copy = { ask: { status, with: () => ({ append: async () => true }) } } as unknown as ActorRef<ReplicaProtocol>
-  const cursors = await CoordinatorCursors.open({ ...thisMachine, sooner: () => 1 }, copy, 1, async () => () => false)
+  const replica = {
+    ask: { status, with: () => ({ append: async () => true }) },
+  } as unknown as ActorRef<ReplicaProtocol>
+  const cursors = await CoordinatorCursors.open(
+    { ...thisMachine, sooner: () => 1 },
+    replica,
+    1,
+    async () => () => false,
+  )
   const commit = () =>
     cursors.commit({ ...KEY, generation: 1, offset: 1 }, { node: 1, generation: 1, request: 1, first: 0 })
   isHolding = false
@@ -82,7 +89,7 @@ test('a keeper that loses its lease while it makes its log shorter leaves that t
   await expect(commit()).rejects.toThrow('; retry')
 })
 
-/** A node's `GET`s, whose requests the test answers. */
+/** A node's `Gets`, whose requests are answered by the test. */
 function beginGets() {
   const asked: { request: number; count: number; answer: (values: string[] | null | Error) => Promise<void> }[] = []
   const gets = new Gets(
@@ -104,7 +111,7 @@ function beginGets() {
   return { gets, get, next }
 }
 
-test('while a request is under way further GETs wait, behind those for which it has brought too few entries', async () => {
+test('GETs wait while a request is in flight, and queue after those that the request left unserved', async () => {
   const { get, next } = beginGets()
   const answers = [get(), get()]
   const first = await next()
@@ -117,7 +124,7 @@ test('while a request is under way further GETs wait, behind those for which it 
   expect(await Promise.all(answers)).toEqual(['a', 'b', 'c', 'undefined'])
 })
 
-test('a request is repeated by its number, for the clients that are still there', async () => {
+test('a request is retried under the same number, for the clients that are still connected', async () => {
   const { get, next } = beginGets()
   const client = new AbortController()
   void get(client.signal)
@@ -131,7 +138,7 @@ test('a request is repeated by its number, for the clients that are still there'
   expect(await answer).toBe('a')
 })
 
-test('a GET that is under way while its topic is deleted hears of that', async () => {
+test('a GET in flight fails when its topic is deleted', async () => {
   const { gets, get, next } = beginGets()
   const deleted = new WalrusError('UNKNOWN_TOPIC', 'unknown topic trips')
   const answer = get()

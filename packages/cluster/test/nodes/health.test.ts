@@ -13,7 +13,7 @@ const HTTP = ['--http-port', '0']
 
 function addressOf(nodes: NodeProcesses, id: number): Promise<string> {
   return until(
-    `node ${id} says where`,
+    `node ${id} prints its HTTP address`,
     async () => /metrics at (http:\S+)/.exec(nodes.running.get(id)!.output.stderr)?.[1],
   )
 }
@@ -23,27 +23,27 @@ async function ask(nodes: NodeProcesses, id: number, page: string): Promise<[sta
   return [response.status, await response.text()]
 }
 
-test('a node is ready while it has joined and sees a majority', async () => {
+test('a node is ready once it has joined, as long as it reaches a majority', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(2, { flags: HTTP })
   expect(await ask(nodes, 1, 'ready')).toEqual([200, 'ready\n'])
   await nodes.kill(2)
-  const [, reason] = await until('node 1 misses it', async () => {
+  const [, reason] = await until('node 1 notices the loss', async () => {
     const answer = await ask(nodes, 1, 'ready')
     return answer[0] === 503 && answer
   })
   expect(reason).toMatch(/this node reaches 1 of the 2 voters/)
   expect(await ask(nodes, 1, 'health')).toEqual([200, 'healthy\n'])
   nodes.spawn(2, { flags: HTTP })
-  await until('it is ready again', async () => (await ask(nodes, 1, 'ready'))[0] === 200)
-  await until('so is the other one', async () => (await ask(nodes, 2, 'ready'))[0] === 200)
+  await until('node 1 is ready again', async () => (await ask(nodes, 1, 'ready'))[0] === 200)
+  await until('node 2 is ready again', async () => (await ask(nodes, 2, 'ready'))[0] === 200)
 })
 
-test('a node that looks for its cluster lives, and is not ready', async () => {
+test('a node that is still looking for its cluster is healthy but not ready', async () => {
   const nodes = new NodeProcesses()
   const port = await reservePort()
   nodes.spawn(1, { flags: [...HTTP, '--join', `127.0.0.1:${port}`] })
-  await until('it says whom it waits for', async () => {
+  await until('the node reports its join address', async () => {
     const [status, reason] = await ask(nodes, 1, 'ready')
     expect(status).toBe(503)
     return reason.includes(`no node answers at 127.0.0.1:${port}`)
@@ -51,7 +51,7 @@ test('a node that looks for its cluster lives, and is not ready', async () => {
   expect((await ask(nodes, 1, 'health'))[0]).toBe(200)
 })
 
-test('a node whose port for these pages is taken says so, and ends', async () => {
+test('a node exits with an error if its HTTP port is in use', async () => {
   const other = createServer()
   await once(other.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => void other.close())
@@ -64,7 +64,7 @@ test('a node whose port for these pages is taken says so, and ends', async () =>
   expect(output.stderr).toContain(`cannot be served at 127.0.0.1:${port} (another process listens there)`)
 })
 
-test('a node tells what it has written, who has the lease, and what nobody has got', async () => {
+test("a node's metrics report its writes, its leases and the lag of consumer groups", async () => {
   const nodes = new NodeProcesses()
   await nodes.start(1, { flags: HTTP })
   const client = new TextConnection(nodes.places.get(1)!.clientPort)
@@ -76,11 +76,11 @@ test('a node tells what it has written, who has the lease, and what nobody has g
   expect(await acks()).toBe(3)
   await using walrus = await Cluster.connect([`127.0.0.1:${nodes.places.get(1)!.clientPort}`])
   await (await walrus.topic('notes', { codec: 'utf8' })).producer().append('one')
-  await until('it is counted', async () => (await acks()) === 4)
+  await until('the append is counted', async () => (await acks()) === 4)
   const billing = (await walrus.topic('trips')).consumer('billing', { checkpoint: 'manual' })
   await billing.read(2)
   await billing.commit()
-  // The first record is not handled, and the two behind it are.
+  // The first record stays unhandled, and the next two are handled.
   const mailing = (await walrus.topic('trips')).consumer('mail')
   const running = mailing.each(({ offset }) => offset === 0 && new Promise(() => {}), { parallel: 3 })
   await until('two are handled', async () => mailing.stats().lag === 1)
@@ -91,7 +91,7 @@ test('a node tells what it has written, who has the lease, and what nobody has g
     ['billing', 1],
     ['mail', 1],
   ])
-  // A node gives the same metrics for a second.
+  // A node caches its metrics for a second.
   let lines: string[] = []
   await until('the last commit is counted', async () => {
     lines = (await ask(nodes, 1, 'metrics'))[1].split('\n')
@@ -123,12 +123,12 @@ test.each([
   await client.ask('REGISTER trips', 'PUT trips one')
   writeFileSync(marker, what)
   const put = client.ask('PUT trips two')
-  await until('it says why', async () => {
+  await until('the node reports the reason', async () => {
     const answer = await ask(nodes, 1, 'ready')
     return answer[0] === 503 && reason.test(answer[1])
   })
   expect((await ask(nodes, 1, 'health'))[0]).toBe(health)
   rmSync(marker)
   expect(await put).toEqual(['OK'])
-  await until('it is ready again', async () => (await ask(nodes, 1, 'ready'))[0] === 200)
+  await until('node 1 is ready again', async () => (await ask(nodes, 1, 'ready'))[0] === 200)
 })

@@ -11,9 +11,9 @@ import { temporaryDirectory } from '../support/temporary.js'
 import { serve } from '../support/text-connection.js'
 import { NodeProcesses, until } from './node-processes.js'
 
-// What the hosts around nodes do: terminals that close, addresses of several kinds, and hosts that vanish without a word.
+// Conditions on a node's host: a closed terminal, different address families, and hosts that vanish silently.
 
-test('a node whose terminal has gone hands over, and ends in good order', async () => {
+test('a node whose terminal closes hands over its leases and exits cleanly', async () => {
   const nodes = new NodeProcesses()
   await nodes.start(1)
   const { child, ended } = nodes.running.get(1)!
@@ -25,10 +25,10 @@ const hasIPv6 = Object.values(networkInterfaces()).some((addresses) =>
   addresses!.some(({ address }) => address === '::1'),
 )
 
-test.skipIf(!hasIPv6)('addresses that a node prints can be given back to flags, also those of IPv6', async () => {
+test.skipIf(!hasIPv6)('the addresses that a node prints are valid in flags, including IPv6 addresses', async () => {
   const flags = ['--client-host', '::1', '--client-port', '0', '--raft-host', '::1', '--raft-port', '0']
-  const begin = async (...further: string[]): Promise<string[]> => {
-    const { output } = startWalrus(['serve', '--data-dir', temporaryDirectory(), ...flags, ...further])
+  const begin = async (...extraFlags: string[]): Promise<string[]> => {
+    const { output } = startWalrus(['serve', '--data-dir', temporaryDirectory(), ...flags, ...extraFlags])
     const ready = await until(
       'it is ready',
       async () => /clients at (\S+), nodes at (\S+)\n/.exec(output.stdout) ?? undefined,
@@ -43,7 +43,7 @@ test.skipIf(!hasIPv6)('addresses that a node prints can be given back to flags, 
   expect(first.address).toBe(clients)
 })
 
-/** How a node speaks to others that never refuse it. */
+/** Links of a node that accepts every peer. */
 function linksOf(node: number, machine: NodeMachine = thisMachine, onGone: (node: number) => void = () => {}): Links {
   const links = new Links({
     machine,
@@ -63,8 +63,8 @@ const NO_TIMER = '00'
 const KEEPALIVE_TIMER = '02'
 
 /**
- * Both ends of all connections to a port of this host: after how many silent seconds, at most, the system asks whether the other host is still
- * there. Undefined while something is on its way. Linux tells it in hundredths of a second.
+ * The seconds until the next TCP keepalive probe, for both ends of each connection to a local port. Undefined while data is in flight.
+ * Linux reports the timer in hundredths of a second.
  */
 function keepAliveSeconds(port: number): number[] | undefined {
   const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`
@@ -79,22 +79,25 @@ function keepAliveSeconds(port: number): number[] | undefined {
   )
 }
 
-test.runIf(process.platform === 'linux')('a host that vanishes is noticed within a minute, at either end', async () => {
-  const { server } = await serve()
-  const client = await TextClient.connect({ host: '127.0.0.1', port: server.port })
-  onTestFinished(() => client.close())
-  await client.request('METRICS')
-  const [one, two] = [linksOf(1), linksOf(2)]
-  const port = await two.listen({ host: '127.0.0.1', port: 0 })
-  one.setAddresses(new Map([[2, { host: '127.0.0.1', port }]]))
-  await until('the nodes talk', async () => one.send(2, { to: 'beat', places: {}, isWell: true }))
-  for (const used of [server.port, port]) {
-    const seconds = await until('nothing is on its way', async () => keepAliveSeconds(used))
-    expect(Math.max(...seconds)).toBeLessThanOrEqual(60)
-  }
-})
+test.runIf(process.platform === 'linux')(
+  'both ends of a connection probe for a vanished host within a minute',
+  async () => {
+    const { server } = await serve()
+    const client = await TextClient.connect({ host: '127.0.0.1', port: server.port })
+    onTestFinished(() => client.close())
+    await client.request('METRICS')
+    const [one, two] = [linksOf(1), linksOf(2)]
+    const port = await two.listen({ host: '127.0.0.1', port: 0 })
+    one.setAddresses(new Map([[2, { host: '127.0.0.1', port }]]))
+    await until('the nodes are connected', async () => one.send(2, { to: 'beat', places: {}, isWell: true }))
+    for (const used of [server.port, port]) {
+      const seconds = await until('no data is in flight', async () => keepAliveSeconds(used))
+      expect(Math.max(...seconds)).toBeLessThanOrEqual(60)
+    }
+  },
+)
 
-test('a node that has ended is missed at once, also where its name has an address that this host cannot use', async () => {
+test('a stopped node is detected at once, even if its name also resolves to an address that this host cannot use', async () => {
   const gone: number[] = []
   let connect = thisMachine.net.connect
   const net = { ...thisMachine.net, connect: ((...to: Parameters<typeof connect>) => connect(...to)) as typeof connect }
@@ -107,7 +110,7 @@ test('a node that has ended is missed at once, also where its name has an addres
     two.send(1, { to: 'beat', places: {}, isWell: true })
     return one.silentMs(2) < Number.POSITIVE_INFINITY
   })
-  // As Node says it: an error for each address, and the code of the first one.
+  // Node.js reports one error per address, with the code of the first.
   const codes = ['EADDRNOTAVAIL', 'ECONNREFUSED']
   const errors = codes.map((code) => Object.assign(new Error(code), { code }))
   connect = (() => {
@@ -116,5 +119,5 @@ test('a node that has ended is missed at once, also where its name has an addres
     return socket
   }) as typeof connect
   await two.close()
-  expect(await until('node 2 is missed', async () => gone[0])).toBe(2)
+  expect(await until('node 2 is reported gone', async () => gone[0])).toBe(2)
 })

@@ -7,7 +7,7 @@ import { type RunningCommand, startWalrus } from '../../../command/test/support/
 import { temporaryDirectory } from '../support/temporary.js'
 import { freePorts, NodeProcesses } from './node-processes.js'
 
-test('a node that joins tells why it waits, again only for another reason', async () => {
+test('a joining node reports why it waits, and reports again only if the reason changes', async () => {
   const nobody = new WalrusError('NOT_CONNECTED', 'no node answers at b:1; start a node there')
   const leaderless = new WalrusError('ASK_TIMEOUT', 'there is no Raft leader now; retry')
   const answers = [nobody, nobody, leaderless, leaderless, { cluster: 'c', places: {} }]
@@ -33,7 +33,7 @@ function join(port: number, raftPort = 0): RunningCommand {
   return startWalrus(['serve', ...flags.map(String), '--join', `127.0.0.1:${port}`])
 }
 
-test('a node that finds no member at the address to join says so, and stops by SIGTERM as any other', async () => {
+test('a node that finds no member at its join address reports that, and stops cleanly on SIGTERM', async () => {
   const nodes = new NodeProcesses()
   const { clientPort } = await nodes.start(1)
   const { raftPort } = await freePorts()
@@ -54,7 +54,7 @@ test('a node that finds no member at the address to join says so, and stops by S
   }
 })
 
-test('a node that has begun a cluster of its own does not start with the address of another one', async () => {
+test('a node that has founded its own cluster refuses to join another one', async () => {
   const nodes = new NodeProcesses()
   await Promise.all([nodes.start(1), nodes.start(2)])
   await nodes.kill(2)
@@ -64,14 +64,14 @@ test('a node that has begun a cluster of its own does not start with the address
   expect(stderr).toMatch(/belongs to another cluster .*; start it with an empty directory and --join/)
 })
 
-test('a node that others could not reach does not join', async () => {
+test('a node that advertises an unreachable address refuses to join', async () => {
   const flags = ['--client-port', '0', '--raft-port', '0', '--raft-advertise-host', '0.0.0.0', '--join', '127.0.0.1:1']
   const { code, stderr } = await startWalrus(['serve', '--data-dir', temporaryDirectory(), ...flags]).ended
   expect(code).toBe(2)
   expect(stderr).toContain('other nodes cannot reach this one at 0.0.0.0')
 })
 
-test('a node that is to join itself ends', async () => {
+test('a node whose join address is its own exits with an error', async () => {
   const { raftPort } = await freePorts()
   const { code, stderr } = await join(raftPort, raftPort).ended
   expect(code).toBe(2)

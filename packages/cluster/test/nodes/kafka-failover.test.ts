@@ -12,7 +12,7 @@ import { NodeProcesses, until } from './node-processes.js'
 
 const TOPIC = 'orders'
 const PARTITIONS = 3
-/** Of each partition, between two faults. */
+/** Records per partition between two faults. */
 const STEP_RECORDS = 100
 
 /** A line of the tools' output. */
@@ -37,7 +37,7 @@ function verifiable(tool: string, reportName: string, settings: Record<string, u
     const { name, partition, offset, value } = JSON.parse(line) as Report
     if (name === 'producer_send_error') faults.push(line)
     if (name !== reportName) return
-    // A consumer may get records again after a rebalance, but skips none.
+    // After a rebalance a consumer may receive records again, but must not skip any.
     if (offset > values[partition].length || (values[partition][offset] ?? value) !== value) faults.push(line)
     values[partition][offset] = value
   })

@@ -11,7 +11,7 @@ import { reservePort } from '../support/ports.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { NodeProcesses } from './node-processes.js'
 
-test('kcat, KafkaJS and Java verify the nodes of a secured cluster, and have the rights of their tokens', async () => {
+test('kcat, KafkaJS and Java verify the nodes of a secured cluster, and are limited to the rights of their tokens', async () => {
   const nodes = new NodeProcesses().secured()
   const [first, second, httpPort] = [await reservePort(), await reservePort(), await reservePort()]
   // One node is verified by its address, and the other by a name.

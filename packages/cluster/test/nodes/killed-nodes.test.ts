@@ -4,17 +4,17 @@ import { settle, sharedNodes } from './under-load.js'
 
 const begin = sharedNodes()
 
-test('the holder is killed', async () => {
+test('no acknowledged entry is lost when the partition leader is killed', async () => {
   const underLoad = await begin()
   const { nodes, topic, load } = underLoad
-  const holder = await nodes.holderOf(topic)
-  await nodes.kill(holder)
+  const leader = await nodes.holderOf(topic)
+  await nodes.kill(leader)
   await load.more(50)
-  await nodes.start(holder)
+  await nodes.start(leader)
   await settle(underLoad)
 })
 
-test('the leader of the metadata is killed', async () => {
+test('no acknowledged entry is lost when the Raft leader is killed', async () => {
   const underLoad = await begin()
   const { nodes, load } = underLoad
   const leader = (await nodes.status(1)).nodes.find(({ isLeader }) => isLeader)!.id
@@ -24,7 +24,7 @@ test('the leader of the metadata is killed', async () => {
   await settle(underLoad)
 })
 
-test('two nodes are killed within a moment', async () => {
+test('no acknowledged entry is lost when two nodes are killed at once', async () => {
   const underLoad = await begin()
   const { nodes, load } = underLoad
   await nodes.kill(1, 2)
@@ -34,11 +34,11 @@ test('two nodes are killed within a moment', async () => {
   await settle(underLoad)
 })
 
-test('all nodes are killed, and start again in another order and at other addresses', async () => {
+test('no acknowledged entry is lost when all nodes are killed, and restart in another order at new addresses', async () => {
   const underLoad = await begin()
   const { nodes } = underLoad
   await nodes.kill(1, 2, 3)
-  // None is where the others knew it: the later ones are told where the first one is.
+  // Every address has changed, so the later nodes are given the address of the first.
   const commands = []
   for (const id of [3, 1, 2])
     commands.push(nodes.spawn(id, { join: id === 3 ? undefined : 3, ports: await freePorts() }))

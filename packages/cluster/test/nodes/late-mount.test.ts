@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
-test("a node does not start on a topic's empty mount point, and has the records once the disk is there", async () => {
+test("a node refuses to start on a topic's empty mount point, and has its records once the disk is mounted", async () => {
   const dataDir = temporaryDirectory()
   const join = () => Cluster.join({ dataDir, raftPort: 0, clientPort: 0, threads: 1, onLog() {} })
   {
@@ -12,12 +12,12 @@ test("a node does not start on a topic's empty mount point, and has the records 
     for (const name of ['trips', 'deleted']) await (await node.topic(name, { codec: 'utf8' })).producer().append('a')
     await node.deleteTopic('deleted')
   }
-  const [place, away] = [path.join(dataDir, 'node-1', 'trips'), path.join(dataDir, 'away')]
-  fs.renameSync(place, away)
-  fs.mkdirSync(place)
-  await expect(join()).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT', file: path.join(place, '0') })
-  fs.rmdirSync(place)
-  fs.renameSync(away, place)
+  const [mountPoint, away] = [path.join(dataDir, 'node-1', 'trips'), path.join(dataDir, 'away')]
+  fs.renameSync(mountPoint, away)
+  fs.mkdirSync(mountPoint)
+  await expect(join()).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT', file: path.join(mountPoint, '0') })
+  fs.rmdirSync(mountPoint)
+  fs.renameSync(away, mountPoint)
 
   await using node = await join()
   const values: unknown[] = []

@@ -32,7 +32,7 @@ function linksOf(node: number, version = PROTOCOL_VERSION): End {
   return { links, heard, refusals }
 }
 
-/** Node 1 talks to node 2, whose sockets are at hand. */
+/** Connects node 1 to node 2, and exposes node 2's sockets. */
 async function connected(node = 2, version = PROTOCOL_VERSION) {
   const [one, two] = [linksOf(1), linksOf(2, version)]
   const sockets: Socket[] = []
@@ -50,9 +50,9 @@ async function connected(node = 2, version = PROTOCOL_VERSION) {
 const beat: NodeMessage = { to: 'beat', places: {}, isWell: true }
 const load: NodeMessage & { to: 'copy' } = { to: 'copy', partition: 't/0', message: { type: 'damaged' } }
 
-test('what has to come soon does not wait behind records', async () => {
+test('heartbeats and records use separate connections, so neither blocks the other', async () => {
   const { one, two, sockets } = await connected()
-  /** Kinds of the messages of a round that have arrived. */
+  /** The kinds of message that have arrived from this round. */
   const arrived = (round: number): string[] =>
     two.heard.filter((message) => JSON.stringify(message).includes(`"${round}"`)).map(({ to }) => to)
   const send = (round: number): boolean =>
@@ -62,7 +62,7 @@ test('what has to come soon does not wait behind records', async () => {
   const kinds = []
   for (const [index, socket] of sockets.entries()) {
     const round = 200 + index
-    // The other host has come to a stop amid what this connection brings.
+    // The receiver stalls on this connection.
     socket.pause()
     send(round)
     kinds.push(await until('the other kind arrives', async () => arrived(round)[0]))
@@ -72,7 +72,7 @@ test('what has to come soon does not wait behind records', async () => {
   expect(kinds.sort()).toEqual(['beat', 'copy'])
 })
 
-test('closing ends a call to an address at which nobody greets', async () => {
+test('closing the links fails a call to an address that never sends a hello', async () => {
   const server = createServer()
   onTestFinished(() => void server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -84,14 +84,14 @@ test('closing ends a call to an address at which nobody greets', async () => {
   socket.destroy()
 })
 
-test('an answer does not say that the other node can connect to this one', async () => {
+test('an answer to a call does not prove that the other node can connect to this one', async () => {
   const { one } = await connected()
   await until('it is connected', async () => one.links.send(2, beat))
   await expect(one.links.to(2).readIndex()).resolves.toBeNull()
   expect(one.links.silentMs(2)).toBe(Number.POSITIVE_INFINITY)
 })
 
-test('a connection to a node that is silent is made anew, after it has had some time', async () => {
+test('a connection to a silent node is reopened after a grace period', async () => {
   vi.useFakeTimers({ toFake: ['performance'] })
   const { one, sockets } = await connected()
   await until('it is connected', async () => one.links.send(2, beat) && one.links.send(2, load))
@@ -106,17 +106,17 @@ test('a connection to a node that is silent is made anew, after it has had some 
   expect(sockets).toHaveLength(4)
 })
 
-test('a node that has the address of another one by now is not taken for it', async () => {
+test("a node that has taken over another node's address is not mistaken for that node", async () => {
   const { one, two } = await connected(7)
   const reason = await until('it is refused', async () => two.refusals[0])
   expect(reason).toMatch(/^node 7 was not reachable at 127.0.0.1:\d+; start it with --raft-advertise-host/)
   expect(one.links.send(7, beat)).toBe(false)
 })
 
-test('nodes of different versions do not talk, and each of them is told what to do', async () => {
+test('nodes with incompatible versions refuse each other, and both report what to do', async () => {
   const { one, two } = await connected(2, 99)
   for (const { refusals } of [one, two]) {
-    const reason = await until('it is told', async () => refusals[0])
+    const reason = await until('the refusal is reported', async () => refusals[0])
     expect(reason).toContain(`versions ${PROTOCOL_VERSION} and 99 of the protocol`)
     expect(reason).toContain("start them and 'walrus cluster' with the same version")
   }
@@ -132,11 +132,11 @@ test.each([
   [{ version: 7, versionMin: 6 }, false],
   [{ version: '5' }, false],
   [{}, false],
-])('who speaks versions 4 and 5 talks to %j: %s', (other, isTalkedTo) => {
+])('a node that supports versions 4 and 5 is compatible with %j: %s', (other, isTalkedTo) => {
   expect(otherVersion({ version: 5, versionMin: 4 }, other as Versions) === undefined).toBe(isTalkedTo)
 })
 
-test('what a node says after it was refused is not heard', async () => {
+test('messages from a node that was refused are ignored', async () => {
   const { links, refusals } = linksOf(1)
   const port = await links.listen({ host: '127.0.0.1', port: 0 })
   const greet = async (): Promise<Socket> => {
@@ -154,7 +154,7 @@ test('what a node says after it was refused is not heard', async () => {
   expect(refusals).toEqual([reason, reason])
 })
 
-test('a node of the first version says less, and what to do is told all the same', async () => {
+test('the short refusal from a version 1 node is still reported with advice on what to do', async () => {
   const { links, refusals } = linksOf(1)
   const server = createServer((socket) => {
     socket.write(encodeMessage({ version: 1, node: 2, generation: 1, disk: '2', cluster: 'c' }))
@@ -170,7 +170,7 @@ test('a node of the first version says less, and what to do is told all the same
   expect(new Set(refusals)).toEqual(new Set([expect.stringContaining('stop all nodes, and start them')]))
 })
 
-test('another node runs nothing but the calls that there are, with arguments that they have', () => {
+test('another node can run only known calls, and only with valid arguments', () => {
   const run = (name: string, ...args: unknown[]): unknown => {
     const methods = { drain: (node: number) => node, hidden: () => 'run' }
     return runNodeCall(methods as unknown as NodeMethods, name, args)

@@ -8,10 +8,10 @@ interface Entry {
   sequence: number
 }
 
-/** Between a client's entries: as fast as it can, it would keep all cores busy while a test waits for a lease to end. */
+/** The pause between a client's entries. Without it, the clients would saturate all cores while a test waits for a lease to end. */
 const PAUSE_MS = 10
 
-/** Several clients that each put numbered entries into a topic, one after the other, at whichever node answers. */
+/** Several clients that each append numbered entries to a topic, one at a time, through any node that answers. */
 export class Load {
   readonly #nodes: NodeProcesses
   readonly #topic: string
@@ -40,7 +40,7 @@ export class Load {
         const place = this.#nodes.places.get(running[turn++ % running.length] ?? 0)
         if (place !== undefined) connection = new TextConnection(place.clientPort)
       }
-      // Where the connection is lost, nobody can know whether the entry is there; it is not sent again.
+      // If the connection is lost, the outcome is unknown, and the entry is not retried.
       const [answer] = (await connection?.ask(`PUT ${this.#topic} ${producer} ${sequence}`)) ?? []
       if (answer === 'OK') {
         acknowledged.push(sequence)
@@ -54,7 +54,7 @@ export class Load {
     connection?.socket.destroy()
   }
 
-  /** Waits until so many more entries are acknowledged. */
+  /** Waits until `count` more entries are acknowledged. */
   async more(count: number): Promise<void> {
     const wanted = this.acknowledgedCount + count
     while (this.acknowledgedCount < wanted) await sleep(20)
@@ -65,13 +65,13 @@ export class Load {
     await this.#ended
   }
 
-  /** Every acknowledged entry is there, none is there twice, and each client's stand in their order. */
+  /** Checks that every acknowledged entry is present, none is duplicated, and each client's entries are in order. */
   check(values: readonly string[], where: string): void {
     const next = this.#acknowledged.map(() => -1)
     const found = this.#acknowledged.map(() => new Set<number>())
     for (const value of values) {
       const { producer, sequence } = parseEntry(value)
-      assert(sequence > next[producer]!, `${where}: ${value} stands behind ${producer} ${next[producer]}`)
+      assert(sequence > next[producer]!, `${where}: ${value} comes after ${producer} ${next[producer]}`)
       next[producer] = sequence
       found[producer]!.add(sequence)
     }

@@ -9,7 +9,7 @@ import { settle, sharedNodes } from './under-load.js'
 
 const begin = sharedNodes()
 
-test("a node's records are damaged while it is down", async () => {
+test('a node whose records are corrupted while it is down replicates them again, and keeps the corrupt file', async () => {
   const underLoad = await begin()
   const { nodes, topic } = underLoad
   await nodes.kill(3)
@@ -26,13 +26,13 @@ test("a node's records are damaged while it is down", async () => {
   expect(readdirSync(folder).filter((name) => name.startsWith(`${segment}.damaged-`))).toHaveLength(1)
 })
 
-test("a node's folder raft is gone while it is down, and then there again", async () => {
+test('a node refuses to start without its raft folder, and starts once the folder is back', async () => {
   const underLoad = await begin()
   const { nodes } = underLoad
   await nodes.kill(1)
   const folder = path.join(nodes.folderOf(1), 'raft')
   renameSync(folder, `${folder}-away`)
-  // It has begun the cluster, and would begin it once more.
+  // This node founded the cluster, and must not found a second one.
   const { code, stderr } = await nodes.spawn(1).ended
   expect(code).toBe(2)
   expect(stderr).toMatch(/the folder raft of node 1 is lost .*new id.*--join.*'walrus cluster remove 1'/)
@@ -42,7 +42,7 @@ test("a node's folder raft is gone while it is down, and then there again", asyn
   await settle(underLoad)
 })
 
-test("a node's log is trimmed while it is down: the node gives its clients what the others have", async () => {
+test('a node whose log was trimmed while it was down still serves the records from other replicas', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(2)
   const ask = async (...requests: string[]): Promise<string[]> => {
@@ -52,13 +52,13 @@ test("a node's log is trimmed while it is down: the node gives its clients what 
   }
   expect(await ask('REGISTER trips', 'PUT trips one', 'PUT trips two')).toEqual(['OK', 'OK', 'OK'])
   await nodes.stop(2)
-  const place = ['--dir', nodes.places.get(2)!.dataDir, '--namespace', 'node-2']
-  expect(await startWalrus(['trim', 'trips', '--before', 'end', ...place]).ended).toMatchObject({ code: 0 })
+  const flags = ['--dir', nodes.places.get(2)!.dataDir, '--namespace', 'node-2']
+  expect(await startWalrus(['trim', 'trips', '--before', 'end', ...flags]).ended).toMatchObject({ code: 0 })
   await nodes.start(2)
   expect(await ask('FETCH trips 1 0', 'GET trips', 'GET trips')).toEqual(['OK 1 one', 'OK one', 'OK two'])
 })
 
-test("a backup in the place of a node's directory is refused, because its records have no leases", async () => {
+test("a node's backup is refused as its data directory, because the records have no leases", async () => {
   const nodes = new NodeProcesses()
   const { clientPort, dataDir } = await nodes.start(1)
   const client = new TextConnection(clientPort)
@@ -89,7 +89,7 @@ test("a cluster's backup is refused as a data directory until it is adopted", as
   await nodes.start(1, { dataDir: copy })
 })
 
-test("a node's directory is deleted", async () => {
+test('a node whose directory was deleted is refused, and a new node replaces it', async () => {
   const underLoad = await begin()
   const { nodes, topic } = underLoad
   await nodes.kill(3)
@@ -100,7 +100,7 @@ test("a node's directory is deleted", async () => {
   nodes.running.delete(3)
   await nodes.start(4, { join: 1 })
   await nodes.at(1).remove(3)
-  await until('node 4 has a copy', async () => {
+  await until('node 4 has a replica', async () => {
     const { topics } = await nodes.status(1)
     return topics.find(({ name }) => name === topic)!.partitions[0]!.copies.includes(4)
   })

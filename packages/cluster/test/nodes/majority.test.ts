@@ -4,22 +4,22 @@ import { walrus } from '../../../command/test/support/walrus-command.js'
 import { TextConnection } from '../support/text-connection.js'
 import { NodeProcesses } from './node-processes.js'
 
-test('each change of the majority that lasts is told once', () => {
+test('each lasting loss or return of the majority is reported once', () => {
   const told: [boolean, Votes][] = []
   const majority = new Quorum((isThere, votes) => told.push([isThere, votes]))
-  const look = (answering: number, nowMs: number): void => majority.look({ answering, voters: 5 }, nowMs)
-  look(3, 0)
-  look(2, 1000)
-  look(3, 3000)
-  look(2, 3500)
-  look(1, 6000)
+  const observe = (answering: number, nowMs: number): void => majority.look({ answering, voters: 5 }, nowMs)
+  observe(3, 0)
+  observe(2, 1000)
+  observe(3, 3000)
+  observe(2, 3500)
+  observe(1, 6000)
   expect(told).toEqual([])
   expect(majority.isMissing).toBe(false)
-  look(2, 6500)
-  look(1, 9000)
+  observe(2, 6500)
+  observe(1, 9000)
   expect(majority.isMissing).toBe(true)
-  look(4, 9500)
-  look(5, 9600)
+  observe(4, 9500)
+  observe(5, 9600)
   expect(told).toEqual([
     [false, { answering: 2, voters: 5 }],
     [true, { answering: 4, voters: 5 }],
@@ -27,7 +27,7 @@ test('each change of the majority that lasts is told once', () => {
   expect(majority.isMissing).toBe(false)
 })
 
-test('a node without a majority says so, tells what it knows, and goes on when there is one', async () => {
+test('a node without a majority reports that, still answers status requests, and resumes when the majority returns', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   const connect = (): TextConnection => {

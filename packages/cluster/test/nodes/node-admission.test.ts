@@ -21,7 +21,7 @@ describe('refusalOf', () => {
     catalog = new Catalog(registers)
   })
 
-  it('takes a node that is new, one that is known, and one that has started again elsewhere', () => {
+  it('admits a new node, a known node, and a node that has restarted at another address', () => {
     expect(refusalOf(hello, own, catalog)).toBeUndefined()
     set(entry)
     expect(refusalOf(hello, own, catalog)).toBeUndefined()
@@ -32,15 +32,15 @@ describe('refusalOf', () => {
     ['was removed', () => set(null), hello],
     ['has another disk', () => set(entry), { ...hello, disk: 'three' }],
     ['was started from another copy', () => set({ ...entry, generation: 6 }), hello],
-    // Both were started once since the directory was copied.
+    // The original and the copy have each been started once since the directory was copied.
     ['was started from another copy', () => set(entry), { ...hello, at: { ...at, port: 7002 } }],
-  ])('refuses for ever one that %s', (reason, change, greeting) => {
+  ])('permanently refuses a node that %s', (reason, change, greeting) => {
     set(entry)
     change()
     expect(refusalOf(greeting, own, catalog)).toEqual({ reason: expect.stringContaining(reason), isFinal: true })
   })
 
-  it('refuses one for now, where this node belongs to another cluster', () => {
+  it('temporarily refuses a node from another cluster', () => {
     const reason = expect.stringContaining('belongs to another cluster')
     expect(refusalOf({ ...hello, cluster: 'd' }, own, catalog)).toEqual({ reason, isFinal: false })
   })

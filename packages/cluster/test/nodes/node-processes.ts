@@ -18,7 +18,7 @@ import { reservePort } from '../support/ports.js'
 import { type AtEnd, temporaryDirectory } from '../support/temporary.js'
 
 export interface NodePlace {
-  /** Below which the node has its folder. */
+  /** The parent of the node's folder. */
   dataDir: string
   clientPort: number
   raftPort: number
@@ -28,43 +28,43 @@ export interface StartNodeOptions {
   dataDir?: string
   join?: number
   env?: NodeJS.ProcessEnv
-  /** Ports, where they are not to be those of the last start, or any. */
+  /** Defaults to the ports of the node's last start, or to any free ports. */
   ports?: { clientPort: number; raftPort: number }
-  /** Where other nodes are now, by their ports for nodes. */
+  /** The current Raft ports of other nodes. */
   peers?: number[]
-  /** Further ones of `walrus serve`. */
+  /** Additional flags for `walrus serve`. */
   flags?: string[]
-  /** Left out: as at this node's last start, or else as `secured` has said. */
+  /** Defaults to the mode of this node's last start, or else to the mode set by `secured`. */
   security?: NodeMode
-  /** Of another build. */
+  /** The command's entry file, to run a different build. */
   commandFile?: string
 }
 
-/** Ports for a node, which no other test gets. */
+/** Reserves a node's ports, so that no other test gets them. */
 export async function freePorts(): Promise<{ clientPort: number; raftPort: number }> {
   return { clientPort: await reservePort(), raftPort: await reservePort() }
 }
 
-/** Only against what never ends. */
+/** Only a guard against hangs. */
 const WAIT_MS = 120_000
 
-/** Waits until something is so; `what` is said if it never is. */
-export async function until<Result>(what: string, look: () => Promise<Result | undefined | false>): Promise<Result> {
+/** Polls until `poll` returns a result. `what` describes the condition in the timeout error. */
+export async function until<Result>(what: string, poll: () => Promise<Result | undefined | false>): Promise<Result> {
   const endMs = Date.now() + WAIT_MS
   let error: unknown
   for (;;) {
     try {
-      const result = await look()
+      const result = await poll()
       if (result !== undefined && result !== false) return result
     } catch (caught) {
       error = caught
     }
-    if (Date.now() > endMs) throw new Error(`never came true: ${what}`, { cause: error })
+    if (Date.now() > endMs) throw new Error(`timed out waiting until ${what}`, { cause: error })
     await sleep(50)
   }
 }
 
-/** Nodes of one cluster, each a process of `walrus serve` on this host. */
+/** The nodes of one cluster, each a `walrus serve` process on this host. */
 export class NodeProcesses {
   readonly places = new Map<number, NodePlace>()
   readonly running = new Map<number, RunningCommand>()
@@ -81,13 +81,13 @@ export class NodeProcesses {
     this.reportFailure()
   }
 
-  /** New nodes get the secret from now on. */
+  /** Starts new nodes with the secret from now on. */
   secured(mode: NodeMode = 'tls-only'): this {
     this.#mode = mode
     return this
   }
 
-  /** Made at its first use, and shared by all nodes. */
+  /** Created on first use, and shared by all nodes. */
   get secretFile(): string {
     if (this.#secretFile === undefined) {
       this.#secretFile = path.join(temporaryDirectory(this.#atEnd), 'secret')
@@ -104,7 +104,7 @@ export class NodeProcesses {
     return token
   }
 
-  /** Prints what the nodes have said, if the running test fails. */
+  /** Prints the nodes' stderr if the current test fails. */
   reportFailure(): void {
     onTestFailed(() => {
       for (const { id, at, command } of this.#started)
@@ -114,7 +114,7 @@ export class NodeProcesses {
 
   /** Starts a node, and resolves when clients can connect. */
   async start(id: number, options: StartNodeOptions = {}): Promise<NodePlace> {
-    // A port that the system has chosen may be somebody else's when the node restarts.
+    // Reserve the ports: one chosen by the system may be taken by the time the node restarts.
     const ports = options.ports ?? (this.places.has(id) ? undefined : await freePorts())
     return this.ready(id, this.spawn(id, { ...options, ...(ports && { ports }) }))
   }
@@ -134,10 +134,10 @@ export class NodeProcesses {
     return place
   }
 
-  /** Starts a node that may not come up. */
+  /** Starts a node without waiting for it to become ready. */
   spawn(
     id: number,
-    { dataDir, join, env, ports, peers = [], flags: further = [], security, commandFile }: StartNodeOptions = {},
+    { dataDir, join, env, ports, peers = [], flags: extraFlags = [], security, commandFile }: StartNodeOptions = {},
   ): RunningCommand {
     const last = { clientPort: 0, raftPort: 0, dataDir: this.#dir, ...this.places.get(id) }
     const place = { ...last, ...(dataDir !== undefined && { dataDir }), ...ports }
@@ -154,7 +154,7 @@ export class NodeProcesses {
     this.#modes.set(id, mode)
     const secret = mode === 'none' ? [] : ['--secret-file', this.secretFile]
     if (mode === 'allow-plain') secret.push('--allow-plain')
-    const all = [...Object.entries(flags).flat().map(String), ...addresses, ...secret, ...further]
+    const all = [...Object.entries(flags).flat().map(String), ...addresses, ...secret, ...extraFlags]
     const command = startWalrus(['serve', ...all], {
       env: {
         WALRUS_MAX_SEGMENT_ENTRIES: '150',
@@ -194,7 +194,7 @@ export class NodeProcesses {
     for (const id of ids) await this.#ended(id)
   }
 
-  /** By SIGTERM, as an operator does. */
+  /** Stops nodes gracefully, with SIGTERM. */
   async stop(...ids: number[]): Promise<CommandResult[]> {
     for (const id of ids) this.running.get(id)!.child.kill('SIGTERM')
     return Promise.all(ids.map((id) => this.#ended(id)))
@@ -210,7 +210,7 @@ export class NodeProcesses {
     return path.join(this.places.get(id)!.dataDir, `node-${id}`)
   }
 
-  /** With the secret, if the node has one and no other credentials are given. */
+  /** A client for node `id`. Uses the node's secret, if it has one, unless `credentials` are given. */
   at(id: number, credentials?: Credentials): Remote<NodeCalls> {
     const address = { host: '127.0.0.1', port: this.places.get(id)!.clientPort }
     const own = (this.#modes.get(id) ?? 'none') === 'none' ? undefined : { secretFile: this.secretFile }
@@ -221,9 +221,9 @@ export class NodeProcesses {
     return this.at(id).status()
   }
 
-  /** The node that holds a topic's partition, as soon as one of these nodes knows it to answer. */
+  /** Resolves to the leader of the topic's first partition, once node `at` reports that the leader is responding. */
   async holderOf(topic: string, at: number = this.running.keys().next().value!): Promise<number> {
-    return until(`somebody holds ${topic}`, async () => {
+    return until(`${topic} has a leader`, async () => {
       const { topics } = await this.status(at)
       const partition = topics.find(({ name }) => name === topic)?.partitions[0]
       return partition?.next === null ? undefined : partition?.holder

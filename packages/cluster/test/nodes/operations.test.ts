@@ -11,20 +11,20 @@ import { PROTOCOL_VERSION } from '#cluster/net/wire/messages.js'
 import { ClusterAdminApi, type ClusterAdminApiOptions } from '#cluster/node/api/cluster-admin.js'
 import { serve } from '../support/text-connection.js'
 
-interface Beginning {
+interface Setup {
   ids?: readonly number[]
   silent?: readonly number[]
-  /** Copies of the one partition that there is. */
+  /** The replicas of the only partition. */
   copies?: readonly number[]
-  /** Of the group that votes. */
+  /** The Raft voters. */
   members?: readonly number[]
   behind?: number[]
 }
 
-/** Operations on a cluster of nodes. `before` happens between the moment at which a change is asked for and its decision. */
+/** Sets up cluster administration. `before` runs after a change is proposed and before it is decided. */
 function begin(
   before: (apply: (change: Change) => boolean) => void = () => {},
-  { ids = [1, 2], silent = [], copies, members = ids, behind = [] }: Beginning = {},
+  { ids = [1, 2], silent = [], copies, members = ids, behind = [] }: Setup = {},
 ) {
   const registers = new Registers()
   const catalog = new Catalog(registers)
@@ -56,7 +56,7 @@ function begin(
   return { catalog, methods, lease, addTopic }
 }
 
-test('a node that is removed already can be removed again, and one that never was there cannot', async () => {
+test('removing a node twice succeeds, and removing an unknown node fails', async () => {
   const { catalog, methods } = begin()
   await methods.remove(2)
   await methods.remove(2)
@@ -64,7 +64,7 @@ test('a node that is removed already can be removed again, and one that never wa
   await expect(methods.remove(7)).rejects.toThrow('there is no node 7 in this cluster; it has 1')
 })
 
-test('a node is removed, or drained, also while it changes', async () => {
+test('a node can be removed or drained while its entry changes concurrently', async () => {
   for (const operation of ['remove', 'drain'] as const) {
     let changes = 0
     const { catalog, methods } = begin((apply) => {
@@ -75,7 +75,7 @@ test('a node is removed, or drained, also while it changes', async () => {
   }
 })
 
-test('a node is up when it has caught up', async () => {
+test('a node is reported as up only once it has caught up', async () => {
   const { methods, addTopic } = begin(undefined, { ids: [1, 2, 3], silent: [3], behind: [2, 3] })
   addTopic()
   const { hasMajority, nodes } = await methods.status()
@@ -83,7 +83,7 @@ test('a node is up when it has caught up', async () => {
   expect(nodes.map(({ state }) => state)).toEqual(['up', 'catching up', 'gone'])
 })
 
-test('a node that finds no majority tells which others there are, as its own disk has them', async () => {
+test('a node without a majority lists the members that are recorded on its own disk', async () => {
   const { methods } = begin(undefined, { ids: [], members: [1, 2, 3], silent: [2, 3] })
   const { hasMajority, nodes } = await methods.status()
   expect(hasMajority).toBe(false)
@@ -94,16 +94,16 @@ test('a node that finds no majority tells which others there are, as its own dis
   ])
 })
 
-test('no node is removed where the others would be no majority', async () => {
+test('a node cannot be removed if the remaining nodes would have no majority', async () => {
   const { catalog, methods } = begin(undefined, { ids: [1, 2, 3], silent: [3] })
   await expect(methods.remove(2)).rejects.toThrow('1 of the other 2 voters do not answer (3)')
   await methods.remove(3)
   expect([...catalog.nodes.keys()]).toEqual([1, 2])
 })
 
-test('a node is removed when each partition can go on without it, also right behind another one', async () => {
-  const beginning = { ids: [1, 2, 3, 4, 5], silent: [1], copies: [1, 2, 3] }
-  const { catalog, methods, lease } = begin(undefined, beginning)
+test('a removal waits until every partition can continue without the node, even right after another removal', async () => {
+  const setup = { ids: [1, 2, 3, 4, 5], silent: [1], copies: [1, 2, 3] }
+  const { catalog, methods, lease } = begin(undefined, setup)
   await expect(methods.remove(2)).rejects.toThrow('too few other nodes with replicas of trips/0 answer')
   await methods.remove(1)
   const removed = methods.remove(2)
@@ -113,7 +113,7 @@ test('a node is removed when each partition can go on without it, also right beh
   expect([...catalog.nodes.keys()]).toEqual([3, 4, 5])
 })
 
-test('a node is removed when enough other copies have everything', async () => {
+test('a removal waits until enough other replicas have caught up', async () => {
   const behind = [3]
   const { catalog, methods } = begin(undefined, { ids: [1, 2, 3], copies: [1, 2, 3], behind })
   const removed = methods.remove(2)
@@ -123,7 +123,7 @@ test('a node is removed when enough other copies have everything', async () => {
   expect([...catalog.nodes.keys()]).toEqual([1, 3])
 })
 
-test('where no answer comes, a change may still happen, and what changes nothing may be asked again', async () => {
+test('after a timeout, a change reports an unknown outcome, and a query reports that it can be retried', async () => {
   const links = new Links({
     machine: thisMachine,
     hello: () => ({ version: PROTOCOL_VERSION, node: 1, generation: 1, disk: 'one', cluster: 'c' }),

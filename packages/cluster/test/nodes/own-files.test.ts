@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { TextConnection } from '../support/text-connection.js'
 import { NodeProcesses } from './node-processes.js'
 
-test("a program that follows a node's own files gets its entries as they are committed", async () => {
+test("a reader that follows a node's files receives entries as they are committed", async () => {
   const nodes = new NodeProcesses()
   const { clientPort } = await nodes.start(1)
   const connection = new TextConnection(clientPort)

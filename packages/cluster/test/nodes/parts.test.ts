@@ -51,12 +51,12 @@ test('a call is answered by the part that lists it', () => {
   expect(runCall(NODE_CALLER, methods, 'drain', [2])).toBe(3)
 })
 
-test('two parts cannot claim one call', () => {
+test('two parts cannot register the same call', () => {
   const part: Part = { methods: { readIndex: () => 7 } }
   expect(() => new Parts([part, { ...part }])).toThrow('two parts answer readIndex')
 })
 
-test('a start that is aborted while the actor system starts closes that system', async () => {
+test('aborting a start while the actor system is starting closes that system', async () => {
   const abort = new AbortController()
   let startActors!: NodeMachine['startActors']
   const closed = new Promise<void>((resolve) => {

@@ -9,7 +9,7 @@ afterEach(() => void vi.useRealTimers())
 
 const { signal: here } = new AbortController()
 
-/** Calls of `append` that the test answers, by a holder's table of producers or by a refusal. */
+/** Sets up `Puts` with `append` calls that the test answers, from a leader's producer table or with a refusal. */
 function begin(machine = thisMachine) {
   const calls: { batch: ClientBatch; resolve: (offset: number) => void; reject: (error: Error) => void }[] = []
   const puts = new Puts({
@@ -21,7 +21,7 @@ function begin(machine = thisMachine) {
       () => 'committed',
       ({ code }) => code,
     )
-  /** Also lets what is due with this turn of the event loop happen. */
+  /** Advances time, and also runs the callbacks of the current event loop turn. */
   const pass = async (ms = 0): Promise<typeof calls> => {
     await vi.advanceTimersByTimeAsync(ms)
     return calls.splice(0)
@@ -46,34 +46,37 @@ function begin(machine = thisMachine) {
 }
 
 test.each([
-  ['has not stored it', false, ['a', 'c', 'e']],
-  ['has stored it', true, ['a', 'b', 'c', 'e']],
-])('the next holder gets no entry whose client has gone, where the one before %s', async (_what, isStored, stored) => {
-  const { puts, put, pass, store, answer, log } = begin()
-  const client = new AbortController()
-  const answers = [put('a'), put('b', client.signal), put('c')]
-  const [first] = await pass()
-  if (isStored) store(first.batch)
-  answers.push(put('d', client.signal))
-  const late = await pass()
-  answers.push(put('e'))
-  late.push(...(await pass()))
-  client.abort()
-  puts.leased()
-  await answer()
-  await answer(20)
-  expect(await Promise.all(answers)).toEqual([
-    'committed',
-    'UNKNOWN_OUTCOME',
-    'committed',
-    'UNKNOWN_OUTCOME',
-    'committed',
-  ])
-  for (const { batch } of [first, ...late]) store(batch)
-  expect(log).toEqual(stored)
-})
+  ['did not store it', false, ['a', 'c', 'e']],
+  ['stored it', true, ['a', 'b', 'c', 'e']],
+])(
+  'an entry of a disconnected client is not resent to the next leader if the previous one %s',
+  async (_what, isStored, stored) => {
+    const { puts, put, pass, store, answer, log } = begin()
+    const client = new AbortController()
+    const answers = [put('a'), put('b', client.signal), put('c')]
+    const [first] = await pass()
+    if (isStored) store(first.batch)
+    answers.push(put('d', client.signal))
+    const late = await pass()
+    answers.push(put('e'))
+    late.push(...(await pass()))
+    client.abort()
+    puts.leased()
+    await answer()
+    await answer(20)
+    expect(await Promise.all(answers)).toEqual([
+      'committed',
+      'UNKNOWN_OUTCOME',
+      'committed',
+      'UNKNOWN_OUTCOME',
+      'committed',
+    ])
+    for (const { batch } of [first, ...late]) store(batch)
+    expect(log).toEqual(stored)
+  },
+)
 
-test('a holder that refuses is left in peace for longer each time, and entries wait meanwhile', async () => {
+test('retries back off while the leader refuses, and new entries wait in the meantime', async () => {
   const { put, pass } = begin()
   let sent = 0
   for (let ms = 0; ms < 5000; ms += 10) {
@@ -87,7 +90,7 @@ test('a holder that refuses is left in peace for longer each time, and entries w
   expect(sent).toBeGreaterThan(5)
 })
 
-test('a refusal that comes when its batch is committed, or was sent again, stops nothing', async () => {
+test('a late refusal of a batch that is already committed or resent does not block further entries', async () => {
   const { puts, put, pass, answer } = begin()
   const first = put('a')
   const [stale] = await pass()
@@ -103,7 +106,7 @@ test('a refusal that comes when its batch is committed, or was sent again, stops
   expect(await last).toBe('committed')
 })
 
-test('entries of clients that have gone do not pile up while nobody takes them', async () => {
+test('entries of disconnected clients do not pile up while the leader refuses', async () => {
   const { puts, put, pass } = begin()
   const client = new AbortController()
   void put('a')
@@ -116,7 +119,7 @@ test('entries of clients that have gone do not pile up while nobody takes them',
   puts.close()
 })
 
-test('a batch without an answer is sent again each second, and given up before its producer is forgotten', async () => {
+test('an unanswered batch is resent every second, and fails before its producer expires', async () => {
   let nowMs = 0
   const { put, pass } = begin({ ...thisMachine, nowMs: () => nowMs })
   const answer = put('a')

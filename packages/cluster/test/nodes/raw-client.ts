@@ -5,12 +5,12 @@ import { encodeMessage, MessageReader, OPENING } from '#cluster/net/wire/binary-
 import { type RefusalMessage, type Route, type RouteMessage, VERSIONS } from '#cluster/net/wire/messages.js'
 import { frame } from '../support/text-connection.js'
 
-/** A port of a node on this host, and what is shown there. */
+/** A local port of a node, and the credentials to present there. */
 export interface Visit {
   port: number
-  /** Of a data thread's port. */
+  /** The key for a data thread's port. */
   key?: string
-  /** Left out: no TLS. */
+  /** Omit for a connection without TLS. */
   caKey?: string | undefined
   token?: string | undefined
 }
@@ -51,7 +51,7 @@ async function exchange(
 
 const codeOf = (text: string): string => /[A-Z][A-Z_]{5,}/.exec(text)?.[0] ?? text
 
-/** One call on a connection of its own. Unlike a real client, it sends the call without waiting to be admitted. */
+/** Makes one call on a new connection. Unlike a real client, it sends the call without waiting to be admitted. */
 export function rawCall(visit: Visit, name: string, args: readonly unknown[]): Promise<Reply> {
   const { key, token } = visit
   const hello = { ...VERSIONS, node: 0, generation: 0, disk: '', cluster: '', wantsRoutes: true, key, token }
@@ -73,7 +73,7 @@ export function rawCall(visit: Visit, name: string, args: readonly unknown[]): P
   })
 }
 
-/** One request of the text protocol, right after `AUTH` if there is a token. */
+/** Sends one text protocol request, directly after `AUTH` if there is a token. */
 export function rawText(visit: Visit, request: string): Promise<Reply> {
   const requests = visit.token === undefined ? [request] : [`AUTH ${visit.token}`, request]
   let bytes = Buffer.alloc(0)

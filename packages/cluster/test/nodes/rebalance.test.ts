@@ -3,13 +3,13 @@ import type { BalanceStatus } from '#cluster/balancing/status.js'
 import { walrus } from '../../../command/test/support/walrus-command.js'
 import { NodeProcesses } from './node-processes.js'
 
-test('the command shows the plan while balancing is off, switches it on, and waits for the end', async () => {
+test('the rebalance command shows the plan while balancing is off, switches it on, and waits until it finishes', async () => {
   const nodes = new NodeProcesses()
   await nodes.start(1, { flags: ['--zone', 'east'] })
   await nodes.at(1).setBalancing(false)
   await nodes.at(1).openTopic('trips', { partitions: 4, copies: 1 })
   const { clientPort } = await nodes.start(2, { join: 1, flags: ['--zone', 'west'] })
-  // The second node does not plan, and has to ask the first.
+  // Node 2 is not the planner, so it has to ask node 1.
   const rebalance = (...flags: string[]) =>
     walrus(['cluster', 'rebalance', ...flags, '--cluster', `127.0.0.1:${clientPort}`])
   const off = await rebalance('--off')

@@ -12,7 +12,7 @@ import { NodeProcesses } from './node-processes.js'
 interface OneNode {
   walrus: Walrus
   ask: TextConnection['ask']
-  /** Resolves to the flags that name the backup. */
+  /** Resolves to the command-line flags that select the backup. */
   backUp(): Promise<string[]>
   restore(topic: string, ...flags: string[]): Promise<CommandResult>
 }
@@ -37,7 +37,7 @@ async function startOne(dataDir?: string): Promise<OneNode> {
   }
 }
 
-/** By partition. */
+/** All records, ordered by partition. */
 async function recordsOf(topic: Topic): Promise<Record<string, unknown>[]> {
   const records: Record<string, unknown>[] = []
   for (let partition = 0; partition < topic.config.partitions; partition++) {
@@ -53,7 +53,7 @@ async function recordsOf(topic: Topic): Promise<Record<string, unknown>[]> {
 
 const withoutOffsets = (records: Record<string, unknown>[]): unknown[] => records.map(({ offset: _, ...rest }) => rest)
 
-test("a running node's backup is restored into a new cluster, only once, or is adopted as its first node", async () => {
+test("a running node's backup can be restored into a new cluster without duplicates, or adopted as its first node", async () => {
   const old = await startOne()
   const entries = Array.from({ length: 2500 }, (_, entry) => `entry ${entry}\nPUT trips nothing`)
   const puts = entries.map((entry) => `PUT trips ${entry}`)
@@ -66,7 +66,7 @@ test("a running node's backup is restored into a new cluster, only once, or is a
     copies: 2,
   } as const
   const orders = await old.walrus.topic('orders', settings)
-  // No partition is that of the key's hash for all records, and the name takes an offset.
+  // The same key goes to two partitions, so a restore cannot use its hash. Opening the named producer uses up an offset.
   const named = orders.producer({ partition: 2, producerId: 'till' })
   await named.append('trimmed', { key: 'a' })
   await named.append({ total: 3 }, { key: 'a', headers: { at: new Date(5), tries: 2 }, timestamp: 1000 })
@@ -107,7 +107,7 @@ test("a running node's backup is restored into a new cluster, only once, or is a
   expect(restored.config).toMatchObject(settings)
   expect(withoutOffsets(await recordsOf(restored))).toEqual(withoutOffsets(orderRecords))
 
-  // The node gets the id by which the old cluster has noted its last GET.
+  // The adopted node gets the id under which the old cluster recorded its last GET.
   renameSync(path.join(late[1], 'node-1'), path.join(late[1], 'node-2'))
   expect(await startWalrus(['cluster', 'adopt', '--dir', late[1], '--namespace', 'node-2']).ended).toMatchObject({
     code: 0,
@@ -124,7 +124,7 @@ test("a running node's backup is restored into a new cluster, only once, or is a
   for (const entry of entries.slice(3, 7)) expect(await adopted.ask('GET trips')).toEqual([`OK ${entry}`])
 })
 
-test('a restore fails if a second one has run beside it', async () => {
+test('a restore fails if a second restore runs concurrently', async () => {
   const { walrus } = await startOne()
   const source = await walrus.topic('source', { codec: 'utf8' })
   await source.producer().appendBatch(['a', 'b', 'c'])
@@ -140,7 +140,7 @@ test('a restore fails if a second one has run beside it', async () => {
   await expect(restoreTopic(overtaken, walrus, signal)).rejects.toThrow('another writer, such as a second restore')
 })
 
-test("a topic with settings from Kafka's clients is restored", async () => {
+test('a topic with settings from Kafka clients can be restored', async () => {
   const { walrus } = await startOne()
   const source = await walrus.topic('source', { codec: 'utf8' })
   await source.producer().appendBatch(['a', 'b'])

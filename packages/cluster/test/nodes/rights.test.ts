@@ -23,7 +23,7 @@ const secret = makeSecret()
 const caKey = caKeyOf(secret)
 const cleanups: (() => Promise<void> | void)[] = []
 const createdMs: Record<string, number> = {}
-/** By their rights. */
+/** Tokens, keyed by their rights as JSON. */
 const tokens = new Map<string, string>()
 let admin: Remote<NodeCalls>
 let main: Visit
@@ -63,7 +63,7 @@ const scheduling = () => ({
 type Name = keyof NodeCalls | TextOperation
 type Cases = { [Call in keyof NodeCalls]: (key: string) => Parameters<NodeCalls[Call]> } & Record<TextOperation, string>
 
-/** The arguments of each call, and the text of each request. Those that change something come in an order in which each does. */
+/** The arguments of each call and the text of each request, ordered so that every mutating call has an effect. */
 const CASES: Cases = {
   probe: () => [],
   nodes: () => [],
@@ -138,9 +138,9 @@ const CASES: Cases = {
 }
 const NAMES = Object.keys(CASES) as Name[]
 const THREAD_NAMES: Name[] = ['probe', 'appendAll', 'appendMany', 'read']
-/** With the right, these fail for another reason: there is no such node, nothing to rescue, and no store. */
+/** With sufficient rights, these fail for another reason: there is no such node, nothing to rescue, and no store. */
 const INVALID: Name[] = ['remove', 'rescue', 'takeOverStore']
-/** With the right, these change what `snapshot` shows. That proves it would notice a refused call's effect. */
+/** With sufficient rights, these change the result of `snapshot`, which proves that it would detect an effect of a refused call. */
 const CHANGING =
   'append appendAll appendMany openProducer PUT GET attend trim trimAs deleteTopic drain undoDrain setBalancing createToken grantRights revokeToken'.split(
     ' ',
@@ -168,7 +168,7 @@ const EVERYTHING = rightsOf({
 })
 const OTHERS = ['trip', 'trips2*', 'fare', 'g2']
 
-/** For each right that the line names: that right alone, and as much as a token can have without it. */
+/** For each right that the call needs: that right alone, and the most rights that a token can have without it. */
 function needsOf(name: Name): { just: Partial<Rights>; without: Partial<Rights> }[] {
   const line = RIGHTS_TABLE[name === 'appendMany' ? 'appendAll' : name]
   const args = (name === 'appendMany' ? [MAIN_KEY] : argsOf(name, MAIN_KEY)) as never
@@ -210,7 +210,7 @@ async function snapshot(): Promise<unknown> {
     admin.balance(false),
   ])
   const ends = topics.map(({ name, partitions }) => [name, partitions.map(({ first, next }) => [first, next])])
-  // A member that has attended once times out by itself.
+  // Members are not compared, because a member that sends only one heartbeat times out.
   const cursors = groups.map(({ group, topic, cursors }) => [group, topic, cursors.map(({ offset }) => offset)])
   return { nodes: nodes.map(({ id, state }) => [id, state]), ends, configs, cursors, listed, isEnabled, security }
 }
@@ -227,7 +227,7 @@ async function startNode(options: { secret?: string }): Promise<ClusterNode> {
     leaseEntriesMax: 1_000_000,
     leaseCheckMs: 1000,
   }
-  // A node that finds its thread busy would move replicas by itself.
+  // Report the threads as idle, or the node would move replicas by itself.
   const node = await ClusterNode.join({ ...settings, ...ports, ...options }, { ...thisMachine, busyMs: () => 0 })
   cleanups.unshift(() => node.close())
   return node
@@ -262,7 +262,7 @@ afterAll(async () => {
   for (const clean of cleanups) await clean()
 })
 
-test('every line of the table is tried', () => {
+test('every row of the rights table is tested', () => {
   expect([...NAMES, '/metrics'].sort()).toEqual(Object.keys(RIGHTS_TABLE).sort())
 })
 
@@ -275,7 +275,7 @@ describe.each([
     ['a wrong token', async () => makeToken((await tokenFor(EVERYTHING)).split('.')[1], caKey), true],
     ['a revoked token', () => revoked, true],
     ['a good token without TLS', () => tokenFor(EVERYTHING), false],
-  ])('answers nothing with %s', async (_, tokenOf, isTls) => {
+  ])('refuses every call with %s', async (_, tokenOf, isTls) => {
     const token = await tokenOf()
     const before = await snapshot()
     const outcomes: Record<string, string> = {}
@@ -312,21 +312,21 @@ describe.each([
   })
 })
 
-test("a data thread's port answers no other call, whatever the rights", async () => {
+test("a data thread's port refuses all other calls, regardless of rights", async () => {
   for (const name of NAMES.filter((one) => !THREAD_NAMES.includes(one) && typeof CASES[one] !== 'string')) {
     const { outcome } = await send(thread, name, secretTokenOf(secret))
     expect(outcome, name).toBe(RIGHTS_TABLE[name].needs === 'node' ? 'FORBIDDEN' : 'UNKNOWN_MESSAGE')
   }
 })
 
-test('a refusal tells neither whether a topic exists, nor where it is', async () => {
+test('a refusal reveals neither whether a topic exists nor where it is', async () => {
   const visit = { ...main, caKey, token: await tokenFor(rightsOf({})) }
   const there = await rawCall(visit, 'read', [THREAD_KEY, 0])
   const missing = await rawCall(visit, 'read', ['ghost/1', 0])
   expect(JSON.stringify(there)).toBe(JSON.stringify(missing).replaceAll('ghost', 'trips'))
 })
 
-test('opening and registering are judged by their effect', async () => {
+test('opening or registering a topic needs the admin right if it would create or change the topic', async () => {
   const visit = { ...main, caKey, token: await tokenFor(rightsOf({ consume: ['*'], produce: ['trips'] })) }
   const before = await snapshot()
   const replies = await Promise.all([
@@ -338,7 +338,7 @@ test('opening and registering are judged by their effect', async () => {
   expect(await snapshot()).toEqual(before)
 })
 
-test("every way to append refuses a commit for another token's group", async () => {
+test('every append call refuses a commit to a group that the token has no right to', async () => {
   const token = await tokenFor(rightsOf({ consume: ['trips'], group: ['own'] }))
   const key = '__cursors/0'
   const outcomes = async (port: Visit, group: string): Promise<string[]> => {
@@ -356,10 +356,10 @@ test("every way to append refuses a commit for another token's group", async () 
   expect(await groups()).not.toContain('other')
 })
 
-test("a token cannot end another token's member", async () => {
+test("a token cannot remove another token's group member", async () => {
   const own = { ...main, caKey, token: await tokenFor(rightsOf({ consume: ['trips'], group: ['g'] })) }
   const other = { ...own, token: await tokenFor(EVERYTHING) }
-  // A member that is silent for some seconds is dropped, and then anybody may name its id.
+  // A member is dropped after a few seconds of silence, and then any token may use its id.
   await until('a live member is protected', async () => {
     await rawCall(own, 'attend', [{ ...member(), id: 9 }])
     return (await rawCall(other, 'leave', [9])).outcome === 'FORBIDDEN'
@@ -367,7 +367,7 @@ test("a token cannot end another token's member", async () => {
   expect((await rawCall(own, 'leave', [9])).outcome).toBe('done')
 })
 
-test('without a secret, the client port still answers no call of nodes, and manages no tokens', async () => {
+test('without a secret, the client port still refuses node calls and token management', async () => {
   const { port } = (await startNode({})).addresses.client
   expect((await send({ port }, 'status', undefined, false)).outcome).toBe('done')
   for (const name of NAMES.filter((one) => ['node', 'secret'].includes(RIGHTS_TABLE[one].needs)))

@@ -21,7 +21,7 @@ import { NodeProcesses, until } from './node-processes.js'
 const HOST = '127.0.0.1'
 const DAY_MS = 86_400_000
 
-test('data threads replicate and serve a token over TLS, and its revocation ends their connections too', async () => {
+test('data threads replicate and serve clients over TLS, and revoking a token also closes their connections', async () => {
   const dataDir = temporaryDirectory()
   const secret = makeSecret()
   const nodes: ClusterNode[] = []
@@ -53,8 +53,8 @@ test('data threads replicate and serve a token over TLS, and its revocation ends
   const links = askingLinks(thisMachine, new ClusterIdentity(), undefined, { token })
   onTestFinished(() => links.close())
   links.setAddresses(new Map([[1, client]]))
-  const main = await until('the main port greets', async () => links.forRecords(1, 'jobs/0'))
-  const direct = await until("the thread's port greets", async () => {
+  const main = await until('the main port sends its hello', async () => links.forRecords(1, 'jobs/0'))
+  const direct = await until("the thread's port sends its hello", async () => {
     await links.to(1, undefined, true).read('jobs/0', 0, 1)
     const calls = links.forRecords(1, 'jobs/0')
     return calls !== main && calls
@@ -75,7 +75,7 @@ test('data threads replicate and serve a token over TLS, and its revocation ends
   }
 })
 
-test("a node serves its metrics with the operator's certificate, warns before it expires, and takes a new one without a restart", async () => {
+test("a node serves metrics with the operator's certificate, warns before it expires, and loads a new one without a restart", async () => {
   const directory = temporaryDirectory()
   const [certFile, keyFile] = ['cert.pem', 'key.pem'].map((name) => path.join(directory, name))
   const install = (days: number): OperatorCertificate => {
@@ -123,7 +123,7 @@ test('options that need a secret are refused without one', () => {
     expect(() => new NodeSecret(thisMachine, options)).toThrow(/INVALID_ARGUMENT: --[a-z-]+ \(\w+\) needs a secret/)
 })
 
-test('a node warns of each address beyond loopback unless it has a secret', () => {
+test('a node without a secret warns about each non-loopback address', () => {
   const hosts = { clientHost: '0.0.0.0', raftHost: HOST }
   expect(startWarnings(hosts)).toEqual([
     expect.stringMatching(/^--client-host 0\.0\.0\.0: anyone .* --secret-file \(secretFile\)$/),
@@ -132,7 +132,7 @@ test('a node warns of each address beyond loopback unless it has a secret', () =
   expect(startWarnings({ ...hosts, clientHost: HOST })).toEqual([])
 })
 
-test.skipIf(process.platform === 'win32')('a node warns of a secret file that every user can read', () => {
+test.skipIf(process.platform === 'win32')('a node warns about a world-readable secret file', () => {
   const { secretFile } = new NodeProcesses()
   const warningsAt = (mode: number): string[] => {
     fs.chmodSync(secretFile, mode)

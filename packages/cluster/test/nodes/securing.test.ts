@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { NodeProcesses, until } from './node-processes.js'
 
-/** Appends numbers, each after the one before is acknowledged. */
+/** Appends numbers, each after the previous one is acknowledged. */
 async function counting(nodes: NodeProcesses, name: string, options: { token?: string } = {}) {
   const walrus = await Cluster.connect(nodes.addresses(), options)
   onTestFinished(() => walrus.close().catch(() => {}))
@@ -23,7 +23,7 @@ async function counting(nodes: NodeProcesses, name: string, options: { token?: s
   return {
     async more(): Promise<void> {
       const wanted = acknowledged.length + 5
-      await Promise.race([running, until(`${name} takes records`, async () => acknowledged.length >= wanted)])
+      await Promise.race([running, until(`${name} accepts records`, async () => acknowledged.length >= wanted)])
     },
     async stop(): Promise<string[]> {
       isStopping = true
@@ -44,7 +44,7 @@ test('a cluster is secured node by node under load, loses nothing, and no node s
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   const plain = await counting(nodes, 'before')
-  const said: string[] = []
+  const output: string[] = []
   for (const id of [1, 2, 3]) {
     if (id === 3) await expect(nodes.at(1).secure(true)).rejects.toThrow(/INVALID_ARGUMENT.*no secret on node 3/)
     await nodes.stop(id)
@@ -58,7 +58,7 @@ test('a cluster is secured node by node under load, loses nothing, and no node s
   expect(migrating.nodes.flatMap(({ security }) => Object.keys(security?.plainClients ?? {}))).toContain('127.0.0.1')
   const before = await plain.stop()
 
-  said.push((await nodes.stop(3))[0].stderr)
+  output.push((await nodes.stop(3))[0].stderr)
   expect(await nodes.at(1).secure(true)).toEqual({ unconfirmed: [3] })
   for (const id of [1, 2]) await expect(nodes.at(id, {}).nodes()).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
   await nodes.start(3)
@@ -70,21 +70,21 @@ test('a cluster is secured node by node under load, loses nothing, and no node s
     expect(await nodes.valuesAt(id, 'before')).toEqual(before)
     expect(await nodes.valuesAt(id, 'after')).toEqual(after)
   }
-  // It may have caught up from the leader before it has heard the other node.
+  // Node 3 may have caught up with the leader before it has heard from the other node.
   const status = await until('node 3 hears all nodes', async () => {
     const found = await nodes.status(3)
     return found.nodes.every(({ state }) => state !== 'gone') && found
   })
   expect(status).toMatchObject({ security: 'secure', nodes: Array(3).fill({ security: { mode: 'tls-only' } }) })
 
-  for (const { stdout, stderr } of await nodes.stop(1, 2, 3)) said.push(stdout, stderr)
+  for (const { stdout, stderr } of await nodes.stop(1, 2, 3)) output.push(stdout, stderr)
   const contents = (): string[] => filesBelow(nodes.folderOf(3)).map((file) => fs.readFileSync(file, 'latin1'))
   const stored = contents()
   const refused = await nodes.spawn(3, { security: 'none' }).ended
   expect(refused.code).not.toBe(0)
   expect(refused.stderr).toMatch(/belongs to a secure cluster; start the node with its secret/)
   expect(contents()).toEqual(stored)
-  const everything = [...said, ...stored, JSON.stringify(status)].join()
+  const everything = [...output, ...stored, JSON.stringify(status)].join()
   for (const credential of [fs.readFileSync(nodes.secretFile, 'utf8').trim(), token])
     expect(everything.includes(credential.slice(-40))).toBe(false)
 })

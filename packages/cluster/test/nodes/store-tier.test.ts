@@ -43,10 +43,10 @@ test('real nodes move segments to a real store, and a node that joins later serv
   expect(await valuesOf(await two.topic('trips'))).toEqual(numbers(0, 1000))
 })
 
-test('a folder keeps its id while it is written, and a copy at the same path has another', () => {
+test('a folder keeps its id while it is written to, and a copy at the same path has a different id', () => {
   const [folder, copy] = ['node-1', 'copy'].map((name) => path.join(temporaryDirectory(), name))
   mkdirSync(folder)
-  // The system's clock for files is coarse.
+  // File timestamps have a coarse resolution.
   const touch = (): string => {
     for (let count = 0; folderId(folder).includes(' 0 ') && count < 1000; count++)
       writeFileSync(path.join(folder, `${count}`), '', { flush: true })
@@ -61,7 +61,7 @@ test('a folder keeps its id while it is written, and a copy at the same path has
   expect(touch()).not.toBe(id)
 })
 
-test("the commands on a tiered node's folder name its store, and a copy of it needs a takeover", {
+test("commands on a tiered node's folder name its store, and a copy of the folder needs a takeover", {
   timeout: 240_000,
 }, async () => {
   const { options: store } = await testStore()
@@ -80,12 +80,12 @@ test("the commands on a tiered node's folder name its store, and a copy of it ne
     const topic = await (await connect()).topic('trips', settings)
     for (let at = from; at < to; at += 50) await appendNumbers(topic, at, at + 50)
     const folder = path.join(nodes.folderOf(1), 'trips/0')
-    await until('the disk has the tail', async () => loadState(thisMachine.fs, folder).offsetFirst >= to - 150)
+    await until('only the tail is on disk', async () => loadState(thisMachine.fs, folder).offsetFirst >= to - 150)
   }
   const { dataDir } = await nodes.start(1, tiered)
   await offload(0, 300)
-  const place = ['--dir', dataDir, '--namespace', 'node-1']
-  const backUp = async (target: string, env = keys) => walrus(['backup', target, ...place, '--json'], env)
+  const flags = ['--dir', dataDir, '--namespace', 'node-1']
+  const backUp = async (target: string, env = keys) => walrus(['backup', target, ...flags, '--json'], env)
   const [ofRunning, ofStopped, moved] = [1, 2, 3].map(() => temporaryDirectory())
   const countIn = async (dir: string): Promise<number> =>
     (await walrus(['read', 'trips', '--dir', dir, '--namespace', 'node-1'])).stdout.trim().split('\n').length
@@ -97,18 +97,20 @@ test("the commands on a tiered node's folder name its store, and a copy of it ne
   expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining(store.url) })
   expect(JSON.parse((await backUp(ofStopped)).stdout)).not.toHaveProperty('warning')
   for (const words of [['read', 'trips'], ['verify']])
-    expect(await walrus([...words, ...place])).toMatchObject({ code: 0, stderr: expect.stringContaining(store.url) })
+    expect(await walrus([...words, ...flags])).toMatchObject({ code: 0, stderr: expect.stringContaining(store.url) })
 
   const plain = new NodeProcesses()
   await plain.start(1)
   const restore = ['restore', 'trips', '--cluster', plain.addresses()[0]]
-  expect(await walrus([...restore, ...place])).toMatchObject({ code: 2, stderr: expect.stringContaining(store.url) })
+  expect(await walrus([...restore, ...flags])).toMatchObject({ code: 2, stderr: expect.stringContaining(store.url) })
   expect((await walrus([...restore, '--dir', ofStopped, '--namespace', 'node-1'])).code).toBe(0)
   expect(await valuesOf(await (await connect(plain)).topic('trips'))).toEqual(numbers(0, 300))
 
   cpSync(dataDir, moved, { recursive: true })
   await nodes.start(1, { ...tiered, dataDir: moved })
-  await until('it says what it needs', async () => nodes.running.get(1)!.output.stderr.includes('cluster takeover'))
+  await until('the node asks for a takeover', async () =>
+    nodes.running.get(1)!.output.stderr.includes('cluster takeover'),
+  )
   const takeover = await walrus(['cluster', 'takeover', '--cluster', nodes.addresses()[0]])
   expect(takeover).toMatchObject({ code: 0, stdout: expect.stringContaining(`this cluster owns ${store.url}`) })
   await offload(300, 600)

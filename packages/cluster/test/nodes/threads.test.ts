@@ -55,7 +55,7 @@ test('nodes with one, two and three threads keep every record while replicas mov
       return (await threadsOf(node))?.some((one) => one.thread === thread && one.partitions.includes(key))
     })
     const wanted = sent[partition].length + 20
-    await until('the partition takes records', async () => sent[partition].length >= wanted)
+    await until('the partition accepts records', async () => sent[partition].length >= wanted)
   }
   isOver = true
   await Promise.all(load)

@@ -3,7 +3,7 @@ import { TextConnection } from '../support/text-connection.js'
 import { Load } from './load.js'
 import { NodeProcesses, type StartNodeOptions, until } from './node-processes.js'
 
-/** Nodes, and clients that put entries into a topic of theirs. */
+/** Nodes, and clients that append entries to one of their topics. */
 export interface UnderLoad {
   nodes: NodeProcesses
   topic: string
@@ -26,14 +26,14 @@ async function loaded(nodes: NodeProcesses, topic: string): Promise<UnderLoad> {
   return { nodes, topic, load }
 }
 
-/** Three nodes, and a load on them. */
+/** Starts three nodes and puts them under load. */
 export async function begin(): Promise<UnderLoad> {
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   return loaded(nodes, 'flights')
 }
 
-/** Three nodes for all tests of a file. Each test has a load of its own on them, ends it with `settle`, and leaves all three running. */
+/** Three nodes shared by all tests of a file. Each test starts its own load, ends it with `settle`, and leaves all three running. */
 export function sharedNodes(options: StartNodeOptions = {}): () => Promise<UnderLoad> {
   const cleaning: (() => Promise<void> | void)[] = []
   let nodes: NodeProcesses | undefined
@@ -52,20 +52,20 @@ export function sharedNodes(options: StartNodeOptions = {}): () => Promise<Under
   }
 }
 
-/** Ends the load, sees that the topic takes and gives a new entry, and that each copy has everything. */
+/** Stops the load, and checks that the topic accepts a new entry and that every replica has all entries. */
 export async function settle({ nodes, topic, load }: UnderLoad): Promise<void> {
   await load.more(50)
   await load.stop()
   const last = `${0} ${Number.MAX_SAFE_INTEGER}`
   await until(
-    'a new entry is taken',
+    'a new entry is accepted',
     async () => (await put(nodes, [...nodes.running.keys()][0]!, `PUT ${topic} ${last}`)) === 'OK',
   )
   const { topics } = await nodes.status([...nodes.running.keys()][0]!)
   const { copies } = topics.find(({ name }) => name === topic)!.partitions[0]!
   expect(copies).toHaveLength(3)
   for (const id of copies) {
-    const values = await until(`node ${id} has everything`, async () => {
+    const values = await until(`node ${id} has all entries`, async () => {
       const found = await nodes.valuesAt(id, topic)
       return found.at(-1) === last && found
     })
@@ -73,7 +73,7 @@ export async function settle({ nodes, topic, load }: UnderLoad): Promise<void> {
   }
 }
 
-/** The same, and stops the nodes. */
+/** Like `settle`, and then stops the nodes. */
 export async function finish(underLoad: UnderLoad): Promise<void> {
   await settle(underLoad)
   const { nodes } = underLoad

@@ -13,7 +13,7 @@ const HEADER_BYTES = 8
 const hello = { version: PROTOCOL_VERSION, node: 1, generation: 1, disk: '', cluster: '' }
 const sizeOf = (message: unknown): number => unpackedBytes(encodeMessage(message), HEADER_BYTES)
 
-/** A call whose argument is an array of so many empty objects. */
+/** A call whose argument is an array of `count` empty objects. */
 function callWithRows(count: number): Buffer {
   const head = encodeMessage({ to: 'answerer', call: ['call', 1, 'appendAll', [[]]] }).subarray(0, -1)
   const frame = Buffer.concat([head, Buffer.of(0xdd, 0, 0, 0, 0), Buffer.alloc(count, 0x80)])
@@ -23,7 +23,7 @@ function callWithRows(count: number): Buffer {
   return frame
 }
 
-/** A client's connection to a node that answers no call. */
+/** A client connection to a node that never answers calls. */
 function connect() {
   const answer = vi.fn(() => new Promise(() => {}))
   const machine = { nowMs: () => 0, soon: setImmediate, after: () => ({ cancel() {} }) }
@@ -42,7 +42,7 @@ function connect() {
   return { connections, socket, answer, received, send }
 }
 
-test('values of every kind and length are measured', () => {
+test('the unpacked size is computed for values of every kind and length', () => {
   const numbers = [0, -1, 200, -100, 60_000, -30_000, 2 ** 31, -(2 ** 30), 2 ** 53 - 1, 0.5, 2n ** 60n, true, null]
   expect(sizeOf(numbers)).toBe(64 + 8 * numbers.length)
   for (const length of [0, 15, 16, 31, 32, 255, 256, 65_535, 65_536]) {
@@ -53,7 +53,7 @@ test('values of every kind and length are measured', () => {
   expect(sizeOf({ a: undefined, b: [new Date(1), {}] })).toBe(64 + 2 * (64 + 65) + 4 * 64)
 })
 
-test('a member of a group with all partitions and their marks is well within the limit', () => {
+test('a group member with the maximum number of partitions and their marks is well within the limit', () => {
   const marks = { end: 9, open: [1, 2], retries: [1, 1, 1], failed: 1, dead: 0 }
   const share = { partition: 1, generation: 1, offset: 1, isRevoked: false, marks }
   expect(sizeOf({ shares: Array(PARTITIONS_MAX).fill(share) })).toBeLessThan(UNPACKED_BYTES_MAX / 4)
@@ -61,24 +61,24 @@ test('a member of a group with all partitions and their marks is well within the
 
 test.each([
   ['an array that claims four billion values', [0xdd, 0xff, 0xff, 0xff, 0xff]],
-  ['arrays within arrays, without end', Array(100).fill(0x91)],
+  ['an endless nesting of arrays', Array(100).fill(0x91)],
 ])('%s is too large', (_what, bytes) => {
   expect(unpackedBytes(Buffer.from(bytes), 0)).toBeGreaterThan(UNPACKED_BYTES_MAX)
 })
 
 test.each([
-  ['nothing', []],
+  ['empty input', []],
   ['an array that lacks a value', [0x92, 1]],
-  ['bytes that are cut off', [0xc4, 9, 1]],
-  ['a length that is cut off', [0xc6, 0]],
-  ['two messages', [1, 1]],
+  ['a truncated byte string', [0xc4, 9, 1]],
+  ['a truncated length', [0xc6, 0]],
+  ['a sequence of two messages', [1, 1]],
   ['an extension that defines records', [0xd4, 0x72, 0x40]],
-  ['the tag that is never used', [0x91, 0xc1]],
-])('%s is no message', (_what, bytes) => {
+  ['the reserved tag', [0x91, 0xc1]],
+])('%s is rejected as malformed', (_what, bytes) => {
   expect(() => unpackedBytes(Buffer.from(bytes), 0)).toThrow()
 })
 
-test('a call with a million objects is refused with the limit, and is not run', () => {
+test('a call with a million objects is refused with an error that names the limit, and is not run', () => {
   const { socket, answer, received, send } = connect()
   send(callWithRows(MIB))
   expect(received[1]).toMatchObject({ refused: expect.stringContaining(String(UNPACKED_BYTES_MAX)) })
@@ -86,13 +86,13 @@ test('a call with a million objects is refused with the limit, and is not run', 
   expect(answer).not.toHaveBeenCalled()
 })
 
-test('calls that wait count by their unpacked size', () => {
+test('pending calls are counted by their unpacked size', () => {
   const { connections, socket, send } = connect()
   send(callWithRows(300_000))
   expect(connections.bytes).toBeGreaterThan(16 * MIB)
   expect(socket.isPaused()).toBe(true)
 })
 
-test('the port for other nodes has the same limit', () => {
+test('the port for other nodes enforces the same unpacked size limit', () => {
   expect(() => new MessageReader().add(callWithRows(MIB))).toThrow(String(UNPACKED_BYTES_MAX))
 })

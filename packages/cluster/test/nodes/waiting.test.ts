@@ -3,7 +3,7 @@ import type { ClusterHealth } from '../../../command/dist/cluster/cluster-health
 import { startWalrus } from '../../../command/test/support/walrus-command.js'
 import { NodeProcesses, until } from './node-processes.js'
 
-test('whoever waits for nodes that are being started learns when all have everything', async () => {
+test('cluster status --wait returns once all starting nodes have caught up', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   const at = `127.0.0.1:${nodes.places.get(1)!.clientPort}`
@@ -16,14 +16,14 @@ test('whoever waits for nodes that are being started learns when all have everyt
   const { nodes: seen, topics } = JSON.parse(stdout) as ClusterHealth
   expect(seen.map(({ id, state }) => `${id} ${state}`)).toEqual(['1 up', '2 up', '3 up'])
   expect(topics.flatMap(({ partitions }) => partitions.map(({ next }) => next))).toEqual([0])
-  // Of several addresses, one that answers is enough.
+  // It is enough that one of several addresses answers.
   await nodes.stop(1)
   const other = `127.0.0.1:${nodes.places.get(2)!.clientPort}`
   const status = await startWalrus(['cluster', 'status', '--json', '--cluster', `${at},${other}`]).ended
   expect((JSON.parse(status.stdout) as ClusterHealth).lacks[0]).toMatch(/^node 1 is /)
 })
 
-test('the cluster is whole again when a node that was gone has a copy of everything', async () => {
+test('cluster wait succeeds once a node that was down has caught up', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   const at = ['--cluster', `127.0.0.1:${nodes.places.get(1)!.clientPort}`]
@@ -31,7 +31,7 @@ test('the cluster is whole again when a node that was gone has a copy of everyth
   await startWalrus(['register', 'trips', ...at]).ended
   expect((await cluster('wait')).code).toBe(0)
   await nodes.kill(3)
-  await until('node 3 is missed', async () => (await nodes.status(1)).nodes[2]!.state === 'gone')
+  await until('node 3 is reported gone', async () => (await nodes.status(1)).nodes[2]!.state === 'gone')
   await startWalrus(['put', 'trips', 'to Rome', ...at]).ended
   const late = { code: 1, stdout: '', stderr: 'not whole after 0.1 s: node 3 is gone\n' }
   expect(await cluster('wait', '--timeout', '0.1')).toEqual(late)
@@ -44,7 +44,7 @@ test('the cluster is whole again when a node that was gone has a copy of everyth
   await nodes.start(3)
   expect((await waiting).code).toBe(0)
   expect((await nodes.status(3)).topics[0]!.partitions[0]).toMatchObject({ next: 1, behind: [], lags: { 3: 0 } })
-  // The record is on the copy's disk now. Readers of its files are told with its next turn.
-  await until('the copy shows its record', async () => (await nodes.valuesAt(3, 'trips')).length > 0)
+  // The record is now on the replica's disk, but readers of its files see it only after the replica's next turn.
+  await until('the record is visible in the replica', async () => (await nodes.valuesAt(3, 'trips')).length > 0)
   expect(await nodes.valuesAt(3, 'trips')).toEqual(['to Rome'])
 })

@@ -9,13 +9,13 @@ test.each([
   [3, 1],
   [3, 3],
 ])(
-  'of %i nodes, %i without room for a batch take few leases, and are not ready until there is room',
+  'in a cluster of %i nodes, %i without disk space for a batch take few leases, and are not ready until there is space',
   async (size, full) => {
     const { world, lines, ask, holderOf } = await quietCluster(size)
     const leader = await holderOf('trips')
     const nodes = full === 1 ? [leader] : world.nodes
     await ask(leader, 'PUT trips before')
-    // The simulated disk would not get the room of a failed write back.
+    // The simulated disk does not release the space of a failed write, so do that here.
     let bytesFree = 8000
     for (const { disk } of nodes) {
       let taken = 0
@@ -37,12 +37,12 @@ test.each([
     const writing = write()
     await world.pass(10_000)
     const since = lines.length
-    for (let look = 0; look < 100; look++) {
+    for (let check = 0; check < 100; check++) {
       await world.pass(200)
       expect(leader.node!.obstacle).toMatch(/trips\/0: its files cannot be used/)
     }
     expect(lines.slice(since).filter((line) => /trips\/0: lease \d+ taken/.test(line)).length).toBeLessThanOrEqual(2)
-    // Readers are served meanwhile.
+    // Reads still work in the meantime.
     expect(await ask(leader, 'GET trips')).toEqual(['OK before'])
     bytesFree = Number.POSITIVE_INFINITY
     await world.until('all are ready', () => nodes.every(({ node }) => node!.obstacle === undefined), 3000)

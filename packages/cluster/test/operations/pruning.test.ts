@@ -19,7 +19,7 @@ async function scene(entriesMax: number) {
   const world = new World(1, (line) => lines.push(line))
   Object.assign(world.ways, { entriesMax, leaseEntriesMax: 1, leaseCheckMs: 100 })
   await world.grow(3)
-  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   const [first] = world.nodes
   // The first node is never restarted.
   const metadata = applied.mock.contexts[0] as Metadata
@@ -53,7 +53,7 @@ const contentOf = (disk: WorldNode['disk'], file: string): string =>
   Buffer.from(readWholeFile(disk, file, 2 ** 20)).toString()
 const identityOf = ({ disk, id }: WorldNode): string => contentOf(disk, `/data/node-${id}/node.json`)
 
-test("a deleted topic's leases go once no member runs an earlier release, and a rollback stays possible", async () => {
+test("a deleted topic's leases are pruned once no member runs an earlier release, and a rollback stays possible", async () => {
   const { world, write, keysWith, deleteTopic, rewrite } = await scene(100_000)
   await write(12)
   await rewrite(world.nodes[2], { canPruneSinceMs: undefined })
@@ -66,7 +66,7 @@ test("a deleted topic's leases go once no member runs an earlier release, and a 
   expect(JSON.parse(identityOf(world.nodes[0])).excluded).toBe('')
 })
 
-test('a proposal from before a pruning does not bring a lease back', async () => {
+test('a proposal made before pruning does not bring a lease back', async () => {
   const { world, done, metadata, write, keysWith, deleteTopic } = await scene(100_000)
   await write(3)
   const prototype = Object.getPrototypeOf(metadata.registers)
@@ -81,7 +81,7 @@ test('a proposal from before a pruning does not bring a lease back', async () =>
   expect(keysWith('trips/')).toEqual([])
 })
 
-test('trimmed leases go, but not within a week of an upgrade, and then an earlier release is refused', async () => {
+test('trimmed leases are pruned, but not within a week of an upgrade, and an earlier release is refused afterwards', async () => {
   const { world, ask, write, keysWith, trim, rewrite } = await scene(3)
   const [first] = world.nodes
   await rewrite(first, { canPruneSinceMs: first.program!.machine.dateMs() })
@@ -101,7 +101,7 @@ test('trimmed leases go, but not within a week of an upgrade, and then an earlie
   expect(refusalOf(earlier, JSON.parse(identityOf(first)), catalog)?.reason).toMatch(/upgrade it/)
 })
 
-test("deleted topics' names go, and nothing that was meant for such a topic reaches its successor", async () => {
+test("deleted topics' names are pruned, and stale requests do not reach a new topic with the same name", async () => {
   const { world, done, ask, write, keysWith, deleteTopic, change } = await scene(3)
   await ask('REGISTER kept')
   await ask('PUT kept one')
@@ -128,7 +128,7 @@ test("deleted topics' names go, and nothing that was meant for such a topic reac
   expect(await ask('GET kept')).toBe('OK one')
 })
 
-test('a token that is created again while its trace is being pruned stays', async () => {
+test('a token that is recreated while its tombstone is being pruned is kept', async () => {
   const { world, metadata, change } = await scene(3)
   const keys = ['token/app', 'used-hash/a', 'used-hash/b']
   const entry = { rights: NO_RIGHTS, createdMs: 0, tokens: [] }
@@ -149,7 +149,7 @@ test('a token that is created again while its trace is being pruned stays', asyn
   expect(metadata.registers.get(keys[0])?.value).toEqual(entry)
 })
 
-test('the restarts of an idle cluster leave a bounded number of leases', async () => {
+test('restarts of an idle cluster leave a bounded number of leases', async () => {
   const { world, done, write, keysWith, ask } = await scene(3)
   await write(1)
   // A drain moves the lease off the first node, and the other two then pass it back and forth.
@@ -167,7 +167,7 @@ test('the restarts of an idle cluster leave a bounded number of leases', async (
   expect(await ask('GET trips')).toBe('OK 0')
 })
 
-test('a replica whose last lease was pruned keeps nothing of its uncommitted tail', async () => {
+test('a replica whose last lease was pruned discards its uncommitted tail', async () => {
   const { world, lines, done, ask, write, keysWith, trim } = await scene(3)
   await world.pass(2000)
   const statusAt = (node: WorldNode) => done(node.node!.parts.reads.partitionStatus('trips', 0))
@@ -178,12 +178,12 @@ test('a replica whose last lease was pruned keeps nothing of its uncommitted tai
   const client = new Client(world, away)
   await done(client.ask('STATE trips'))
   for (const { host } of world.nodes) if (host !== away.host) world.net.cut.add(`${away.host}>${host}`)
-  // One batch, so that no later lease begins at its boundary.
+  // A single batch, so that no later lease begins at a batch boundary.
   void Promise.all(client.askTogether(Array.from({ length: 40 }, () => 'PUT trips stale')))
   await world.pass(500)
   world.kill(away, false)
   world.net.cut.clear()
-  // It runs, so that the others prune, but its replica stays as it is.
+  // The node must run so that the others prune. Save its replica, to restore it afterwards.
   const folder = `/data/node-${away.id}/trips`
   const backup = away.disk.clone()
   replayWals({ ...world.nodes[0].program!.machine, fs: backup }, `/data/node-${away.id}`)
@@ -196,7 +196,10 @@ test('a replica whose last lease was pruned keeps nothing of its uncommitted tai
   for (const name of [folder, `/data/node-${away.id}/.synced`]) copyTree(backup, away.disk, name)
   away.disk.remove(`/data/node-${away.id}/watermarks`)
   world.start(away)
-  await world.until('all is well', async () => away.node !== undefined && (await done(isWell(world, { copiesMin: 3 }))))
+  await world.until(
+    'the cluster is healthy',
+    async () => away.node !== undefined && (await done(isWell(world, { copiesMin: 3 }))),
+  )
   await world.pass(3000)
   const textOf = (disk: WorldNode['disk']) =>
     disk

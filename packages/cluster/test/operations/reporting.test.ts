@@ -4,7 +4,7 @@ import type { Metric } from '#cluster/node/metrics.js'
 import { Pruner } from '#cluster/node/pruner.js'
 import { quietCluster } from '../world/quiet-cluster.js'
 
-test('a background task that fails is reported once with its cause, and is run again', async () => {
+test('a failing background task is reported once with its cause, and is retried', async () => {
   const { world, lines } = await quietCluster(1)
   const beat = vi.spyOn(Pruner.prototype, 'beat').mockRejectedValue(new Error('out of luck'))
   onTestFinished(() => beat.mockRestore())
@@ -15,14 +15,14 @@ test('a background task that fails is reported once with its cause, and is run a
   ).toHaveLength(1)
 })
 
-test('a node counts the members that do not answer', async () => {
+test("a node's metrics count the members that do not respond", async () => {
   const { world } = await quietCluster(3)
   const measured = async () => {
     let metrics: Metric[] | undefined
     void world.nodes[0].node!.measure().then((all) => {
       metrics = all
     })
-    // One of them comes from the real file system.
+    // One metric is read from the real file system.
     await world.until('it is measured', () => setTimeout(1, metrics !== undefined), Number.POSITIVE_INFINITY)
     return metrics!.filter(({ name }) => name.startsWith('walrus_members')).map(({ values }) => values[0].value)
   }

@@ -11,7 +11,7 @@ const OLDER = /was started from an older copy of its directory/
 async function scene() {
   const cluster = await quietCluster(3)
   const { world, ask } = cluster
-  // They would take a copy for its original.
+  // The invariant checks would mistake a copied disk for its original.
   world.rules = undefined
   const requireNew = async (node = world.serving[0]): Promise<void> => {
     const value = `at ${world.clock.nowMs()}`
@@ -20,8 +20,8 @@ async function scene() {
   return { ...cluster, requireNew }
 }
 
-/** Starts the node once from that disk, and resolves to why it has ended. */
-async function endingOf(world: World, node: WorldNode, disk: SimulatedDisk): Promise<string> {
+/** Starts the node once from `disk`, and resolves to the reason why it exited. */
+async function exitReasonOf(world: World, node: WorldNode, disk: SimulatedDisk): Promise<string> {
   Object.assign(node, { disk, isWanted: false, isExcluded: false, isLost: false })
   world.start(node)
   await world.until('it ends', () => node.program === undefined)
@@ -34,7 +34,7 @@ async function restart(world: World, node: WorldNode): Promise<void> {
   await world.until('it serves', () => node.node !== undefined)
 }
 
-test('a directory from before the last start is refused however often it is started, and the current one still works', async () => {
+test('a directory copied before the last start is refused on every attempt, and the current one still works', async () => {
   const { world, lines, requireNew } = await scene()
   const node = world.nodes[1]
   world.kill(node, false)
@@ -44,7 +44,7 @@ test('a directory from before the last start is refused however often it is star
   world.kill(node, false)
   const current = node.disk
   const since = lines.length
-  for (let attempt = 0; attempt < 3; attempt++) expect(await endingOf(world, node, older)).toMatch(OLDER)
+  for (let attempt = 0; attempt < 3; attempt++) expect(await exitReasonOf(world, node, older)).toMatch(OLDER)
   expect(lines.slice(since).filter((line) => line.includes('node 2 is ready'))).toEqual([])
   node.disk = current
   await restart(world, node)
@@ -60,20 +60,20 @@ test.each([
   const snapshot = node.disk.clone()
   await requireNew()
   await end(world, node)
-  expect(await endingOf(world, node, snapshot)).toMatch(OLDER)
+  expect(await exitReasonOf(world, node, snapshot)).toMatch(OLDER)
 })
 
-test('a copy that is started beside its running original is refused, and the original goes on', async () => {
+test('a copy that is started while its original runs is refused, and the original keeps running', async () => {
   const { world, requireNew } = await scene()
   const original = world.nodes[1]
   const { program } = original
   const copy: WorldNode = { ...original, host: 99, program: undefined, node: undefined }
-  expect(await endingOf(world, copy, original.disk.clone())).toMatch(OLDER)
+  expect(await exitReasonOf(world, copy, original.disk.clone())).toMatch(OLDER)
   await requireNew(original)
   expect(original.program).toBe(program)
 })
 
-test('a cold backup of all nodes restores, also after one of its nodes was refused', async () => {
+test('a cold backup of all nodes can be restored, even after one of its nodes was refused', async () => {
   const { world, ask, requireWell } = await scene()
   await ask(world.nodes[0], 'PUT trips kept')
   for (const node of world.nodes) await world.settled('it stops', world.stop(node))
@@ -82,7 +82,7 @@ test('a cold backup of all nodes restores, also after one of its nodes was refus
   await world.until('all serve', () => world.serving.length === 3)
   await ask(world.nodes[0], 'PUT trips later')
   world.kill(world.nodes[0], false)
-  expect(await endingOf(world, world.nodes[0], backups[0])).toMatch(OLDER)
+  expect(await exitReasonOf(world, world.nodes[0], backups[0])).toMatch(OLDER)
   for (const node of world.nodes) world.kill(node, false)
   for (const node of world.nodes) start(world, Object.assign(node, { disk: backups[node.id - 1] }))
   await world.until('all serve', () => world.serving.length === 3)
@@ -96,22 +96,22 @@ test.each([false, true])('an empty directory under an old id is refused; without
   const { disk } = node
   world.kill(node, false)
   node.isAlone = isAlone
-  expect(await endingOf(world, node, new SimulatedDisk())).toMatch(/mount that disk/)
+  expect(await exitReasonOf(world, node, new SimulatedDisk())).toMatch(/mount that disk/)
   await restart(world, Object.assign(node, { disk }))
   await requireNew(node)
 })
 
-test('an empty node at a new address asks its peers before it begins a cluster', async () => {
+test('an empty node at a new address asks its peers before it founds a cluster', async () => {
   const { world } = await scene()
   const [node, peer] = world.nodes
   world.kill(node, false)
   world.move(node)
   node.isAlone = true
   node.flags = { peers: [{ host: addressOf(peer.host), port: RAFT_PORT }] }
-  expect(await endingOf(world, node, new SimulatedDisk())).toMatch(/mount that disk/)
+  expect(await exitReasonOf(world, node, new SimulatedDisk())).toMatch(/mount that disk/)
 })
 
-test('a node that has begun a cluster in its mount point ends when the others are back, and does not serve again', async () => {
+test('a node that founded a cluster on its empty mount point exits when the others return, and never serves from it again', async () => {
   const { world, lines, requireNew } = await scene()
   const [node, ...others] = world.nodes
   const { disk } = node
@@ -124,7 +124,7 @@ test('a node that has begun a cluster in its mount point ends when the others ar
   expect(node.ending).toMatch(/mount its disk/)
   const since = lines.length
   node.isAlone = true
-  expect(await endingOf(world, node, mountPoint)).toMatch(/mount its disk/)
+  expect(await exitReasonOf(world, node, mountPoint)).toMatch(/mount its disk/)
   expect(lines.slice(since).filter((line) => line.includes('node 1 is ready'))).toEqual([])
   expect(readIdentity(mountPoint, '/data/node-1')!.excluded).toBe('')
   await restart(world, Object.assign(node, { disk }))

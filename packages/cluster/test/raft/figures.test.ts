@@ -6,7 +6,7 @@ const hasTerm = (message: Message, term: number): boolean =>
   message.type === 'append' && message.entries.some((entry) => entry.term === term)
 
 describe('Figures of the Raft paper', () => {
-  it('figure 7: whatever followers lack or have too much, a new leader brings all logs to its own', () => {
+  it('figure 7: a new leader makes all logs match its own, whether followers have missing or extra entries', () => {
     const group = new Group({
       1: '1 1 1 4 4 5 5 6 6 6',
       2: '1 1 1 4 4 5 5 6 6',
@@ -21,7 +21,7 @@ describe('Figures of the Raft paper', () => {
     for (const id of group.peers.keys()) expect(group.log(id)).toBe('1 1 1 4 4 5 5 6 6 6 8')
   })
 
-  it('figure 7: nobody with an older log wins, and who lacks entries of term 7 needs others than those who have them', () => {
+  it('figure 7: a candidate with an outdated log loses, and one that lacks term 7 can win with the votes of others', () => {
     const group = new Group({ 1: '1 1 1 4 4 5 5 6 6 6', 2: '1 1 1 4', 3: '1 1 1 4 4 5 5 6 6 6 7 7' })
     group.elect(2)
     expect(group.status(2).role).not.toBe('leader')
@@ -29,14 +29,14 @@ describe('Figures of the Raft paper', () => {
     expect(group.status(1).role).toBe('leader')
   })
 
-  describe('figure 8: node 1 has an entry of term 2 on a majority, and node 5 another one of term 3', () => {
+  describe('figure 8: node 1 has an entry of term 2 on a majority, and node 5 has a conflicting entry of term 3', () => {
     const begin = (): Group => {
       const group = new Group({ 1: '1 2', 2: '1 2', 3: '1', 4: '1', 5: '1 3' })
       group.crash(5)
       return group
     }
 
-    it('so the older entry is not committed, and gives way', () => {
+    it('the entry of term 2 is not committed, and can be overwritten', () => {
       const group = begin()
       group.loses = (message) => hasTerm(message, 4)
       group.elect(1)
@@ -51,7 +51,7 @@ describe('Figures of the Raft paper', () => {
       expect(group.log(1)).toBe('1 3 5')
     })
 
-    it('until an entry of term 4 is on a majority: then both stay, and node 5 cannot win', () => {
+    it('once an entry of term 4 is on a majority, both entries are committed and node 5 cannot win', () => {
       const group = begin()
       group.elect(1)
       expect(group.status(1)).toMatchObject({ role: 'leader', committed: 3 })
@@ -65,7 +65,7 @@ describe('Figures of the Raft paper', () => {
     })
   })
 
-  it('figure 12 and 13: a snapshot stands for the entries up to its index, and travels in chunks to whoever lacks them', () => {
+  it('figures 12 and 13: a snapshot replaces the entries up to its index, and is sent in chunks to a follower that lacks them', () => {
     const group = new Group({ 1: '1', 2: '1', 3: '1' })
     group.crash(3)
     group.elect(1)

@@ -12,27 +12,27 @@ import {
 const ELECTION_TICKS = 10
 
 interface Peer {
-  /** Undefined while it is down. */
+  /** Undefined while the peer is down. */
   raft: Raft | undefined
   writes: Write[]
   applied: string[]
   reads: Output['reads']
 }
 
-/** Some peers, and whatever a story does to them. Nothing happens by itself, and disks sync at once, unless the story says otherwise. */
+/** Raft peers under a test's control. Nothing happens on its own, and disks sync at once unless they are `hanging`. */
 export class Group {
   readonly peers = new Map<number, Peer>()
-  /** Who neither sends nor receives. */
+  /** Peers that can neither send nor receive. */
   readonly cutOff = new Set<number>()
-  /** Whose disks hang: what they write now is lost if they crash. */
+  /** Peers whose disks hang. Their new writes are lost if they crash. */
   readonly hanging = new Set<number>()
-  /** Which messages the network loses. */
+  /** Selects the messages that the network drops. */
   loses: (message: Message) => boolean = () => false
-  /** Everything that was sent, in its order. */
+  /** All messages sent, in order. */
   readonly sent: Message[] = []
-  #underWay: Message[] = []
+  #inFlight: Message[] = []
 
-  /** Peers with logs as the paper draws them: the terms of their entries. `null` is a node without anything, that is to join. */
+  /** Each log is written as in the paper: the terms of its entries. `null` is an empty node that will join later. */
   constructor(logs: Record<number, string | null>) {
     const ids = Object.keys(logs).map(Number)
     const term = Math.max(...ids.flatMap((id) => (logs[id] ?? '').split(' ').map(Number)))
@@ -49,12 +49,12 @@ export class Group {
     }
   }
 
-  /** Starts it from what its disk has. */
+  /** Starts a peer from the state on its disk. */
   start(id: number): void {
     const peer = this.peer(id)
     peer.applied = []
     const stored = restore(peer.writes)
-    // Left alone, node 1 is the first to lose its patience.
+    // Without intervention, node 1's election timeout expires first.
     peer.raft = new Raft({
       id,
       stored,
@@ -81,7 +81,7 @@ export class Group {
     return this.raft(id).status
   }
 
-  /** Terms of the entries on its disk, as the paper draws them. */
+  /** The terms of the entries on the peer's disk, written as in the paper. */
   log(id: number): string {
     return restore(this.peer(id).writes)
       .entries.map(({ term }) => term)
@@ -92,7 +92,7 @@ export class Group {
     for (let tick = 0; tick < ticks; tick++) this.raft(id).tick()
   }
 
-  /** Time passes for everybody, and messages arrive. */
+  /** Ticks all peers, and delivers all messages after each tick. */
   pass(ticks: number): void {
     for (let tick = 0; tick < ticks; tick++) {
       for (const { raft } of this.peers.values()) raft?.tick()
@@ -100,12 +100,12 @@ export class Group {
     }
   }
 
-  /** The others have waited long enough to vote for somebody new, and `id` is the first to ask them. */
+  /** Advances the other peers until they are willing to vote, and then lets `id` start an election. */
   elect(id: number): void {
     for (const [other, { raft }] of this.peers) {
       if (raft && other !== id && raft.status.role !== 'leader') this.tick(other, ELECTION_TICKS)
     }
-    // The first answers may only have told it the term.
+    // The first attempt may only teach it the current term.
     for (let attempt = 0; attempt < 2 && this.status(id).role !== 'leader'; attempt++) {
       this.tick(id, 2 * ELECTION_TICKS)
       this.settle()
@@ -116,20 +116,20 @@ export class Group {
     this.raft(id).propose(bytes(text))
   }
 
-  /** Messages travel until there are none. */
+  /** Delivers messages until none are left. */
   settle(): void {
     do {
       for (const id of this.peers.keys()) this.take(id)
-      const messages = this.#underWay
-      this.#underWay = []
+      const messages = this.#inFlight
+      this.#inFlight = []
       for (const message of messages) {
         if (this.cutOff.has(message.from) || this.cutOff.has(message.to) || this.loses(message)) continue
         this.peers.get(message.to)?.raft?.receive(message)
       }
-    } while (this.#underWay.length > 0 || [...this.peers.keys()].some((id) => this.take(id)))
+    } while (this.#inFlight.length > 0 || [...this.peers.keys()].some((id) => this.take(id)))
   }
 
-  /** Does what the outputs ask for; whether there was anything. */
+  /** Processes the peer's output. Returns whether it contained a write or messages. */
   take(id: number): boolean {
     const peer = this.peer(id)
     if (!peer.raft) return false
@@ -142,7 +142,7 @@ export class Group {
     for (const { data } of apply) if (data) peer.applied.push(Buffer.from(data).toString())
     peer.reads.push(...reads)
     this.sent.push(...messages)
-    this.#underWay.push(...messages)
+    this.#inFlight.push(...messages)
     return write !== null || messages.length > 0
   }
 }

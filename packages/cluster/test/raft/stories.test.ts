@@ -12,7 +12,7 @@ const three = (): Group => {
 const learner = (id: number): Member => ({ id, isVoter: false, context: `node ${id}` })
 const voter = (id: number): Member => ({ ...learner(id), isVoter: true })
 
-/** Somebody with one entry of term 1 asks node 1 for its vote. */
+/** A vote request to node 1 from a candidate with one entry of term 1. */
 const voteRequestOf = (from: number, term: number): Message => ({
   type: 'voteRequest',
   from,
@@ -24,8 +24,8 @@ const voteRequestOf = (from: number, term: number): Message => ({
   lastTerm: 1,
 })
 
-describe('what depends on a write leaves after it', () => {
-  it('a vote is on the disk before anybody hears of it', () => {
+describe('durability', () => {
+  it('a vote is persisted before it is sent', () => {
     const { raft } = new Group({ 1: '1', 2: '1' }).peer(1)
     raft!.receive(voteRequestOf(2, 2))
     const { write, messages } = raft!.take()
@@ -36,7 +36,7 @@ describe('what depends on a write leaves after it', () => {
     expect(raft!.take().messages).toMatchObject([{ type: 'vote', isGranted: true }])
   })
 
-  it('a vote is written too where its term was known before', () => {
+  it('a vote is persisted even if its term was already known', () => {
     const { raft } = new Group({ 1: '1', 2: '1' }).peer(1)
     raft!.receive({ type: 'outdated', from: 2, to: 1, term: 5 })
     const { write } = raft!.take()
@@ -46,7 +46,7 @@ describe('what depends on a write leaves after it', () => {
     expect(raft!.take()).toMatchObject({ write: { term: 5, vote: 2 }, messages: [] })
   })
 
-  it('entries that replace others count once they are on the disk themselves, whenever the others got there', () => {
+  it('entries that overwrite others are applied only once they are durable themselves', () => {
     for (const isSyncedBefore of [true, false]) {
       const { raft } = new Group({ 1: '1', 2: '1', 3: '1' }).peer(2)
       const append = { type: 'append', to: 2, previousIndex: 1, previousTerm: 1, round: 1, matches: null } as const
@@ -62,7 +62,7 @@ describe('what depends on a write leaves after it', () => {
     }
   })
 
-  it('entries are on the disk before a follower says that it has them, and a leader sends them at once', () => {
+  it('a follower persists entries before acknowledging them, and a leader sends them before its own sync', () => {
     const group = three()
     group.hanging.add(1).add(2)
     group.propose(1, 'x')
@@ -72,7 +72,7 @@ describe('what depends on a write leaves after it', () => {
     expect(group.status(1).committed).toBe(2)
   })
 
-  it('an entry is committed on more than half of the disks', () => {
+  it('an entry is committed only once it is on more than half of the disks', () => {
     const group = new Group({ 1: '1', 2: '1', 3: '1', 4: '1' })
     group.elect(1)
     for (const id of [3, 4]) group.hanging.add(id)
@@ -81,7 +81,7 @@ describe('what depends on a write leaves after it', () => {
     expect(group.status(1)).toMatchObject({ lastIndex: 3, committed: 2 })
   })
 
-  it('a single peer leads once its vote is on the disk, and applies what is there', () => {
+  it('a single peer becomes leader once its vote is durable, and applies only durable entries', () => {
     const founding = { members: [voter(1)], data: bytes('begin') }
     const raft = new Raft({ id: 1, random: Math.random, stored: restore([]), founding })
     raft.tick()
@@ -99,7 +99,7 @@ describe('what depends on a write leaves after it', () => {
     expect(restore([write!, second.write!])).toMatchObject({ term: 2, vote: 1, entries: [{ index: 2 }, { index: 3 }] })
   })
 
-  it('a vote for itself counts by its own write, and not by one that was made before', () => {
+  it("a candidate's own vote counts only once that write is durable, not an earlier one", () => {
     const founding = { members: [voter(1)], data: bytes('begin') }
     const raft = new Raft({ id: 1, random: Math.random, stored: restore([]), founding })
     const first = raft.take().write!
@@ -121,8 +121,8 @@ describe('what depends on a write leaves after it', () => {
   })
 })
 
-describe('who leads', () => {
-  it('a node that was cut off comes back without an election', () => {
+describe('leader election', () => {
+  it('a node that was cut off rejoins without causing an election', () => {
     const group = three()
     group.cutOff.add(3)
     group.pass(100)
@@ -131,7 +131,7 @@ describe('who leads', () => {
     expect([1, 2, 3].map((id) => group.status(id))).toMatchObject([1, 2, 3].map(() => ({ term: 2, leader: 1 })))
   })
 
-  it('whoever hears its leader votes for nobody else, however impatient the other one is', () => {
+  it('a follower that hears from its leader refuses to vote for another candidate', () => {
     const group = three()
     group.tick(3, 20)
     group.settle()
@@ -140,7 +140,7 @@ describe('who leads', () => {
     expect(group.status(1).role).toBe('leader')
   })
 
-  it('of two logs the one with the later last term wins, and of two such the longer one', () => {
+  it('the log with the later last term wins, and with equal terms the longer log wins', () => {
     for (const better of ['1 2', '1 1 1 1']) {
       const group = new Group({ 1: '1 1 1', 2: better, 3: better })
       group.elect(1)
@@ -150,7 +150,7 @@ describe('who leads', () => {
     }
   })
 
-  it('whoever gives its vote waits anew', () => {
+  it('granting a vote resets the election timeout', () => {
     const group = new Group({ 1: '1', 2: '1', 3: '1' })
     group.raft(1).receive({ type: 'outdated', from: 2, to: 1, term: 2 })
     group.tick(1, 9)
@@ -159,7 +159,7 @@ describe('who leads', () => {
     expect(group.status(1).role).toBe('follower')
   })
 
-  it('an answer counts for the question alone that it belongs to', () => {
+  it('a vote counts only for the request that it answers', () => {
     const group = new Group({ 1: '1', 2: '1', 3: '1', 4: '1', 5: '1' })
     const raft = group.raft(1)
     const answer = (from: number, term: number, isPreVote: boolean): void => {
@@ -168,23 +168,23 @@ describe('who leads', () => {
       if (write) raft.persisted(write.number)
     }
     group.tick(1, 20)
-    // Of an earlier question.
+    // Answers to an earlier pre-vote.
     for (const id of [2, 3]) answer(id, 1, true)
     expect(raft.status).toMatchObject({ role: 'candidate', term: 1 })
     for (const id of [2, 3]) answer(id, 2, true)
     expect(raft.status).toMatchObject({ role: 'candidate', term: 2 })
-    // Would vote for it, which is no vote.
+    // Pre-votes do not count as votes.
     for (const id of [4, 5]) answer(id, 2, true)
     expect(raft.status).toMatchObject({ role: 'candidate', term: 2 })
     group.tick(1, 20)
-    // Votes that come too late.
+    // Votes that arrive too late.
     for (const id of [4, 5]) answer(id, 2, false)
     expect(raft.status).toMatchObject({ role: 'candidate', term: 2 })
     for (const isPreVote of [true, false]) for (const id of [4, 5]) answer(id, 3, isPreVote)
     expect(raft.status).toMatchObject({ role: 'leader', term: 3 })
   })
 
-  it('whoever learns late that it was elected commits nothing, and gives way', () => {
+  it('a candidate that learns of its election too late commits nothing, and steps down', () => {
     const group = new Group({ 1: '1', 2: '1', 3: '1' })
     const votes: Message[] = []
     group.loses = (message) => message.type === 'vote' && !message.isPreVote && votes.push(message) > 0
@@ -206,7 +206,7 @@ describe('who leads', () => {
     expect(group.peer(1).applied).toEqual(['of term 1', 'x'])
   })
 
-  it('a leader that hears of no majority gives up, and its unanswered reads with it', () => {
+  it('a leader that loses contact with the majority steps down, and fails its pending reads', () => {
     const group = three()
     group.cutOff.add(1)
     group.raft(1).read(7)
@@ -217,7 +217,7 @@ describe('who leads', () => {
     expect(group.status(2)).toMatchObject({ role: 'leader', term: 3 })
   })
 
-  it('a leader whose disk hangs gives up too', () => {
+  it('a leader whose disk hangs steps down', () => {
     const group = three()
     group.hanging.add(1)
     group.propose(1, 'x')
@@ -226,7 +226,7 @@ describe('who leads', () => {
     expect(group.peer(2).applied).toContain('x')
   })
 
-  it('the lead moves to whom it is given, with the whole log, and without waiting', () => {
+  it('a leadership transfer gives the target the whole log, and needs no election timeout', () => {
     const group = three()
     group.propose(1, 'x')
     expect(group.raft(1).transferLead(3)).toBeUndefined()
@@ -236,7 +236,7 @@ describe('who leads', () => {
     expect(group.peer(3).applied).toEqual(['of term 1', 'x'])
   })
 
-  it('a successor is asked once it has the whole log', () => {
+  it('the target of a transfer is told to take over only once it has the whole log', () => {
     const group = three()
     group.loses = ({ to, type }) => to === 3 && type === 'append'
     group.propose(1, 'x')
@@ -248,7 +248,7 @@ describe('who leads', () => {
     expect(group.status(3).role).toBe('leader')
   })
 
-  it('a successor that does not answer is given up', () => {
+  it('a transfer to an unresponsive target is abandoned', () => {
     const group = three()
     group.crash(3)
     group.raft(1).transferLead(3)
@@ -258,7 +258,7 @@ describe('who leads', () => {
 })
 
 describe('reads', () => {
-  it('are answered once a majority has confirmed the leader after they came', () => {
+  it('are answered once a majority has confirmed the leader after their arrival', () => {
     const group = three()
     group.loses = ({ type }) => type === 'appended'
     group.raft(1).read(1)
@@ -269,7 +269,7 @@ describe('reads', () => {
     expect(group.peer(1).reads).toEqual([{ id: 1, index: 2 }])
   })
 
-  it('name the first entry of a new leader, who may not know yet how much its predecessor has committed', () => {
+  it("wait for a new leader's first entry, because it may not know its predecessor's commit index yet", () => {
     const group = new Group({ 1: '1', 2: '1', 3: '1' })
     group.loses = ({ type }) => type === 'append'
     group.elect(1)
@@ -280,8 +280,8 @@ describe('reads', () => {
   })
 })
 
-describe('members', () => {
-  it('a node joins empty, learns everything, and then gets its vote', () => {
+describe('membership', () => {
+  it('a node joins as an empty learner, catches up, and then becomes a voter', () => {
     const group = new Group({ 1: '1', 2: '1', 3: '1', 4: null })
     group.elect(1)
     const leader = group.raft(1)
@@ -302,7 +302,7 @@ describe('members', () => {
     expect([2, 3, 4].map((id) => group.status(id).role)).toContain('leader')
   })
 
-  it('a node without a vote stands for no election', () => {
+  it('a learner never starts an election', () => {
     const group = new Group({ 1: '1', 2: '1', 3: null })
     group.elect(1)
     group.raft(1).changeMembers({ type: 'set', member: learner(3) })
@@ -313,7 +313,7 @@ describe('members', () => {
     expect(group.sent).toEqual([])
   })
 
-  it('a node that leaves hears nothing more, and disturbs nobody', () => {
+  it('a removed node receives no more entries, and does not disrupt the group', () => {
     const group = three()
     expect(group.raft(1).changeMembers({ type: 'remove', id: 1 })).toEqual({ refused: 'isLeader' })
     expect(group.raft(1).changeMembers({ type: 'remove', id: 9 })).toEqual({ refused: 'noSuchMember' })
@@ -324,7 +324,7 @@ describe('members', () => {
     expect(group.sent.filter(({ from, to, type }) => from === 1 && to === 3 && type === 'append')).toEqual([])
   })
 
-  it('a new leader changes nothing before it has committed an entry of its own', () => {
+  it('a new leader refuses membership changes until it has committed an entry of its own', () => {
     const group = three()
     group.loses = ({ type }) => type === 'appended'
     group.raft(1).transferLead(2)
@@ -336,12 +336,12 @@ describe('members', () => {
     expect(group.raft(2).changeMembers({ type: 'remove', id: 1 })).toEqual({ index: 4, term: 3 })
   })
 
-  it('members that came with an entry go with it', () => {
+  it('a membership change is undone when its entry is truncated', () => {
     const group = three()
     group.cutOff.add(1)
     group.raft(1).changeMembers({ type: 'set', member: learner(4) })
     expect(group.status(1).members).toHaveLength(4)
-    // Of an entry before.
+    // This snapshot is from before the change.
     group.raft(1).compact(2, bytes('snapshot'))
     group.pass(40)
     group.cutOff.clear()
@@ -353,27 +353,27 @@ describe('members', () => {
 })
 
 describe('messages', () => {
-  it('that come late take nothing back from a follower', () => {
+  it("a delayed append does not truncate a follower's log", () => {
     const { raft } = new Group({ 1: '1', 2: '1', 3: '1' }).peer(2)
     const append = { type: 'append', to: 2, previousIndex: 1, previousTerm: 1, round: 1, matches: null } as const
-    const say = (message: Message): Message[] => {
+    const deliver = (message: Message): Message[] => {
       expect(raft!.receive(message)).toBeUndefined()
       const { write, messages } = raft!.take()
       if (write) raft!.persisted(write.number)
       return [...messages, ...raft!.take().messages]
     }
-    say({ ...append, from: 1, term: 2, entries: [entryOf(2, 2), entryOf(3, 2), entryOf(4, 2)], committed: 2 })
+    deliver({ ...append, from: 1, term: 2, entries: [entryOf(2, 2), entryOf(3, 2), entryOf(4, 2)], committed: 2 })
     const late = { ...append, from: 1, term: 2, entries: [entryOf(2, 2), entryOf(3, 2)], committed: 1 }
-    expect(say(late)).toMatchObject([{ type: 'appended', index: 3 }])
+    expect(deliver(late)).toMatchObject([{ type: 'appended', index: 3 }])
     expect(raft!.status).toMatchObject({ lastIndex: 4, committed: 2 })
-    // The next leader may have other entries behind the one that it names.
+    // The next leader may have different entries after the index that it names.
     const heartbeat = { ...append, previousIndex: 2, previousTerm: 2, entries: [], committed: 2 }
-    expect(say({ ...heartbeat, from: 3, term: 3 })).toMatchObject([{ type: 'appended', index: 2 }])
-    expect(say(late)).toMatchObject([{ type: 'outdated', to: 1, term: 3 }])
+    expect(deliver({ ...heartbeat, from: 3, term: 3 })).toMatchObject([{ type: 'appended', index: 2 }])
+    expect(deliver(late)).toMatchObject([{ type: 'outdated', to: 1, term: 3 }])
     expect(raft!.status).toMatchObject({ leader: 3, lastIndex: 4 })
   })
 
-  it('old answers take nothing back, and have nothing sent again', () => {
+  it("stale answers neither reduce a follower's match index nor cause a resend", () => {
     const group = three()
     for (const text of ['x', 'y']) group.propose(1, text)
     group.settle()
@@ -387,7 +387,7 @@ describe('messages', () => {
     expect(group.sent).toEqual([])
   })
 
-  it('a follower that does not answer is sent a few entries, and the others all of them', () => {
+  it('an unresponsive follower is sent only a few entries, while the others are sent all of them', () => {
     const group = three()
     group.cutOff.add(3)
     for (let number = 0; number < 100; number++) group.propose(1, `${number}`)
@@ -399,7 +399,7 @@ describe('messages', () => {
     expect(sentTo(3)).toBeLessThan(20)
   })
 
-  it('a snapshot that comes late takes back none of the entries behind it', () => {
+  it('a delayed snapshot does not remove the entries after it', () => {
     const group = three()
     const members = [voter(1), voter(2), voter(3)]
     const chunk = { index: 3, indexTerm: 2, members, totalBytes: 0, offset: 0, bytes: new Uint8Array() }
@@ -411,7 +411,7 @@ describe('messages', () => {
     expect(group.log(2)).toBe('1 2 2 2')
   })
 
-  it('chunks of two snapshots do not mix, and one that is whole counts once it is on the disk', () => {
+  it('chunks of two snapshots are not mixed, and a complete snapshot is restored once it is durable', () => {
     const { raft } = new Group({ 1: '1', 2: '1', 3: '1' }).peer(2)
     const members = [voter(1), voter(2), voter(3)]
     const send = (index: number, offset: number, byte: number): Message[] => {
@@ -431,7 +431,7 @@ describe('messages', () => {
     expect(raft!.take().restore).toMatchObject({ index: 6, data: Uint8Array.of(7, 8) })
   })
 
-  it('one that contradicts the rules is named, and changes nothing', () => {
+  it('a message that violates the protocol is reported and ignored', () => {
     const group = three()
     const { raft } = group.peer(2)
     const append = { type: 'append', from: 1, to: 2, term: 2, previousIndex: 2, previousTerm: 2 } as const
@@ -453,7 +453,7 @@ describe('messages', () => {
     expect(raft!.take()).toMatchObject({ write: null, messages: [] })
   })
 
-  it('are plain data', () => {
+  it('all messages are plain data', () => {
     const group = three()
     group.propose(1, 'x')
     group.settle()

@@ -6,7 +6,7 @@ import type { ReplicaState } from '#cluster/replication/replica-state.js'
 const BEAT_MS = 250
 const LEASE = { number: 1, holder: 1, generation: 1, copies: [1, 2, 3] } as unknown as Lease
 
-/** When a replica on node 2 that starts at time 0 begins a failover, if it does within 5 s. */
+/** The time at which a replica on node 2, started at time 0, begins a failover. Undefined if it does not within 5 s. */
 function failoverMs(leaderAt: (nowMs: number) => { generation: number; isAlive: boolean }): number | undefined {
   const limits = { beatMs: BEAT_MS, recoverMs: BEAT_MS }
   const state = { node: 2, nowMs: 0, nodes: new Map(), limits, services: { random: () => 0 } }
@@ -23,7 +23,7 @@ test('a replica that has just started waits for the first heartbeat of its leade
   expect(failoverMs(() => ({ generation: 1, isAlive: false }))).toBe(1500)
 })
 
-test('it does not wait for a leader that has restarted, or that it has heard before', () => {
+test('a replica does not wait for the first heartbeat of a leader that has restarted, or that it has already heard', () => {
   expect(failoverMs(() => ({ generation: 2, isAlive: false }))).toBe(0)
   expect(failoverMs((nowMs) => ({ generation: 1, isAlive: nowMs < 500 }))).toBe(500)
 })

@@ -3,14 +3,14 @@ import { describe, expect, it } from 'vitest'
 import { ReplicaLog } from '#cluster/replication/storage/replica-log.js'
 import { DIRECTORY, PartitionStory, type StoryNode } from './partition-story.js'
 
-// Earlier versions let a program, or `walrus trim`, append to the folder of a stopped node.
+// Earlier versions let an application, or `walrus trim`, append to the folder of a stopped node.
 
 const NAMELESS = 7
 const NAMED = NAMED_PRODUCER_ID_MIN + 99
 
 const keptAt = ({ disk }: StoryNode): string[] => disk.list(DIRECTORY).filter((name) => name.includes('.damaged-'))
 
-/** Appends a record as a log on one host does: with the next epoch, and without the node's mark. */
+/** Appends a record as an embedded log does: with the next epoch, and without updating the node's mark. */
 function appendForeign({ disk }: StoryNode, producerId: number): void {
   const log = new ReplicaLog({ fs: disk, directory: DIRECTORY, partition: 0, segmentBytes: 16 * 1024, now: () => 1 })
   log.open()
@@ -20,7 +20,7 @@ function appendForeign({ disk }: StoryNode, producerId: number): void {
   log.close()
 }
 
-/** Node 3 is down with four records and a foreign one, whose epoch is that of the newest lease. That lease has a batch of `count`. */
+/** Node 3 is down with four records and a foreign one in the epoch of the newest lease. That lease has one batch of `count` records. */
 function diverged(producerId: number, count: number) {
   const story = new PartitionStory(1, { nodes: 3, copies: 3, isQuiet: true })
   const [leader, , replica] = story.nodes
@@ -32,26 +32,26 @@ function diverged(producerId: number, count: number) {
   story.until('there is a second lease', () => story.nodes[1].partition!.isHolding)
   leader.isLeaving = false
   if (count > 0) story.producers[0].make(count)
-  story.until('all is acknowledged', () => story.producers[0].open.length === 0)
+  story.until('all records are acknowledged', () => story.producers[0].open.length === 0)
   return { story, replica }
 }
 
 describe('A replica with a record that no leader wrote', () => {
   it.each([
     ['inside a batch of its leader', 3],
-    ['after its leader', 0],
-  ])('is fetched again where it ends %s, and its files are kept', (_, count) => {
+    ["after its leader's", 0],
+  ])('is replicated again if its log ends %s, and its old files are kept', (_, count) => {
     const { story, replica } = diverged(NAMED, count)
     story.start(replica)
-    // Until then it takes the foreign record for committed.
+    // Until it detects the divergence, it treats the foreign record as committed.
     replica.checked = 5
-    story.until('its files are put aside', () => keptAt(replica).length > 0)
+    story.until('its files are set aside', () => keptAt(replica).length > 0)
     replica.checked = 0
     story.heal()
     expect(replica.partition!.log.producers.lastSequence(NAMED)).toBe(-1)
   })
 
-  it('does not fail its leader if it is of an earlier version, which goes on as it is', () => {
+  it('does not fail its leader if it runs an earlier version, which ignores the divergence', () => {
     const { story, replica } = diverged(NAMED, 3)
     story.isLost = (_from, _to, { type }) => type === 'diverged'
     story.start(replica)
@@ -62,7 +62,7 @@ describe('A replica with a record that no leader wrote', () => {
     expect(story.nodes[1].partition!.behind).toEqual([replica.id])
   })
 
-  it.each([0, 1, 3])('cuts off what a producer without a name has appended, where the leader has %i more', (count) => {
+  it.each([0, 1, 3])('truncates the record if an unnamed producer appended it, and the leader has %i more', (count) => {
     const { story, replica } = diverged(NAMELESS, count)
     replica.watermark = 5
     story.start(replica)

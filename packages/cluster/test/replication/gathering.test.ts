@@ -25,7 +25,7 @@ describe('the watermarks of a thread', () => {
     return { thread, publisherOf, offsets }
   }
 
-  it('reach the file with one write for each turn, also across entries that have not changed', () => {
+  it('are written with one write per turn, even if unchanged entries lie between them', () => {
     const { thread, publisherOf, offsets } = setUp()
     const all = [0, 1, 2, 3].map((partition) => publisherOf(partition))
     for (const { publish } of all) thread.storage.soon(() => publish(1))
@@ -49,7 +49,7 @@ describe('the watermarks of a thread', () => {
     expect(offsets()).toEqual([2, 7, 2])
   })
 
-  it('are written before the answers that they cover', async () => {
+  it('are written before the answers that they cover are sent', async () => {
     const { thread, publisherOf, offsets } = setUp()
     const answers = [0, 1].map((partition) => {
       publisherOf(partition).publish(5)
@@ -63,10 +63,12 @@ describe('the watermarks of a thread', () => {
   })
 })
 
-it('a follower gets no heartbeats while it gets batches, and learns what is committed when they stop', () => {
+it('a follower gets no heartbeats while batches flow, and learns the committed offset when they stop', () => {
   const story = new PartitionStory(1, { nodes: 3, copies: 3, isQuiet: true })
   story.fill(1)
-  story.until('all know', () => story.nodes.every(({ partition }) => partition!.committed === 1))
+  story.until('all replicas know the committed offset', () =>
+    story.nodes.every(({ partition }) => partition!.committed === 1),
+  )
   story.put()
   story.pass(50)
   let heartbeats = 0
@@ -79,5 +81,7 @@ it('a follower gets no heartbeats while it gets batches, and learns what is comm
     story.pass(50)
   }
   expect(heartbeats).toBe(0)
-  story.until('all know', () => story.nodes.every(({ partition }) => partition!.committed === 14))
+  story.until('all replicas know the committed offset', () =>
+    story.nodes.every(({ partition }) => partition!.committed === 14),
+  )
 })

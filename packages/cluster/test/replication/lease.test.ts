@@ -6,7 +6,7 @@ import { agreedEnd } from '#cluster/replication/truncation.js'
 const chainOf = (...firsts: number[]): Lease[] =>
   firsts.map((first, index) => ({ number: index + 1, holder: 1, generation: 1, first, copies: [1] }))
 
-test('a lease ends where the next one begins, or an earlier place where records were given up', () => {
+test('a lease ends where the next one begins, or earlier if a rescue discarded records', () => {
   const chain = chainOf(0, 100, 200, 150)
   const endOf = (epochLast: number, next: number): number => agreedEnd(chain, { epochLast, next })
   expect(endOf(1, 80)).toBe(80)

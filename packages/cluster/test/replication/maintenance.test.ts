@@ -4,7 +4,7 @@ import { ReplicaMaintenance } from '#cluster/replication/maintenance/maintenance
 import { MaintenanceLock } from '#cluster/replication/maintenance/maintenance-lock.js'
 import type { Replica } from '#cluster/replication/replica.js'
 
-test('a segment is not rewritten while its seal may be repeated, because that would take it for damaged', () => {
+test('a segment is not rewritten while its seal may be retried, because the retry would see it as corrupt', () => {
   const loan = new MaintenanceLock()
   const rolled = [{ baseOffset: 10, offsetEnd: 20 }]
   const log = {
@@ -20,9 +20,9 @@ test('a segment is not rewritten while its seal may be repeated, because that wo
   const config = newTopicConfig('trips', { cleanup: 'compact' }, { durability: 'disk', createdMs: 0 })
   const rewrittenBelow: number[] = []
   let isFailing = true
-  const upkeep = new ReplicaMaintenance(partition as unknown as Replica, config, {
+  const maintenance = new ReplicaMaintenance(partition as unknown as Replica, config, {
     dateMs: () => partition.nowMs,
-    // It may have sealed the segment before it fails.
+    // A failed task may already have sealed the segment.
     tidy: (request, done) =>
       isFailing
         ? done(undefined, { code: 'EIO' })
@@ -36,7 +36,7 @@ test('a segment is not rewritten while its seal may be repeated, because that wo
     failed() {},
   })
   const turnUntil = (ms: number): void => {
-    for (; partition.nowMs < ms; partition.nowMs += 100) upkeep.turn()
+    for (; partition.nowMs < ms; partition.nowMs += 100) maintenance.turn()
   }
   turnUntil(5000)
   expect(rewrittenBelow).toEqual([10])

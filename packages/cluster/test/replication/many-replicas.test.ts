@@ -12,7 +12,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 
 const FILES = '/proc/self/fd'
 
-test.skipIf(!existsSync(FILES))('many topics take records while a few hundred files are open', async () => {
+test.skipIf(!existsSync(FILES))('many topics accept records with only a few hundred open files', async () => {
   const directory = temporaryDirectory()
   const system = await ActorSystem.start()
   const storage = new ReplicaStorage(machine, { directory, thread: 0, filesMax: 192 })
@@ -49,14 +49,14 @@ test.skipIf(!existsSync(FILES))('many topics take records while a few hundred fi
   const shared = { storage, resting: new RestingReplicas(machine), outlet: { send() {}, settle() {} } }
   const thread = { machine, directory, node: 1, generation: 1, user, chores, ...shared }
   const definition = replicaOn()
-  const takes = async (topic: number): Promise<boolean> => {
+  const appendTo = async (topic: number): Promise<boolean> => {
     const config = newTopicConfig(`t${topic}`, {}, { durability: 'disk', createdMs: 1 })
     const args = { key: `t${topic}/0`, partition: 0, config, limits, resigned: 0, thread, onStarted() {} }
-    const copy = system.spawn(definition, { args })
-    copy.tell.addLeases([{ number: 1, holder: 1, generation: 1, first: 0, copies: [1] }])
-    return copy.ask.with({ timeout: 120_000 }).append(submission)
+    const replica = system.spawn(definition, { args })
+    replica.tell.addLeases([{ number: 1, holder: 1, generation: 1, first: 0, copies: [1] }])
+    return replica.ask.with({ timeout: 120_000 }).append(submission)
   }
-  const taken = await Promise.all(Array.from({ length: 180 }, (_, topic) => takes(topic)))
-  expect(taken).not.toContain(false)
+  const accepted = await Promise.all(Array.from({ length: 180 }, (_, topic) => appendTo(topic)))
+  expect(accepted).not.toContain(false)
   expect(readdirSync(FILES).length - before).toBeLessThan(420)
 })

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { PartitionStory } from './partition-story.js'
 
-// What a partition leader does with the moves that the balancer asks for.
+// How a partition leader handles the moves that the balancer requests.
 
-/** Four nodes, of which 1 leads, and 2 and 3 follow. */
+/** Four nodes: 1 leads, 2 and 3 follow, and 4 has no replica. */
 function storyOf(isBalanced = true) {
   const story = new PartitionStory(1, { nodes: 4, copies: 3, copiesWanted: 3, isQuiet: true })
   const leader = story.nodes[0].partition!
@@ -23,7 +23,7 @@ function storyOf(isBalanced = true) {
 test.each([
   ['a new replica', [1, 2, 4], 1, 4],
   ['the next leader', [1, 2, 3], 3, 3],
-])('appends go on under the old lease until %s has caught up', (_, copies, holder, late) => {
+])('appends continue under the old lease until %s has caught up', (_, copies, holder, late) => {
   const { story, move, starve } = storyOf()
   starve(late)
   story.until('a record is acknowledged', story.put())
@@ -37,7 +37,7 @@ test.each([
   story.heal()
 })
 
-test('a lease that is full does not drop a replica for one that has not caught up', () => {
+test('the rotation of a full lease does not replace a replica with one that has not caught up', () => {
   const { story, move, starve } = storyOf()
   starve(4)
   move([1, 2, 4], 1)
@@ -51,8 +51,8 @@ test.each([
   ['has fewer replicas', true, [1, 4], 1],
   ['names a node twice', true, [1, 4, 4], 1],
   ['names an unknown node', true, [1, 4, 9], 1],
-  ['comes while balancing is off', false, [1, 2, 4], 1],
-])('a move is ignored that %s', (_, isBalanced, copies, lease) => {
+  ['arrives while balancing is off', false, [1, 2, 4], 1],
+])('a move is ignored if it %s', (_, isBalanced, copies, lease) => {
   const { story, move } = storyOf(isBalanced)
   move(copies, 4, lease)
   story.pass(1000)
@@ -60,7 +60,7 @@ test.each([
   expect(story.nodes[3].partition!.log.next).toBe(0)
 })
 
-test('a move lapses unless it is repeated', () => {
+test('a move expires unless it is repeated', () => {
   const { story, move, starve, isFed } = storyOf()
   starve(4)
   for (let count = 0; count < 3; count++) {
@@ -72,9 +72,9 @@ test('a move lapses unless it is repeated', () => {
   expect(isFed(4)).toBe(false)
 })
 
-test('a leader counts on a node that it has proposed, also when that node has restarted', () => {
+test('a leader keeps replicating to a node in its proposed lease, even after that node restarts', () => {
   const { story, move, isFed } = storyOf()
-  story.wishes = 'late'
+  story.proposals = 'late'
   move([1, 2, 4], 1)
   story.pass(300)
   story.isLost = (from) => from === 4

@@ -10,8 +10,8 @@ import { ReplicaStorage, replayWals } from '#cluster/replication/storage/replica
 import { below, type Random, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
+import { maintenanceOf, requireComplete } from './story-maintenance.js'
 import { namesOf, Producer } from './story-records.js'
-import { requireWhole, upkeepOf } from './story-upkeep.js'
 import { VirtualNetwork } from './virtual-network.js'
 
 export const DIRECTORY = '/data/trips/0'
@@ -26,79 +26,79 @@ const LIMITS: PartitionLimits = {
   recoverMs: 200,
 }
 
-const WELL = { isLeaving: false, isDraining: false, isDeaf: false, isStuck: false, isRemoved: false }
+const HEALTHY = { isLeaving: false, isDraining: false, isDeaf: false, isStuck: false, isRemoved: false }
 
 export interface StoryNode {
   id: number
   generation: number
   disk: SimulatedDisk
-  /** Undefined: the node is down. */
+  /** Undefined while the node is down. */
   partition: Replica | undefined
-  /** Up to where its committed records were compared. */
+  /** The offset up to which its committed records have been checked. */
   checked: number
-  /** What its file of watermarks says: up to where it has what is committed. */
+  /** The committed offset in its watermark file. */
   watermark: number
   isLeaving: boolean
   isDraining: boolean
-  /** It hears nothing of the metadata. */
+  /** The node receives no metadata updates. */
   isDeaf: boolean
-  /** Its syncs do not end. */
+  /** The node's syncs never complete. */
   isStuck: boolean
-  /** An operator has taken it out of the cluster. */
+  /** An operator has removed the node from the cluster. */
   isRemoved: boolean
 }
 
 interface StoryOptions {
   nodes: number
-  /** How many of them have copies at the beginning. */
+  /** The number of nodes that have a replica at the start. */
   copies: number
   copiesWanted?: number
-  /** Of the topic. */
+  /** The topic's settings. */
   settings?: TopicRequest
-  /** Nothing happens but what the test does. */
+  /** No random faults or load: only the test acts. */
   isQuiet?: boolean
   /** Each node has a write-ahead log, which its replica enters at once. */
   hasWal?: boolean
 }
 
 interface StartOptions {
-  isSameLife?: boolean
+  isSameProcess?: boolean
   leasesKnown?: number
 }
 
 /**
- * Nodes with a partition each, on disks that fail and lose their power, a network that loses messages, and a metadata store that is
- * slow to tell. What any node calls committed is compared with what any node ever did.
+ * Simulates the replicas of one partition, with disks that fail and lose power, a network that drops messages, and a metadata store whose
+ * updates arrive late. Every record that a node reports as committed is checked against all earlier commits.
  */
 export class PartitionStory {
-  /** Says which messages from copy to copy are lost, beside those that the network loses by chance. */
+  /** Selects messages between replicas to drop, in addition to those that the network drops at random. */
   isLost: (from: number, to: number, message: ReplicaMessage) => boolean = () => false
-  /** What becomes of wishes for a lease. Those that are late come with `hearWishes`. */
-  wishes: 'heard' | 'lost' | 'late' = 'heard'
-  /** Nodes of an older version do not say whom they hear. */
+  /** What happens to lease proposals. Late ones are held until `deliverProposals`. */
+  proposals: 'delivered' | 'lost' | 'late' = 'delivered'
+  /** Imitates an older version, whose nodes do not report which peers they hear. */
   isSilentAboutOthers = false
   readonly time = new VirtualClock()
   readonly network: VirtualNetwork
   readonly nodes: StoryNode[] = []
   readonly producers: Producer[] = []
   readonly chain: Lease[] = []
-  /** Each committed record, by its offset. */
-  readonly told: string[] = []
-  /** As the metadata has it. */
+  /** The committed records, by offset. */
+  readonly committedRecords: string[] = []
+  /** The trim offset in the metadata. */
   trimmed = 0
   recoveries = 0
   damages = 0
-  /** Syncs that write-ahead logs have served to replicas that have stopped since. */
+  /** The number of syncs that write-ahead logs served to replicas that have since stopped. */
   sharedSyncs = 0
   trace: ((line: string) => void) | undefined
   #damaged: StoryNode | undefined
-  /** The newest lease that was asked for with each node as the only copy. The wish may come late. */
-  readonly #wishedAlone = new Map<StoryNode, number>()
+  /** For each node, the newest proposed lease in which it is the only replica. The proposal may arrive late. */
+  readonly #proposedAlone = new Map<StoryNode, number>()
   #late: { node: StoryNode; lease: Lease }[] = []
   readonly #random: Random
   readonly #copiesWanted: number | undefined
   readonly #settings: TopicRequest
-  readonly #upkeeps = new WeakMap<Replica, ReplicaMaintenance>()
+  readonly #maintenances = new WeakMap<Replica, ReplicaMaintenance>()
   readonly #isQuiet: boolean
   readonly #hasWal: boolean
   readonly #storages = new Map<StoryNode, ReplicaStorage>()
@@ -121,7 +121,7 @@ export class PartitionStory {
     this.network = new VirtualNetwork(this.time, this.#random)
     for (let id = 1; id <= nodes; id++) {
       const disk = new SimulatedDisk(randomOf(seed * 31 + id))
-      this.nodes.push({ id, generation: 0, disk, partition: undefined, checked: 0, watermark: 0, ...WELL })
+      this.nodes.push({ id, generation: 0, disk, partition: undefined, checked: 0, watermark: 0, ...HEALTHY })
     }
     const members = this.nodes.slice(0, copies).map(({ id }) => id)
     this.chain.push({ number: 1, holder: 1, generation: 1, first: 0, copies: members })
@@ -131,12 +131,12 @@ export class PartitionStory {
   }
 
   /**
-   * `isSameLife`: only the copy has failed, and begins anew. `leasesKnown`: what the node finds of the metadata on its disk, which
-   * may be old.
+   * `isSameProcess`: only the replica has failed and restarts, not its node. `leasesKnown`: the number of leases in the metadata on the
+   * node's disk, which may be stale.
    */
-  start(node: StoryNode, { isSameLife = false, leasesKnown = this.#leasesKnown }: StartOptions = {}): void {
+  start(node: StoryNode, { isSameProcess = false, leasesKnown = this.#leasesKnown }: StartOptions = {}): void {
     if (node.partition !== undefined) return
-    if (!isSameLife) node.generation++
+    if (!isSameProcess) node.generation++
     const { id, generation } = node
     const copiesWanted = this.#copiesWanted ?? (this.chain.length === 1 ? this.chain[0].copies.length : 3)
     const fs = withLateSyncs(node, this.time, this.#random)
@@ -155,10 +155,10 @@ export class PartitionStory {
       generation,
       log,
       limits: { ...LIMITS, copiesWanted },
-      resigned: isSameLife ? this.chain.length : 0,
+      resigned: isSameProcess ? this.chain.length : 0,
       services: {
         send: (to, given) => {
-          // The copy may free its bytes behind this call.
+          // The replica may free the bytes after this call.
           const message =
             given.type === 'feed' && given.batches ? { ...given, batches: new Uint8Array(given.batches) } : given
           this.trace?.(`${this.time.nowMs().toFixed(1)} ${id} -> ${to} ${summary(message)}`)
@@ -173,17 +173,17 @@ export class PartitionStory {
     })
     this.trace?.(`${this.time.nowMs().toFixed(1)} ${id} starts, generation ${generation}`)
     const { partition, disk } = node
-    const upkeep = upkeepOf({
+    const maintenance = maintenanceOf({
       partition,
       disk,
       directory: DIRECTORY,
       settings: this.#settings,
       time: this.time,
       random: this.#random,
-      isLiving: () => node.partition === partition,
+      isRunning: () => node.partition === partition,
       trim: (before) => this.network.send(id, 0, () => this.trim(before)),
     })
-    this.#upkeeps.set(partition, upkeep)
+    this.#maintenances.set(partition, maintenance)
     node.partition.remember(node.watermark)
     node.partition.setNodes(this.#views(node))
     node.partition.addLeases(this.chain.slice(0, leasesKnown))
@@ -201,7 +201,7 @@ export class PartitionStory {
     try {
       replayWals(machine, '/data')
     } catch {
-      // The node would not start, and be started again.
+      // A real node would fail to start, and be restarted.
       node.disk.calmly(() => replayWals(machine, '/data'))
     }
     const storage = new ReplicaStorage(machine, { directory: '/data', thread: 0, filesMax: 100 })
@@ -215,29 +215,30 @@ export class PartitionStory {
 
   stop(node: StoryNode, losesPower: boolean): void {
     if (node.partition === undefined) return
-    this.trace?.(`${this.time.nowMs().toFixed(1)} ${node.id} dies${losesPower ? ' and loses its power' : ''}`)
+    this.trace?.(`${this.time.nowMs().toFixed(1)} ${node.id} dies${losesPower ? ' in a power failure' : ''}`)
     this.sharedSyncs += node.partition.log.sharedSyncs
     this.#storages.get(node)?.wal.abandon()
     this.#storages.delete(node)
     node.partition = undefined
     node.checked = 0
-    // In a quiet story, the power takes all that was not synced.
+    // In a quiet story, a power failure loses all unsynced data.
     if (losesPower) node.disk.losePower(this.#isQuiet ? () => 0.5 : this.#random)
     else node.disk.restart()
   }
 
-  /** The metadata has all copies forget the records before. */
+  /** Records in the metadata that all replicas should delete the records below `before`. */
   trim(before: number): void {
-    if (before > this.told.length) throw new Error(`${before} records are to be trimmed, of ${this.told.length}`)
+    if (before > this.committedRecords.length)
+      throw new Error(`cannot trim ${before} of ${this.committedRecords.length} records`)
     this.trace?.(`${this.time.nowMs().toFixed(1)} trim before ${before}`)
     this.trimmed = Math.max(this.trimmed, before)
   }
 
-  /** Lets time pass until something is so. */
-  until(what: string, isSo: () => boolean): void {
+  /** Advances time until the condition holds. */
+  until(what: string, condition: () => boolean): void {
     const end = this.time.nowMs() + 20_000
-    while (!isSo()) {
-      if (this.time.nowMs() > end) throw new Error(`never came true: ${what}`)
+    while (!condition()) {
+      if (this.time.nowMs() > end) throw new Error(`timed out waiting until ${what}`)
       this.pass(1)
     }
   }
@@ -246,20 +247,20 @@ export class PartitionStory {
     this.time.advance(ms)
   }
 
-  /** A producer makes a record. Returns whether it is acknowledged by now. */
+  /** Produces one record. Returns a function that reports whether it has been acknowledged. */
   put(producer = 1): () => boolean {
-    const { [producer - 1]: maker } = this.producers
-    maker.make(1)
-    const { made } = maker
-    return () => maker.settled >= made
+    const { [producer - 1]: source } = this.producers
+    source.make(1)
+    const { made } = source
+    return () => source.settled >= made
   }
 
-  /** Records that are acknowledged one after the other. */
+  /** Produces `count` records, and waits for each to be acknowledged. */
   fill(count: number): void {
     for (let number = 0; number < count; number++) this.until('a record is acknowledged', this.put())
   }
 
-  /** Breaks a file of a node that is down, so that its next start finds damage. */
+  /** Overwrites a file of a stopped node, so that its next start detects corruption. */
   damage({ disk }: StoryNode, file: string): void {
     disk.calmly(() => {
       const open = disk.open(`${DIRECTORY}/${file}`, 'write')
@@ -268,27 +269,28 @@ export class PartitionStory {
     })
   }
 
-  /** Takes the partition's files away from a node that is down. */
+  /** Deletes the partition's files on a stopped node. */
   loseFiles({ disk }: StoryNode): void {
     disk.calmly(() => disk.removeTree(DIRECTORY))
   }
 
-  /** Puts the disk of a node that is down back to its first day. Nobody is told that the records were acknowledged. */
-  putBack(node: StoryNode): void {
+  /** Resets a stopped node's disk to its initial state, leaving no trace that its records were acknowledged. */
+  resetDisk(node: StoryNode): void {
     this.loseFiles(node)
     node.disk.calmly(() => node.disk.remove(MARK_FILE))
     node.watermark = 0
-    this.told.length = 0
+    this.committedRecords.length = 0
   }
 
-  /** One copy at a time, while others have everything that is committed. */
+  /** Corrupts only one replica at a time, and only while others have all committed records. */
   #maybeDamage(node: StoryNode): void {
     const { copies } = this.chain.at(-1)!
     const { synced = 0, epochFenced = 0 } = this.#damaged?.partition?.log ?? {}
-    // A copy that has begun to be replaced helps again in a later lease only, whatever its files still have.
-    const isMending = this.#damaged !== undefined && (synced < this.told.length || epochFenced > this.chain.length + 1)
-    const mayBeAlone = (this.#wishedAlone.get(node) ?? 0) > this.chain.length
-    if (isMending || mayBeAlone || (copies.length === 1 && copies.includes(node.id))) return
+    // A replica that is being replaced counts again only in a later lease, whatever its files still contain.
+    const isRepairing =
+      this.#damaged !== undefined && (synced < this.committedRecords.length || epochFenced > this.chain.length + 1)
+    const mayBeAlone = (this.#proposedAlone.get(node) ?? 0) > this.chain.length
+    if (isRepairing || mayBeAlone || (copies.length === 1 && copies.includes(node.id))) return
     const files = node.disk.calmly(() => node.disk.list(DIRECTORY))
     const segment = files
       .filter((file) => file.endsWith('.log'))
@@ -304,7 +306,7 @@ export class PartitionStory {
     return this.nodes[id - 1]?.partition
   }
 
-  /** What a node knows of the others: mostly right, and late. */
+  /** A node's view of its peers, which is delayed and occasionally wrong. */
   #views(node: StoryNode): Map<number, NodeView> {
     return new Map(
       this.nodes.flatMap(({ id, generation, partition, isLeaving, isDraining, isRemoved }) => {
@@ -313,22 +315,22 @@ export class PartitionStory {
           partition !== undefined && !this.network.isLost(id, node.id) && !this.network.isLost(node.id, id)
         const isAlive = isHeard && !(this.#hasFaults && this.#random() < 0.002)
         const hears = this.nodes.filter((other) => other.partition !== undefined && !this.network.isLost(other.id, id))
-        const isSaid = !this.isSilentAboutOthers && partition !== undefined && !this.network.isLost(id, node.id)
-        const said = isSaid ? hears.map((other) => other.id) : undefined
-        return [[id, { generation, isAlive, isLeaving, isDraining, hears: said }]]
+        const isReported = !this.isSilentAboutOthers && partition !== undefined && !this.network.isLost(id, node.id)
+        const reported = isReported ? hears.map((other) => other.id) : undefined
+        return [[id, { generation, isAlive, isLeaving, isDraining, hears: reported }]]
       }),
     )
   }
 
-  /** Wishes for a lease, and the answers, may be lost. */
+  /** Lease proposals and their answers may be lost. */
   #propose(node: StoryNode, lease: Lease): void {
-    if (lease.copies.length === 1) this.#wishedAlone.set(this.nodes[lease.copies[0] - 1], lease.number)
-    if (this.wishes === 'late') this.#late.push({ node, lease })
-    if (this.wishes === 'heard') this.network.send(node.id, 0, () => this.#decide(node, lease))
+    if (lease.copies.length === 1) this.#proposedAlone.set(this.nodes[lease.copies[0] - 1], lease.number)
+    if (this.proposals === 'late') this.#late.push({ node, lease })
+    if (this.proposals === 'delivered') this.network.send(node.id, 0, () => this.#decide(node, lease))
   }
 
-  hearWishes(): void {
-    this.wishes = 'heard'
+  deliverProposals(): void {
+    this.proposals = 'delivered'
     for (const { node, lease } of this.#late.splice(0)) this.#decide(node, lease)
   }
 
@@ -340,7 +342,7 @@ export class PartitionStory {
     this.chain.push(lease)
   }
 
-  /** Some time passes: each node has a turn, and hears what the metadata says. */
+  /** Gives each node a turn, and sometimes a metadata update. */
   #turn(): void {
     for (const node of this.nodes) {
       const { partition } = node
@@ -352,7 +354,7 @@ export class PartitionStory {
       }
       partition.turn(this.time.nowMs())
       this.#check(node)
-      this.#upkeeps.get(partition)!.turn()
+      this.#maintenances.get(partition)!.turn()
     }
     for (const producer of this.producers) this.#produce(producer)
     this.time.after(TURN_MS, () => this.#turn())
@@ -368,9 +370,11 @@ export class PartitionStory {
       for (let offset = Math.max(node.checked, log.first); offset < committed; ) {
         const batches = log.read(offset, committed)!
         for (const [value, at] of namesOf(batches.bytes)) {
-          if (at >= this.told.length) this.told.push(value)
-          else if (this.told[at] !== value) {
-            throw new Error(`node ${node.id} has ${value} at offset ${at}, where ${this.told[at]} was committed`)
+          if (at >= this.committedRecords.length) this.committedRecords.push(value)
+          else if (this.committedRecords[at] !== value) {
+            throw new Error(
+              `node ${node.id} has ${value} at offset ${at}, where ${this.committedRecords[at]} was committed`,
+            )
           }
         }
         offset = batches.next
@@ -383,7 +387,7 @@ export class PartitionStory {
     const nowMs = this.time.nowMs()
     if (this.#isLoaded && producer.open.length < 10 && this.#random() < 0.3) producer.make(1 + below(this.#random, 4))
     if (producer.sent > 0 && nowMs - producer.sentMs > 300) producer.sent = 0
-    if (nowMs < producer.restsUntilMs) return
+    if (nowMs < producer.pausedUntilMs) return
     const holder = this.chain.at(-1)!.holder
     const unsent = producer.open.slice(producer.sent)
     while (unsent.length > 0) {
@@ -400,7 +404,7 @@ export class PartitionStory {
       this.trace?.(`${this.time.nowMs().toFixed(1)} ${holder} settles ${producer.id} ${JSON.stringify(settled)}`)
       const outcomes = typeof settled === 'string' ? [settled] : settled
       const sequence = open[outcomes.findLastIndex((outcome) => typeof outcome === 'number')]?.sequenceEnd
-      // Nobody else may have heard of it when this node dies.
+      // Check now, because this node may die before any other learns of the commit.
       if (sequence !== undefined) this.#check(this.nodes[holder - 1])
       const refused = outcomes.find((outcome) => typeof outcome === 'string')
       this.network.send(holder, 0, () => this.#settled(producer, sequence, refused))
@@ -411,26 +415,26 @@ export class PartitionStory {
     const { id } = producer
     if (refused !== undefined && producer.sent > 0) {
       producer.sent = 0
-      producer.restsUntilMs = this.time.nowMs() + 40
+      producer.pausedUntilMs = this.time.nowMs() + 40
     }
     while (sequence !== undefined && producer.open.length > 0 && producer.open[0].sequenceEnd <= sequence) {
       const { sequenceEnd } = producer.open.shift()!
       producer.sent = Math.max(producer.sent - 1, 0)
       for (; producer.settled < sequenceEnd; producer.settled++) {
         const value = `${id - NAMED_PRODUCER_ID_MIN}:${producer.settled}`
-        if (!this.told.includes(value))
-          throw new Error(`${value} was acknowledged, and no node has called it committed`)
+        if (!this.committedRecords.includes(value))
+          throw new Error(`${value} was acknowledged, but no node has reported it as committed`)
       }
     }
   }
 
-  /** Something happens to nodes, disks or the network. */
+  /** Applies one random event to the nodes, disks or network. */
   disturb(): void {
     const node = this.nodes[below(this.#random, this.nodes.length)]
     const chance = this.#random()
     if (chance < 0.35) {
       this.stop(node, this.#random() < 0.5)
-      // A lease that it has asked for may make it the only copy.
+      // Wait for proposals in flight, which may make this node the only replica.
       this.pass(this.network.delayMsMax)
       if (this.#random() < 0.2) this.#maybeDamage(node)
     } else if (chance < 0.75) for (const each of this.nodes) this.start(each)
@@ -446,20 +450,20 @@ export class PartitionStory {
     this.network.oneWay.clear()
   }
 
-  /** All faults end. Then all records are committed, new ones too, and all copies have them. */
+  /** Ends all faults, and checks that all records, including new ones, are committed and reach every replica. */
   heal(): void {
     this.#hasFaults = false
     this.#joinNetwork()
     this.network.lossRate = 0
     this.network.lateRate = 0
     this.isLost = () => false
-    this.wishes = 'heard'
+    this.proposals = 'delivered'
     this.network.repeatRate = 0
     for (const node of this.nodes) {
       node.disk.rates.clear()
       node.disk.coming.clear()
       node.disk.bytesFree = Number.POSITIVE_INFINITY
-      Object.assign(node, WELL, { isRemoved: node.isRemoved })
+      Object.assign(node, HEALTHY, { isRemoved: node.isRemoved })
       if (!node.isRemoved) this.start(node)
     }
     this.#isLoaded = false
@@ -472,7 +476,7 @@ export class PartitionStory {
     for (const [index, producer] of this.producers.entries()) {
       if (producer.settled < made[index]) {
         const failures = this.nodes
-          .map(({ partition }) => String(partition === undefined ? 'down' : (partition.failure ?? 'well')))
+          .map(({ partition }) => String(partition === undefined ? 'down' : (partition.failure ?? 'healthy')))
           .join('; ')
         throw new Error(`producer ${index + 1} waits at ${producer.settled} of ${made[index]}: ${failures}`)
       }
@@ -484,26 +488,27 @@ export class PartitionStory {
       const { committed, failure, log } = partition
       if (committed < first) {
         const begin = `lease ${this.chain.length} begins at ${first}`
-        throw new Error(`node ${copy} has come to ${committed}, and ${begin}`, { cause: failure })
+        throw new Error(`node ${copy} has committed only up to ${committed}, but ${begin}`, { cause: failure })
       }
       if (log.first < this.trimmed) throw new Error(`node ${copy} begins at ${log.first}, below ${this.trimmed}`)
-      requireWhole(partition, this.told, this.#settings.cleanup === 'compact')
+      requireComplete(partition, this.committedRecords, this.#settings.cleanup === 'compact')
       this.#requireProducers(partition)
     }
   }
 
-  /** The copy knows how far each producer has come, wherever it has begun. */
+  /** Checks that the replica knows each producer's last sequence, wherever its log starts. */
   #requireProducers({ node, log }: Replica): void {
     for (const { id, made } of this.producers) {
       const known = log.producers.lastSequence(id) + 1
-      if (known !== made) throw new Error(`node ${node} knows of ${known} records of a producer that has made ${made}`)
+      if (known !== made)
+        throw new Error(`node ${node} knows of ${known} records of a producer that has produced ${made}`)
     }
   }
 
-  /** Each producer's records are there once, in the order in which they were made. */
+  /** Checks that each producer's records appear once and in order. */
   #requireOnce(): void {
     const next = new Map<string, number>()
-    for (const [offset, value] of this.told.entries()) {
+    for (const [offset, value] of this.committedRecords.entries()) {
       const [producer, sequence] = value.split(':')
       const expected = next.get(producer) ?? 0
       if (Number(sequence) !== expected)
@@ -522,7 +527,7 @@ function summary(message: object): string {
   return JSON.stringify(message, (_key, value) => (value instanceof Uint8Array ? value.length : value))
 }
 
-/** The disk, whose syncs take their time. */
+/** Wraps the node's disk so that syncs take time. */
 function withLateSyncs(node: StoryNode, time: VirtualClock, random: Random): FileSystem {
   const { disk } = node
   const late = (file: OpenFile): OpenFile => ({
@@ -553,7 +558,7 @@ function withLateSyncs(node: StoryNode, time: VirtualClock, random: Random): Fil
   }
 }
 
-/** Gives one batch to a partition, and does not listen to its answer. */
+/** Submits one batch to a replica, and ignores the answer. */
 export function submitOne(
   partition: Replica,
   batch: Uint8Array,

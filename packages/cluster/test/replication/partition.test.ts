@@ -10,13 +10,15 @@ import {
 import { randomOf } from '../../../core/test/support/random.js'
 import { PartitionStory } from './partition-story.js'
 
-describe('the copies of a partition, on nodes that die, disks that fail and a network that loses messages', () => {
-  it('keep what was acknowledged, once and in its place, and take more afterwards', { timeout: 0 }, async () => {
+describe('the replicas of a partition, with node crashes, disk faults and message loss', () => {
+  it('keep every acknowledged record exactly once at its offset, and accept more afterwards', {
+    timeout: 0,
+  }, async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 21, only: 'partition' }, storyOnce)
     expect(failed).toEqual([])
   })
 
-  it('do the same with a write-ahead log on each node', { timeout: 0 }, async () => {
+  it('keep every acknowledged record when each node has a write-ahead log', { timeout: 0 }, async () => {
     const usual = { from: 1, seeds: 14, only: 'partition' }
     const { failed, counts } = await runSeeds(usual, (seed, counts, trace) => storyOnce(seed, counts, trace, true))
     expect(failed).toEqual([])
@@ -59,14 +61,14 @@ function storyOnce(seed: number, counts: TortureCounts, trace?: Trace, hasWal = 
     story.network.lateRate = random() < 0.7 ? 0 : random() * 0.1
     for (let action = 0; action < 30; action++) {
       story.disturb()
-      if (seed % 2 === 1 && random() < 0.1) story.trim(Math.floor(story.told.length * random() ** 0.3))
+      if (seed % 2 === 1 && random() < 0.1) story.trim(Math.floor(story.committedRecords.length * random() ** 0.3))
       story.time.advance(random() * 800)
     }
     story.heal()
   } finally {
     counts.actions += 30
     counts.recoveries += story.recoveries
-    counts.faults.set('copy damaged', (counts.faults.get('copy damaged') ?? 0) + story.damages)
+    counts.faults.set('replica corrupted', (counts.faults.get('replica corrupted') ?? 0) + story.damages)
     if (hasWal) counts.faults.set(SHARED_SYNCS, (counts.faults.get(SHARED_SYNCS) ?? 0) + story.sharedSyncs)
     for (const { disk } of story.nodes) countFaults(disk, counts)
   }

@@ -9,8 +9,8 @@ import { temporaryDirectory } from '../support/temporary.js'
 const SMALL_BYTES = 64 * 1024
 const BATCHES = 500
 
-/** A copy whose open segment has so many batches of two records. */
-function openCopy(): { log: ReplicaLog; files: CountingFileSystem } {
+/** A replica log whose open segment has `BATCHES` batches of two records. */
+function openLog(): { log: ReplicaLog; files: CountingFileSystem } {
   const files = new CountingFileSystem()
   const directory = temporaryDirectory()
   const log = new ReplicaLog({ fs: files, directory, partition: 0, segmentBytes: 2 ** 28, now: () => 1 })
@@ -29,8 +29,8 @@ function append(log: ReplicaLog, batches: number, valueBytes: number): void {
   }
 }
 
-/** Reads on from there to the end; returns where the pieces began. */
-function readOn(log: ReplicaLog, from: number, bytesMax: number): number[] {
+/** Reads from `from` to the end. Returns the first offset of each read. */
+function readToEnd(log: ReplicaLog, from: number, bytesMax: number): number[] {
   const firsts: number[] = []
   for (let offset = from; offset < log.next; ) {
     const { first, next } = log.read(offset, log.next, bytesMax)!
@@ -40,17 +40,17 @@ function readOn(log: ReplicaLog, from: number, bytesMax: number): number[] {
   return firsts
 }
 
-describe('a copy', () => {
-  it('goes on where it stopped, also for who takes less than a piece at a time', () => {
-    const { log, files } = openCopy()
+describe('a replica log', () => {
+  it('continues a read where the last one stopped, even if reads are smaller than a piece', () => {
+    const { log, files } = openLog()
     const bytesBefore = files.bytesRead
-    const firsts = readOn(log, 0, SMALL_BYTES)
+    const firsts = readToEnd(log, 0, SMALL_BYTES)
     expect(firsts).toEqual(Array.from({ length: BATCHES / 2 }, (_none, piece) => piece * 4))
     expect(files.bytesRead - bytesBefore).toBeLessThanOrEqual((firsts.length + 1) * PIECE_BYTES)
   })
 
-  it('finds any offset of the segment that takes writes near it', () => {
-    const { log, files } = openCopy()
+  it('finds any offset in the open segment with a short scan', () => {
+    const { log, files } = openLog()
     for (let offset = 1; offset < log.next; offset += 99) {
       const bytesBefore = files.bytesRead
       expect(log.read(offset, log.next, SMALL_BYTES)!.first).toBe(offset - (offset % 2))
@@ -58,17 +58,17 @@ describe('a copy', () => {
     }
   })
 
-  it('knows no place any more of what it has cut', () => {
-    const { log } = openCopy()
-    readOn(log, 0, SMALL_BYTES)
+  it('forgets the positions of truncated records', () => {
+    const { log } = openLog()
+    readToEnd(log, 0, SMALL_BYTES)
     log.cut(400)
     append(log, BATCHES, 50_000)
-    expect(readOn(log, 0, SMALL_BYTES).slice(100, 103)).toEqual([400, 402, 404])
+    expect(readToEnd(log, 0, SMALL_BYTES).slice(100, 103)).toEqual([400, 402, 404])
     for (let offset = 0; offset < log.next; offset += 50) expect(log.read(offset)!.first).toBe(offset)
   })
 })
 
-it('a copy is closed without an error where its disk fails, because other copies share its thread', () => {
+it('a replica log closes without an error if its disk fails, because other replicas share its thread', () => {
   const disk = new SimulatedDisk()
   const log = new ReplicaLog({ fs: disk, directory: '/trips', partition: 0, segmentBytes: SMALL_BYTES, now: () => 1 })
   log.open()
@@ -78,19 +78,19 @@ it('a copy is closed without an error where its disk fails, because other copies
   expect(disk.counts.get('metadata error')).toBe(1)
 })
 
-it('a copy whose directory is gone knows that it had records, also after a loss of power', async () => {
+it('a replica log whose directory is missing detects that it had records, even after a power failure', async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const disk = new SimulatedDisk()
-    const place = { directory: '/node/trips', markFile: '/node/.synced/trips.0' }
-    const copy = () => new ReplicaLog({ fs: disk, ...place, partition: 0, segmentBytes: SMALL_BYTES, now: () => 1 })
-    const log = copy()
+    const paths = { directory: '/node/trips', markFile: '/node/.synced/trips.0' }
+    const newLog = () => new ReplicaLog({ fs: disk, ...paths, partition: 0, segmentBytes: SMALL_BYTES, now: () => 1 })
+    const log = newLog()
     log.open()
     append(log, 1, 10)
     await new Promise((resolve) => log.sync(resolve))
     disk.restart()
-    disk.removeTree(place.directory)
+    disk.removeTree(paths.directory)
     disk.syncDirectory('/node')
     disk.losePower(randomOf(seed))
-    expect(() => copy().open(), `seed ${seed}`).toThrow('SEGMENT_CORRUPT')
+    expect(() => newLog().open(), `seed ${seed}`).toThrow('SEGMENT_CORRUPT')
   }
 })

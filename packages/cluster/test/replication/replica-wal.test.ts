@@ -12,13 +12,13 @@ const CHECKPOINT_MS = 25_000
 
 const isSegment = (file: string): boolean => file.endsWith('.log')
 
-/** What the replica has after a loss of power. */
+/** The replica's records after a power failure. */
 function survived(thread: StorageThread): string {
   thread.losePower()
   return textOf(thread.restart().open())
 }
 
-/** Puts the segment back to its first `bytes`, as a careless restore does. */
+/** Truncates the segment to `bytes`, as a careless restore would. */
 function shorten({ disk }: StorageThread, bytes: number): void {
   const file = disk.open(SEGMENT, 'write')
   file.truncate(bytes)
@@ -34,7 +34,7 @@ describe('busy replicas of one thread', () => {
     return { thread, logs }
   }
 
-  it('share one sync, write no marks, and keep their records across a loss of power', () => {
+  it('share one sync, write no marks, and keep their records across a power failure', () => {
     const { thread, logs } = busy(20)
     thread.store(logs, 'y')
     expect(thread.calls.synced).toEqual([expect.stringContaining(WAL)])
@@ -55,7 +55,7 @@ describe('busy replicas of one thread', () => {
     for (const topic of logs.keys()) expect(loadTicket(thread.disk, folderOf(`t${topic}`))).toBeUndefined()
   })
 
-  it('keep their segments open while they are in the WAL, and take at most half of the open files for that', () => {
+  it('keep their segments open while they are in the WAL, using at most half of the open file limit', () => {
     const { thread, logs } = busy(20, 10)
     thread.store(logs, 'y')
     const inWal = [...logs.keys()].filter((topic) => logs[topic].sharedSyncs > 0).map((topic) => folderOf(`t${topic}`))
@@ -74,7 +74,7 @@ it('one busy replica never enters the WAL', () => {
 })
 
 describe('a replica in the WAL', () => {
-  it('is not answered by a sync that began before its last write', () => {
+  it('does not count a sync that began before its last write', () => {
     const thread = new StorageThread()
     const log = thread.openInWal()
     thread.isHanging = isSegment
@@ -89,14 +89,14 @@ describe('a replica in the WAL', () => {
     expect(synced).toBe(4)
   })
 
-  it('does not get back what it has truncated', () => {
+  it('does not recover records that it has truncated', () => {
     const thread = new StorageThread()
     const log = thread.openInWal()
     log.cut(2)
     expect(survived(thread)).toBe('ab')
   })
 
-  it('does not get back what it had before a new beginning', () => {
+  it('does not recover records from before its log was reset', () => {
     const thread = new StorageThread()
     const log = thread.openInWal()
     log.beginAt({ offset: 0, producers: [], offsetPurged: 0 })
@@ -104,7 +104,7 @@ describe('a replica in the WAL', () => {
     expect(survived(thread)).toBe('x')
   })
 
-  it('is damaged if the WAL is lost, and starts empty when it is replaced', () => {
+  it('is corrupt if the WAL is lost, and starts empty when it is replaced', () => {
     const first = new StorageThread()
     first.openInWal()
     first.losePower()
@@ -119,7 +119,7 @@ describe('a replica in the WAL', () => {
     expect(survived(thread)).toBe('x')
   })
 
-  it('syncs by itself when a sync of the WAL fails', () => {
+  it('syncs its own segment when a sync of the WAL fails', () => {
     const thread = new StorageThread()
     const log = thread.openInWal()
     thread.disk.coming.set('sync error', 0)
@@ -128,7 +128,7 @@ describe('a replica in the WAL', () => {
     expect(survived(thread)).toBe('abcd')
   })
 
-  it('hears that the sync of a checkpoint has failed, and is repaired from the WAL', () => {
+  it("is notified when a checkpoint's sync fails, and is repaired from the WAL", () => {
     const thread = new StorageThread()
     const log = thread.openInWal()
     const failures: unknown[] = []
@@ -143,7 +143,7 @@ describe('a replica in the WAL', () => {
     expect(survived(thread)).toBe('abc')
   })
 
-  it('does not keep the WAL files once it has failed and was deleted', () => {
+  it('does not retain WAL files once it has failed and been deleted', () => {
     const thread = new StorageThread()
     const log = thread.openInWal()
     log.fail()
@@ -164,21 +164,24 @@ describe('a replica in the WAL', () => {
     expect(survived(second)).toBe('abcd')
   })
 
-  it.each(['a checkpoint', 'it has closed', 'a replay'])('notices that its last records are gone after %s', (when) => {
-    let thread = new StorageThread()
-    const log = thread.openInWal()
-    const { position } = log.pointBelow(2)!
-    if (when === 'a checkpoint') thread.pass(CHECKPOINT_MS)
-    else if (when === 'it has closed') log.close()
-    else {
-      thread = thread.restart()
-      thread.open()
-    }
-    shorten(thread, position)
-    expect(() => thread.restart().open()).toThrow('SEGMENT_CORRUPT')
-  })
+  it.each(['a checkpoint', 'it has closed', 'a replay'])(
+    'detects that its last records are missing after %s',
+    (when) => {
+      let thread = new StorageThread()
+      const log = thread.openInWal()
+      const { position } = log.pointBelow(2)!
+      if (when === 'a checkpoint') thread.pass(CHECKPOINT_MS)
+      else if (when === 'it has closed') log.close()
+      else {
+        thread = thread.restart()
+        thread.open()
+      }
+      shorten(thread, position)
+      expect(() => thread.restart().open()).toThrow('SEGMENT_CORRUPT')
+    },
+  )
 
-  it('syncs a segment that it ends, and has it sealed only after that', () => {
+  it('syncs a rolled segment before the segment is sealed', () => {
     const thread = new StorageThread()
     const log = thread.openInWal()
     const replica = { log, nowMs: 0, committed: log.synced, isHolding: false }
@@ -197,7 +200,7 @@ describe('a replica in the WAL', () => {
     expect(tasks).toBe(1)
   })
 
-  it('is trimmed on a stopped node with the records that only the WAL has', () => {
+  it('can be trimmed on a stopped node, including records that are only in the WAL', () => {
     const thread = new StorageThread()
     const { disk } = thread
     new TopicStore(disk, NODE_FOLDER).open('trips', {}, { durability: 'disk' }, 1)
@@ -211,7 +214,7 @@ describe('a replica in the WAL', () => {
 })
 
 describe('new replicas', () => {
-  it('take turns with their first syncs, so that the thread attends to other things meanwhile', () => {
+  it('stagger their first syncs, so that the thread can do other work in between', () => {
     const thread = new StorageThread({ hasRealThresholds: true })
     const logs = Array.from({ length: 20 }, (_, topic) => thread.open(`t${topic}`))
     thread.directorySyncMs = 10
@@ -229,7 +232,7 @@ describe('new replicas', () => {
     expect(logs.map(({ synced }) => synced)).toEqual(logs.map(() => 1))
   })
 
-  it('know after a loss of power that they had records, though their directory is gone', () => {
+  it('detect a missing directory after a power failure', () => {
     const thread = new StorageThread({ hasRealThresholds: true })
     thread.store([thread.open()], 'a')
     thread.losePower()

@@ -6,57 +6,57 @@ import type { Feed } from '#cluster/replication/messages.js'
 import { measured } from '../../../core/test/support/measured.js'
 import { DIRECTORY, MARK_FILE, PartitionStory, type StoryNode, submitOne } from './partition-story.js'
 
-/** Copies of one partition, of which node 1 has the first lease. Nothing happens to them but what a test does. */
-const copiesOn = (nodes: number, copies = nodes): PartitionStory =>
+/** Replicas of one partition without random faults. Node 1 holds the first lease. */
+const replicasOn = (nodes: number, copies = nodes): PartitionStory =>
   new PartitionStory(1, { nodes, copies, copiesWanted: Math.min(nodes, 3), isQuiet: true })
 
-/** What is in use, without what is garbage. */
+/** The heap size after a garbage collection. */
 function heapBytes(): number {
   setFlagsFromString('--expose-gc')
   runInNewContext('gc')()
   return process.memoryUsage().heapUsed
 }
 
-/** Records in a lease, before the next copy in turn gets one. */
+/** The number of records after which the lease rotates to the next replica. */
 const LEASE_RECORDS = 20
 
-describe('The holder of a lease', () => {
-  it('acknowledges nothing that its own disk has not, and gives the lease up if the disk hangs', () => {
-    const story = copiesOn(3)
+describe('A partition leader', () => {
+  it('acknowledges only records on its own disk, and gives up the lease if the disk hangs', () => {
+    const story = replicasOn(3)
     story.nodes[0].isStuck = true
     const isAcknowledged = story.put()
     story.pass(800)
     expect(isAcknowledged()).toBe(false)
-    story.until('another node goes on', isAcknowledged)
+    story.until('another node takes over', isAcknowledged)
     expect(story.chain.at(-1)!.holder).not.toBe(1)
     story.heal()
   })
 
-  it('has lost the lease when it has restarted, because others may have what it lost', () => {
-    const story = copiesOn(3)
+  it('loses its lease when it restarts, because followers may have records that it lost', () => {
+    const story = replicasOn(3)
     story.nodes[0].isStuck = true
     story.put(1)
     story.until('the others have the record', () => story.nodes[2].partition!.log.synced === 1)
     story.stop(story.nodes[0], true)
     story.nodes[0].isStuck = false
-    story.producers[0].restsUntilMs = Number.POSITIVE_INFINITY
+    story.producers[0].pausedUntilMs = Number.POSITIVE_INFINITY
     story.start(story.nodes[0])
     story.until('another record is acknowledged', story.put(2))
-    story.producers[0].restsUntilMs = 0
+    story.producers[0].pausedUntilMs = 0
     story.heal()
   })
 
-  it('gives it up when its disk fails', () => {
-    const story = copiesOn(3)
+  it('gives up the lease when its disk fails', () => {
+    const story = replicasOn(3)
     story.fill(3)
     story.nodes[0].disk.rates.set('sync error', 1)
-    story.until('another node goes on', story.put())
+    story.until('another node takes over', story.put())
     expect(story.chain.at(-1)!.holder).not.toBe(1)
     story.heal()
   })
 
-  it('counts no report that answers somebody else', () => {
-    const story = copiesOn(3)
+  it("ignores a follower's report from another session", () => {
+    const story = replicasOn(3)
     story.fill(3)
     story.isLost = (from) => from === 1
     const isAcknowledged = story.put()
@@ -68,47 +68,47 @@ describe('The holder of a lease', () => {
     story.heal()
   })
 
-  it('knows which copies have not caught up', () => {
-    const story = copiesOn(3)
-    const [holder, , late] = story.nodes
+  it('knows which replicas have not caught up', () => {
+    const story = replicasOn(3)
+    const [leader, , late] = story.nodes
     story.fill(3)
-    story.until('all have everything', () => holder.partition!.behind.length === 0)
+    story.until('all replicas have caught up', () => leader.partition!.behind.length === 0)
     story.stop(late, false)
     story.fill(3)
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message
     story.start(late)
     story.pass(1000)
-    expect(holder.partition!.behind).toEqual([3])
+    expect(leader.partition!.behind).toEqual([3])
     story.isLost = () => false
-    story.until('node 3 has caught up', () => holder.partition!.behind.length === 0)
+    story.until('node 3 has caught up', () => leader.partition!.behind.length === 0)
     expect(late.partition!.log.synced).toBe(6)
   })
 
-  it('remembers a batch once, however often it is sent again', () => {
-    const story = copiesOn(3)
-    const [holder, ...others] = story.nodes
+  it('tracks a batch once, however often it is resent', () => {
+    const story = replicasOn(3)
+    const [leader, ...others] = story.nodes
     story.fill(1)
     for (const node of others) story.stop(node, false)
     story.put()
     const [{ open }] = story.producers
     const repeat = (times: number): number => {
-      for (let time = 0; time < times; time++) submitOne(holder.partition!, open[0].batch)
+      for (let time = 0; time < times; time++) submitOne(leader.partition!, open[0].batch)
       return heapBytes()
     }
     const before = repeat(1000)
-    const { next } = holder.partition!.log
+    const { next } = leader.partition!.log
     measured('heap bytes after 50,000 repeats of a batch', repeat(50_000) - before, 1_000_000)
-    expect(holder.partition!.log.next).toBe(next)
+    expect(leader.partition!.log.next).toBe(next)
   })
 
-  it('takes records that are meant for its lease, and no others', () => {
-    const story = copiesOn(1)
+  it('accepts only records that are addressed to its lease', () => {
+    const story = replicasOn(1)
     story.fill(LEASE_RECORDS)
     story.until('there is another lease', () => story.chain.length === 2)
     story.pass(100)
     const { partition } = story.nodes[0]
     const { open } = story.producers[0]
-    story.producers[0].restsUntilMs = Number.POSITIVE_INFINITY
+    story.producers[0].pausedUntilMs = Number.POSITIVE_INFINITY
     story.put()
     submitOne(partition!, open[0].batch, { lease: 1 })
     story.pass(100)
@@ -118,9 +118,9 @@ describe('The holder of a lease', () => {
   })
 })
 
-describe('A holder that one of the copies cannot hear', () => {
-  it.each(['1>2', '2>1'])('goes on with the others, and keeps its lease: %s', (way) => {
-    const story = copiesOn(3)
+describe('A leader with a broken link to one follower', () => {
+  it.each(['1>2', '2>1'])('continues with the other follower, and keeps its lease: %s', (way) => {
+    const story = replicasOn(3)
     story.fill(3)
     story.network.oneWay.add(way)
     story.pass(5000)
@@ -130,49 +130,49 @@ describe('A holder that one of the copies cannot hear', () => {
   })
 })
 
-describe('A holder that hears no other copy', () => {
-  it('loses its lease, though the others hear it', () => {
-    const story = copiesOn(3)
+describe('A leader that hears from no follower', () => {
+  it('loses its lease, even though the followers hear it', () => {
+    const story = replicasOn(3)
     story.fill(3)
     story.network.oneWay.add('2>1').add('3>1')
-    story.until('another node goes on', story.put())
+    story.until('another node takes over', story.put())
     expect(story.chain.at(-1)!.holder).not.toBe(1)
     story.heal()
   })
 })
 
-describe('A lease that is full', () => {
-  it('takes nothing more, though there is no other one yet', () => {
-    const story = copiesOn(3)
-    story.wishes = 'late'
+describe('A full lease', () => {
+  it('accepts no more records, even before the next lease exists', () => {
+    const story = replicasOn(3)
+    story.proposals = 'late'
     story.fill(LEASE_RECORDS)
     story.pass(200)
     story.put()
     story.pass(200)
     const { open } = story.producers[0]
     for (const { partition } of story.nodes) {
-      // Nor does the node that is to have the next one.
+      // The next leader does not accept them yet either.
       submitOne(partition!, open[0].batch)
       expect(partition!.log.next).toBe(LEASE_RECORDS)
     }
-    story.hearWishes()
+    story.deliverProposals()
     story.heal()
   })
 
-  it('goes to the next copy in turn, also where the first wish for it was lost', () => {
-    const story = copiesOn(3)
-    story.wishes = 'lost'
+  it('rotates to the next replica, even if the first proposal was lost', () => {
+    const story = replicasOn(3)
+    story.proposals = 'lost'
     story.fill(LEASE_RECORDS)
     story.pass(400)
-    story.wishes = 'heard'
+    story.proposals = 'delivered'
     story.until('there is another lease', () => story.chain.length === 2)
     expect(story.chain[1]).toMatchObject({ holder: 2, first: LEASE_RECORDS })
     expect(story.recoveries).toBe(0)
     story.heal()
   })
 
-  it('had twice as many records as a thousand leases before, so that the metadata stays small', () => {
-    const story = copiesOn(3)
+  it('holds twice as many records after a thousand leases, so that the metadata stays small', () => {
+    const story = replicasOn(3)
     while (story.chain.length < 1000) story.chain.push({ ...story.chain[0], number: story.chain.length + 1 })
     story.pass(300)
     story.fill(2 * LEASE_RECORDS - 1)
@@ -183,8 +183,8 @@ describe('A lease that is full', () => {
     story.heal()
   })
 
-  it('goes to a copy that has everything', () => {
-    const story = copiesOn(3)
+  it('rotates to a replica that has caught up', () => {
+    const story = replicasOn(3)
     story.isLost = (_from, to, message) => to === 2 && 'batches' in message
     story.fill(LEASE_RECORDS)
     story.until('there is another lease', () => story.chain.length === 2)
@@ -192,27 +192,27 @@ describe('A lease that is full', () => {
     story.heal()
   })
 
-  it('is given up by a node whose disk fails when it gets it', () => {
-    const story = copiesOn(3)
+  it('is given up by a successor whose disk fails as it takes over', () => {
+    const story = replicasOn(3)
     const [, next] = story.nodes
-    story.wishes = 'late'
+    story.proposals = 'late'
     story.fill(LEASE_RECORDS)
     story.pass(200)
     for (const fault of ['read error', 'write error'] as const) next.disk.rates.set(fault, 1)
     story.network.cut.add('1-3')
-    story.until('node 3 recovers, and the disk of node 2 fails', () => next.partition!.failure !== undefined)
+    story.until('node 3 starts a failover, and the disk of node 2 fails', () => next.partition!.failure !== undefined)
     story.network.cut.clear()
-    story.hearWishes()
+    story.deliverProposals()
     expect(story.chain[1].holder).toBe(2)
-    story.until('another node goes on', story.put())
+    story.until('another node takes over', story.put())
     story.heal()
   })
 
-  it('goes to no node that is about to stop', () => {
-    const story = copiesOn(3)
+  it('does not rotate to a node that is stopping', () => {
+    const story = replicasOn(3)
     story.nodes[1].isLeaving = true
     story.fill(LEASE_RECORDS - 1)
-    // So that the lease ends only when both followers have everything.
+    // Delay the end of the lease until both followers have caught up.
     story.nodes[0].isStuck = true
     story.put()
     story.until('there is another lease', () => story.chain.length === 2)
@@ -220,23 +220,23 @@ describe('A lease that is full', () => {
     story.heal()
   })
 
-  it('is given up where it cannot end, so that one copy of two goes on alone', () => {
-    const story = copiesOn(2)
+  it('is given up if it cannot end normally, so that one of two replicas continues alone', () => {
+    const story = replicasOn(2)
     story.stop(story.nodes[1], false)
     const acknowledged = Array.from({ length: LEASE_RECORDS }, () => story.put())
-    story.until('node 1 goes on alone', () => acknowledged.every((isAcknowledged) => isAcknowledged()))
+    story.until('node 1 continues alone', () => acknowledged.every((isAcknowledged) => isAcknowledged()))
     expect(story.chain.at(-1)!.copies).toEqual([1])
     story.heal()
   })
 })
 
-describe('A copy that a recovery has fenced', () => {
-  /** Node 2 takes node 1 for dead, and recovers with node 3; the metadata hears of that later. Then node 2 dies. */
-  function halfRecovered(): PartitionStory {
-    const story = copiesOn(3)
+describe('A replica fenced by a failover', () => {
+  /** Node 2 considers node 1 dead and starts a failover with node 3, but its proposal is delayed. Then node 2 dies. */
+  function halfFailedOver(): PartitionStory {
+    const story = replicasOn(3)
     story.isSilentAboutOthers = true
     story.fill(3)
-    story.wishes = 'late'
+    story.proposals = 'late'
     story.network.cut.add('1-2')
     story.until('node 3 is fenced', () => story.nodes[2].partition!.log.epochFenced === 2)
     story.pass(100)
@@ -244,51 +244,51 @@ describe('A copy that a recovery has fenced', () => {
     return story
   }
 
-  it('helps the old holder no more, also after a restart', () => {
-    const story = halfRecovered()
+  it('no longer acknowledges records for the old leader, even after a restart', () => {
+    const story = halfFailedOver()
     story.stop(story.nodes[2], true)
     story.start(story.nodes[2])
     const isAcknowledged = story.put()
     story.pass(500)
     expect(isAcknowledged()).toBe(false)
-    story.hearWishes()
+    story.deliverProposals()
     story.heal()
   })
 
-  it('is the recovering one itself, too', () => {
-    const story = halfRecovered()
+  it('stays fenced after a restart if it started the failover itself', () => {
+    const story = halfFailedOver()
     story.stop(story.nodes[2], false)
     story.network.cut.clear()
     story.start(story.nodes[1])
     const isAcknowledged = story.put()
     story.pass(100)
     expect(isAcknowledged()).toBe(false)
-    story.hearWishes()
+    story.deliverProposals()
     story.heal()
   })
 
-  it('has the old holder give the lease up, so that somebody can write', () => {
-    const story = halfRecovered()
-    story.wishes = 'heard'
+  it('makes the old leader give up the lease, so that writes can resume', () => {
+    const story = halfFailedOver()
+    story.proposals = 'delivered'
     story.until('a record is acknowledged while node 2 is dead', story.put())
     story.heal()
   })
 })
 
-describe('The copies of a lease', () => {
-  it('are waited for where there is one alone', () => {
+describe('The replica set of a lease', () => {
+  it('waits for its only replica to come back', () => {
     const story = new PartitionStory(1, { nodes: 3, copies: 1, copiesWanted: 1, isQuiet: true })
     story.fill(3)
     story.stop(story.nodes[0], false)
     story.pass(3000)
     expect(story.chain).toHaveLength(1)
     story.start(story.nodes[0])
-    story.until('it goes on', story.put())
+    story.until('writes resume', story.put())
     story.heal()
   })
 
-  it('change when a majority of the next ones has everything', () => {
-    const story = copiesOn(3)
+  it('changes only once a majority of the new set has caught up', () => {
+    const story = replicasOn(3)
     story.isLost = (_from, to, message) => to === 2 && 'batches' in message
     story.fill(1)
     story.nodes[2].isRemoved = true
@@ -301,8 +301,8 @@ describe('The copies of a lease', () => {
     story.heal()
   })
 
-  it('include a node that is drained until another one has everything', () => {
-    const story = copiesOn(4, 3)
+  it('keeps a draining node until its replacement has caught up', () => {
+    const story = replicasOn(4, 3)
     story.fill(3)
     story.isLost = (_from, to, message) => to === 4 && 'batches' in message
     story.nodes[1].isDraining = true
@@ -310,26 +310,26 @@ describe('The copies of a lease', () => {
     expect(story.chain.length).toBeGreaterThan(1)
     for (const { copies } of story.chain) expect([...copies].sort()).toEqual([1, 2, 3])
     story.isLost = () => false
-    story.until('node 4 has its place', () => !story.chain.at(-1)!.copies.includes(2))
+    story.until('node 4 has replaced node 2', () => !story.chain.at(-1)!.copies.includes(2))
     expect([...story.chain.at(-1)!.copies].sort()).toEqual([1, 3, 4])
     story.heal()
   })
 
-  it('are joined by a node that has everything', () => {
-    const story = copiesOn(3, 2)
+  it('gains a node only once that node has caught up', () => {
+    const story = replicasOn(3, 2)
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message
     story.fill(LEASE_RECORDS)
     story.until('there is another lease', () => story.chain.length > 1)
     expect(story.chain[1].copies).toEqual([1, 2])
     story.isLost = () => false
-    story.until('node 3 has a copy', () => story.chain.at(-1)!.copies.includes(3))
+    story.until('node 3 has a replica', () => story.chain.at(-1)!.copies.includes(3))
     story.heal()
   })
 })
 
-describe('A recovery', () => {
-  it('keeps what one of the others has, because that may be committed', () => {
-    const story = copiesOn(3)
+describe('A failover', () => {
+  it('keeps records that only another replica has, because they may be committed', () => {
+    const story = replicasOn(3)
     story.isLost = (_from, to, message) => to === 2 && 'batches' in message
     story.fill(1)
     story.stop(story.nodes[0], false)
@@ -338,36 +338,36 @@ describe('A recovery', () => {
     story.heal()
   })
 
-  it('gets no lease before its own disk has what stands before that, and leaves it to another if the disk hangs', () => {
-    const story = copiesOn(3)
-    const [holder, next] = story.nodes
+  it('takes the lease only once all earlier records are on its own disk, and yields if that disk hangs', () => {
+    const story = replicasOn(3)
+    const [leader, next] = story.nodes
     story.fill(3)
     story.until('node 2 has them on its disk', () => next.partition!.log.synced === 3)
     next.isStuck = true
     story.fill(5)
     story.until('node 2 has written them', () => next.partition!.log.next === 8)
-    // Its process ends, and is there again at once.
-    story.stop(holder, false)
-    story.start(holder)
+    // The leader's process dies and restarts at once.
+    story.stop(leader, false)
+    story.start(leader)
     story.until('there is another lease', () => story.chain.length === 2)
     const { partition } = story.nodes[story.chain[1].holder - 1]
-    story.until('its holder knows', () => partition!.isHolding)
+    story.until('the new leader has taken over', () => partition!.isHolding)
     expect(partition!.committed).toBe(8)
     story.heal()
   })
 
-  it('keeps what the others have when its own disk fails, and it begins again with less', () => {
-    const story = copiesOn(3)
-    const [holder, next, other] = story.nodes
+  it("keeps the other replicas' records if its own disk fails and it reopens with fewer", () => {
+    const story = replicasOn(3)
+    const [leader, next, other] = story.nodes
     story.fill(3)
     story.until('node 2 has them on its disk', () => next.partition!.log.synced === 3)
     next.isStuck = true
     story.fill(5)
     story.until('node 2 has more', () => next.partition!.log.next === 8)
-    // Node 3 does not recover by itself.
+    // Prevent node 3 from starting its own failover.
     other.isDeaf = true
-    story.stop(holder, false)
-    story.until('node 3 helps node 2', () => other.partition!.log.epochFenced === 2)
+    story.stop(leader, false)
+    story.until('node 2 has fenced node 3', () => other.partition!.log.epochFenced === 2)
     next.disk.coming.set('sync error', 0)
     next.isStuck = false
     story.until('there is another lease', () => story.chain.length === 2)
@@ -375,8 +375,8 @@ describe('A recovery', () => {
     story.heal()
   })
 
-  it('waits for others while those that are silent are a majority', () => {
-    const story = copiesOn(3)
+  it('waits while a majority of the replicas is silent', () => {
+    const story = replicasOn(3)
     story.isLost = (_from, to, message) => to === 2 && 'batches' in message
     story.fill(1)
     story.stop(story.nodes[0], false)
@@ -386,8 +386,8 @@ describe('A recovery', () => {
     story.heal()
   })
 
-  it('copies first what a majority lacks', () => {
-    const story = copiesOn(3)
+  it('first replicates the records that a majority lacks', () => {
+    const story = replicasOn(3)
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message
     story.fill(1)
     story.stop(story.nodes[0], false)
@@ -400,30 +400,30 @@ describe('A recovery', () => {
     story.heal()
   })
 
-  it('names no node that was taken out of the cluster, so that it is not waited for', () => {
-    const story = copiesOn(3)
+  it('omits removed nodes from the new lease, so that no write waits for them', () => {
+    const story = replicasOn(3)
     story.fill(3)
-    const [holder, , other] = story.nodes
+    const [leader, , other] = story.nodes
     other.isRemoved = true
-    for (const node of [holder, other]) story.stop(node, false)
-    story.start(holder)
+    for (const node of [leader, other]) story.stop(node, false)
+    story.start(leader)
     story.until('there is another lease', () => story.chain.length === 2)
     expect(story.chain[1].copies).toEqual([1, 2])
     story.heal()
   })
 
-  it('asks for the lease until it is heard', () => {
-    const story = copiesOn(3)
+  it('repeats its lease proposal until it gets through', () => {
+    const story = replicasOn(3)
     story.stop(story.nodes[0], false)
-    story.wishes = 'lost'
+    story.proposals = 'lost'
     story.pass(1000)
-    story.wishes = 'heard'
-    story.until('somebody goes on', story.put())
+    story.proposals = 'delivered'
+    story.until('writes resume', story.put())
     story.heal()
   })
 
-  it('gives way to another one, so that one of them ends', () => {
-    const story = copiesOn(3)
+  it('yields to a competing failover, so that one of them completes', () => {
+    const story = replicasOn(3)
     story.fill(3)
     story.stop(story.nodes[0], false)
     story.network.cut.add('2-3')
@@ -435,97 +435,97 @@ describe('A recovery', () => {
     story.heal()
   })
 
-  it('that another one has overtaken holds nothing, though it gets the lease', () => {
-    const story = copiesOn(3)
+  it('that was overtaken by another does not lead, even if it wins the lease', () => {
+    const story = replicasOn(3)
     story.fill(3)
     // One record that only node 1 has.
     story.isLost = (from, _to, message) => from === 1 && 'batches' in message
     const isAcknowledged = story.put()
     story.until('node 1 has it', () => story.nodes[0].partition!.log.synced === 4)
     story.stop(story.nodes[0], false)
-    story.wishes = 'late'
+    story.proposals = 'late'
     story.pass(2000)
     story.isLost = () => false
     story.start(story.nodes[0])
     story.until('the others have it', () => story.nodes[1].partition!.log.synced === 4)
-    story.hearWishes()
+    story.deliverProposals()
     expect(story.chain[1].first).toBe(3)
-    story.until('somebody goes on', isAcknowledged)
+    story.until('writes resume', isAcknowledged)
     story.heal()
   })
 
-  it('that took a living holder for dead ends with a new lease, though nobody writes', () => {
-    const story = copiesOn(3)
+  it('that wrongly considered the leader dead still ends with a new lease, even without writes', () => {
+    const story = replicasOn(3)
     story.fill(3)
     story.pass(300)
     story.stop(story.nodes[2], false)
     story.network.cut.add('1-2')
-    story.until('node 2 recovers', () => story.nodes[1].partition!.log.epochFenced === 2)
+    story.until('node 2 starts a failover', () => story.nodes[1].partition!.log.epochFenced === 2)
     story.network.cut.clear()
     story.until('there is a new lease', () => story.chain.length === 2)
     story.heal()
   })
 
-  it('that hears late that it has lost feeds nobody', () => {
-    const story = copiesOn(3)
+  it('that learns late that it has lost does not replicate its records', () => {
+    const story = replicasOn(3)
     const [old, next, other] = story.nodes
     story.fill(3)
     story.until('node 2 has them', () => next.partition!.log.synced === 3)
-    // One record that only node 1 has, and with which it recovers, though node 2 gets the lease.
+    // Only node 1 has this record. It starts a failover with it, but node 2 gets the lease.
     story.isLost = (from, _to, message) => from === 1 && 'batches' in message
     story.put()
     story.until('node 1 has it', () => old.partition!.log.synced === 4)
-    story.producers[0].restsUntilMs = Number.POSITIVE_INFINITY
+    story.producers[0].pausedUntilMs = Number.POSITIVE_INFINITY
     story.stop(old, false)
-    story.wishes = 'late'
+    story.proposals = 'late'
     story.pass(2000)
     story.network.cut.add('1-2')
     story.network.cut.add('1-3')
     story.start(old)
     old.isDeaf = true
-    story.hearWishes()
+    story.deliverProposals()
     story.until('both know the new lease', () => [next, other].every(({ partition }) => partition!.lease!.number === 2))
     expect(next.partition!.isHolding).toBe(true)
     story.isLost = () => false
     story.network.cut.delete('1-3')
     story.pass(1000)
     expect(other.partition!.log.next).toBe(3)
-    story.until('another record has its place', story.put(2))
-    story.producers[0].restsUntilMs = 0
+    story.until('another record is acknowledged', story.put(2))
+    story.producers[0].pausedUntilMs = 0
     story.heal()
   })
 })
 
-/** Node 1 has died with three records that nobody else has, and node 2 holds the next lease, which begins there. */
+/** Node 1 has died with three unreplicated records. Node 2 holds the next lease, which begins at the first of those offsets. */
 function staleTail(): PartitionStory {
-  const story = copiesOn(3)
+  const story = replicasOn(3)
   story.fill(3)
   story.isLost = (from, _to, message) => from === 1 && 'batches' in message
   for (let number = 0; number < 3; number++) story.put()
   story.until('node 1 has them', () => story.nodes[0].partition!.log.synced === 6)
   story.stop(story.nodes[0], false)
   story.isLost = () => false
-  story.producers[0].restsUntilMs = Number.POSITIVE_INFINITY
-  story.until('node 2 holds', () => story.nodes[1].partition!.isHolding)
+  story.producers[0].pausedUntilMs = Number.POSITIVE_INFINITY
+  story.until('node 2 leads', () => story.nodes[1].partition!.isHolding)
   return story
 }
 
-describe('A copy with the tail of an old lease', () => {
-  it('shows nothing of that', () => {
+describe('A replica with the uncommitted tail of an old lease', () => {
+  it('does not report the tail as committed', () => {
     const story = staleTail()
     for (let number = 0; number < LEASE_RECORDS; number++) story.until('a record is acknowledged', story.put(2))
     story.until('there is another lease', () => story.chain.length === 3)
     story.isLost = (_from, to) => to === 1
     story.start(story.nodes[0])
     expect(story.nodes[0].partition!.committed).toBe(3)
-    story.producers[0].restsUntilMs = 0
+    story.producers[0].pausedUntilMs = 0
     story.heal()
   })
 
-  it('cuts it off, also where its disk fails meanwhile, and then its power', () => {
+  it('truncates the tail, even if a sync fails during the truncation and the power fails afterwards', () => {
     const story = staleTail()
     const [old] = story.nodes
-    // The system writes back by itself what nobody syncs.
+    // Imitate the kernel's background write-back of unsynced data.
     old.disk.calmly(() => {
       old.disk.open(MARK_FILE, 'write').sync()
       old.disk.syncDirectory(path.dirname(MARK_FILE))
@@ -537,23 +537,23 @@ describe('A copy with the tail of an old lease', () => {
     story.stop(old, true)
     story.start(old)
     expect(old.partition!.failure).toBeUndefined()
-    story.producers[0].restsUntilMs = 0
+    story.producers[0].pausedUntilMs = 0
     story.heal()
   })
 
-  it('does not bring it back when it recovers', () => {
+  it('does not bring the tail back when it starts a failover', () => {
     const story = staleTail()
     story.stop(story.nodes[1], false)
     story.isLost = (from) => from === 3
     story.pass(50)
     story.start(story.nodes[0])
-    story.until('node 1 recovers', () => story.nodes[0].partition!.log.epochFenced === 3)
+    story.until('node 1 starts a failover', () => story.nodes[0].partition!.log.epochFenced === 3)
     expect(story.nodes[0].partition!.log.next).toBe(3)
-    story.producers[0].restsUntilMs = 0
+    story.producers[0].pausedUntilMs = 0
     story.heal()
   })
 
-  it('waits until it has heard of the leases of others', () => {
+  it('waits until it has learned of the newer leases', () => {
     const story = staleTail()
     story.until('a record is acknowledged', story.put(2))
     for (const node of story.nodes) story.stop(node, false)
@@ -562,27 +562,27 @@ describe('A copy with the tail of an old lease', () => {
       story.start(node, { leasesKnown: 1 })
     }
     story.pass(2000)
-    story.producers[0].restsUntilMs = 0
+    story.producers[0].pausedUntilMs = 0
     story.heal()
   })
 })
 
-describe('A copy', () => {
-  it('asks again for what was lost', () => {
-    const story = copiesOn(3)
-    const [, copy] = story.nodes
+describe('A replica', () => {
+  it('requests lost batches again', () => {
+    const story = replicasOn(3)
+    const [, follower] = story.nodes
     let lost = 0
     story.isLost = (_from, to, message) => to === 2 && 'batches' in message && lost++ === 0
     story.fill(3)
-    story.until('node 2 has everything', () => copy.partition!.log.next === 3)
+    story.until('node 2 has caught up', () => follower.partition!.log.next === 3)
     expect(story.chain).toHaveLength(1)
     story.heal()
   })
 
-  it('cuts nothing of leases that its node has not heard of yet', () => {
-    const story = copiesOn(3)
+  it('does not truncate records of leases that its node has not learned of yet', () => {
+    const story = replicasOn(3)
     story.fill(LEASE_RECORDS)
-    story.until('another node holds', () => story.nodes[1].partition!.isHolding)
+    story.until('another node leads', () => story.nodes[1].partition!.isHolding)
     story.fill(3)
     for (const node of story.nodes) story.stop(node, false)
     for (const node of story.nodes) {
@@ -594,33 +594,33 @@ describe('A copy', () => {
     story.heal()
   })
 
-  it('that begins anew in the same life of its node does not go on in its lease', () => {
-    const story = copiesOn(3)
-    const [holder] = story.nodes
-    story.stop(holder, false)
-    story.start(holder, { isSameLife: true })
-    expect(holder.partition!.isHolding).toBe(false)
-    story.until('somebody goes on', story.put())
+  it('that restarts within the same process does not resume its lease', () => {
+    const story = replicasOn(3)
+    const [leader] = story.nodes
+    story.stop(leader, false)
+    story.start(leader, { isSameProcess: true })
+    expect(leader.partition!.isHolding).toBe(false)
+    story.until('writes resume', story.put())
     expect(story.chain).toHaveLength(2)
     story.heal()
   })
 
-  it('takes no damaged batch, and asks for it again', () => {
-    const story = copiesOn(3)
-    const [, copy] = story.nodes
+  it('rejects a corrupt batch, and requests it again', () => {
+    const story = replicasOn(3)
+    const [, follower] = story.nodes
     const lost: Feed[] = []
     story.isLost = (_from, to, message) => to === 2 && 'batches' in message && lost.push(message) > 0
     story.fill(1)
     const batches = lost[0].batches!.slice()
     batches[batches.length - 1] ^= 1
-    copy.partition!.receive(1, { ...lost[0], batches })
-    expect(copy.partition!.log.next).toBe(0)
+    follower.partition!.receive(1, { ...lost[0], batches })
+    expect(follower.partition!.log.next).toBe(0)
     story.isLost = () => false
-    story.until('node 2 has the record', () => copy.partition!.log.next === 1)
+    story.until('node 2 has the record', () => follower.partition!.log.next === 1)
     story.heal()
   })
 
-  it('keeps the beginning of its log where only the files of the holder have lost theirs', () => {
+  it("keeps the start of its log if only the leader's files were trimmed", () => {
     const story = new PartitionStory(1, { nodes: 3, copies: 3, isQuiet: true })
     story.fill(10)
     story.nodes[0].partition!.log.forget(8)
@@ -631,73 +631,73 @@ describe('A copy', () => {
   })
 })
 
-describe('A copy whose files are damaged', () => {
+describe('A replica with corrupt files', () => {
   const SEGMENT = '00000000000000000000.log'
   const keptAt = ({ disk }: StoryNode): string[] => disk.list(DIRECTORY).filter((name) => name.includes('.damaged-'))
 
-  it('is fetched anew, and what was there is kept beside', () => {
-    const story = copiesOn(3)
-    const [, copy] = story.nodes
+  it('is replicated again, and its old files are kept', () => {
+    const story = replicasOn(3)
+    const [, follower] = story.nodes
     story.fill(5)
     story.pass(300)
-    story.stop(copy, false)
-    story.damage(copy, SEGMENT)
-    story.start(copy)
-    story.until('it has everything', () => copy.partition!.log.synced === 5)
-    expect(keptAt(copy)).toHaveLength(1)
+    story.stop(follower, false)
+    story.damage(follower, SEGMENT)
+    story.start(follower)
+    story.until('the replica has caught up', () => follower.partition!.log.synced === 5)
+    expect(keptAt(follower)).toHaveLength(1)
     story.heal()
   })
 
-  it('sends readers to others from then on, and is fetched anew with the next record', () => {
-    const story = copiesOn(3)
-    const [, copy] = story.nodes
+  it('redirects readers to other replicas, and is replicated again with the next record', () => {
+    const story = replicasOn(3)
+    const [, follower] = story.nodes
     story.fill(5)
     story.pass(300)
-    story.damage(copy, SEGMENT)
-    expect(copy.partition!.read(0, 1000)).toBeUndefined()
+    story.damage(follower, SEGMENT)
+    expect(follower.partition!.read(0, 1000)).toBeUndefined()
     story.fill(1)
-    story.until('it has everything', () => copy.partition!.log.synced === 6)
-    expect(copy.partition!.read(0, 1000)).toMatchObject({ first: 0 })
+    story.until('the replica has caught up', () => follower.partition!.log.synced === 6)
+    expect(follower.partition!.read(0, 1000)).toMatchObject({ first: 0 })
     story.heal()
   })
 
-  it('gives the lease up when it cannot feed the others', () => {
-    const story = copiesOn(3)
-    const [holder, , late] = story.nodes
+  it('gives up the lease if it cannot replicate to its followers', () => {
+    const story = replicasOn(3)
+    const [leader, , late] = story.nodes
     story.stop(late, false)
     story.fill(5)
-    story.damage(holder, SEGMENT)
+    story.damage(leader, SEGMENT)
     story.start(late)
-    story.until('another one feeds it', () => keptAt(holder).length > 0)
-    story.until('all have everything', () => story.nodes.every(({ partition }) => partition!.log.synced === 5))
+    story.until('the corrupt files are set aside', () => keptAt(leader).length > 0)
+    story.until('all replicas have caught up', () => story.nodes.every(({ partition }) => partition!.log.synced === 5))
     story.heal()
   })
 
-  it('and that is the only one goes on, though others cannot join', () => {
+  it('keeps accepting writes if it is the only replica, although no other can join', () => {
     const story = new PartitionStory(1, { nodes: 2, copies: 1, copiesWanted: 2, isQuiet: true })
-    const [holder, late] = story.nodes
+    const [leader, late] = story.nodes
     story.stop(late, false)
-    // So many that the first segment is not read by the next start.
+    // Enough records that the next start does not read the first segment.
     story.fill(300)
-    story.damage(holder, SEGMENT)
+    story.damage(leader, SEGMENT)
     story.start(late)
     story.pass(1000)
     const begin = story.time.nowMs()
     story.fill(5)
     expect(story.time.nowMs() - begin).toBeLessThan(1000)
-    expect(holder.partition!.read(0, 1000)).toMatchObject({
+    expect(leader.partition!.read(0, 1000)).toMatchObject({
       code: 'SEGMENT_CORRUPT',
       message: expect.stringContaining(SEGMENT),
     })
-    expect(holder.partition!.isHolding).toBe(true)
-    expect(holder.partition!.unreadable).toMatchObject({ code: 'SEGMENT_CORRUPT' })
+    expect(leader.partition!.isHolding).toBe(true)
+    expect(leader.partition!.unreadable).toMatchObject({ code: 'SEGMENT_CORRUPT' })
   })
 
   it.each([
     [0, 9, 10],
     [200, 2, 2],
-  ])('is tried again the more rarely, the longer its files take to open: %i ms', (openingMs, least, most) => {
-    const story = copiesOn(1)
+  ])('retries its repair less often the longer its files take to open: %i ms', (openingMs, least, most) => {
+    const story = replicasOn(1)
     const [only] = story.nodes
     story.fill(3)
     story.stop(only, false)
@@ -711,78 +711,75 @@ describe('A copy whose files are damaged', () => {
     expect(repairs.mock.calls.length).toBeLessThanOrEqual(most)
   })
 
-  it('is silent until it has again what it had acknowledged', () => {
-    const story = copiesOn(3)
-    const [holder, copy] = story.nodes
+  it('takes no part in a failover until it has regained the records that it had acknowledged', () => {
+    const story = replicasOn(3)
+    const [leader, follower] = story.nodes
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message
     story.fill(5)
-    story.stop(copy, false)
-    story.damage(copy, SEGMENT)
+    story.stop(follower, false)
+    story.damage(follower, SEGMENT)
     story.isLost = (_from, _to, message) => 'batches' in message
-    story.start(copy)
-    story.until('the files are put aside', () => keptAt(copy).length > 0)
-    story.stop(holder, false)
+    story.start(follower)
+    story.until('the files are set aside', () => keptAt(follower).length > 0)
+    story.stop(leader, false)
     story.pass(3000)
     expect(story.chain).toHaveLength(1)
     story.heal()
   })
 
-  it('is noticed by what is missing at its end, and is silent as well', () => {
-    const story = copiesOn(3)
-    const [holder, copy] = story.nodes
+  it('is detected by records missing at its end, and takes no part in a failover', () => {
+    const story = replicasOn(3)
+    const [leader, follower] = story.nodes
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message
     story.fill(5)
-    story.stop(copy, false)
-    story.loseFiles(copy)
-    story.stop(holder, false)
+    story.stop(follower, false)
+    story.loseFiles(follower)
+    story.stop(leader, false)
     story.isLost = () => false
-    story.start(copy)
+    story.start(follower)
     story.pass(3000)
-    expect(copy.partition!.failure).toMatchObject({ code: 'SEGMENT_CORRUPT' })
+    expect(follower.partition!.failure).toMatchObject({ code: 'SEGMENT_CORRUPT' })
     expect(story.chain).toHaveLength(1)
     story.heal()
   })
 
-  it('is silent in the next lease too, though that was given because of what it had', () => {
-    const story = copiesOn(3)
-    const [holder, copy] = story.nodes
+  it('also stays out of failovers in the next lease, although that lease relied on its records', () => {
+    const story = replicasOn(3)
+    const [leader, follower] = story.nodes
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message
-    story.wishes = 'late'
+    story.proposals = 'late'
     story.fill(LEASE_RECORDS)
     story.pass(200)
-    story.stop(copy, false)
-    story.damage(copy, SEGMENT)
+    story.stop(follower, false)
+    story.damage(follower, SEGMENT)
     story.isLost = (_from, _to, message) => 'batches' in message
-    story.start(copy)
-    story.until('the files are put aside', () => keptAt(copy).length > 0)
-    story.stop(holder, false)
-    story.hearWishes()
+    story.start(follower)
+    story.until('the files are set aside', () => keptAt(follower).length > 0)
+    story.stop(leader, false)
+    story.deliverProposals()
     story.pass(3000)
     expect(story.chain).toHaveLength(2)
     story.heal()
   })
 
-  it.each([3, 5])(
-    'is not waited for where most copies are like that, and the holder has everything: %i nodes',
-    (nodes) => {
-      const story = copiesOn(nodes, 3)
-      const [, ...others] = story.nodes.slice(0, 3)
-      story.fill(8)
-      story.until('all have it', () => others.every(({ partition }) => partition!.log.synced === 8))
-      for (const node of others) story.stop(node, false)
-      for (const node of others) {
-        story.loseFiles(node)
-        story.start(node)
-      }
-      story.until('a record is acknowledged', story.put())
-      story.until('there are three copies again', () => story.chain.at(-1)!.copies.length === 3)
-      story.heal()
-    },
-  )
+  it.each([3, 5])('does not block writes if most replicas are corrupt but the leader is intact: %i nodes', (nodes) => {
+    const story = replicasOn(nodes, 3)
+    const [, ...others] = story.nodes.slice(0, 3)
+    story.fill(8)
+    story.until('all have it', () => others.every(({ partition }) => partition!.log.synced === 8))
+    for (const node of others) story.stop(node, false)
+    for (const node of others) {
+      story.loseFiles(node)
+      story.start(node)
+    }
+    story.until('a record is acknowledged', story.put())
+    story.until('there are three replicas again', () => story.chain.at(-1)!.copies.length === 3)
+    story.heal()
+  })
 
-  it('is not waited for by a holder that has restarted, either', () => {
-    const story = copiesOn(3)
-    const [holder, ...others] = story.nodes
+  it('does not block an intact leader that has restarted', () => {
+    const story = replicasOn(3)
+    const [leader, ...others] = story.nodes
     story.fill(8)
     story.until('all have it', () => others.every(({ partition }) => partition!.log.synced === 8))
     for (const node of others) {
@@ -790,48 +787,48 @@ describe('A copy whose files are damaged', () => {
       story.loseFiles(node)
     }
     story.start(others[0])
-    story.until('its files are put aside', () => others[0].partition!.log.epochFenced === 3)
-    story.stop(holder, false)
-    for (const node of [holder, others[1]]) story.start(node)
+    story.until('its files are set aside', () => others[0].partition!.log.epochFenced === 3)
+    story.stop(leader, false)
+    for (const node of [leader, others[1]]) story.start(node)
     story.until('a record is acknowledged', story.put())
-    story.until('there are three copies again', () => story.chain.at(-1)!.copies.length === 3)
+    story.until('there are three replicas again', () => story.chain.at(-1)!.copies.length === 3)
     story.heal()
   })
 
-  it('is not waited for by a holder that has restarted, where the other one was taken out of the cluster', () => {
-    const story = copiesOn(3)
-    const [holder, damaged, removed] = story.nodes
+  it('does not block an intact leader that has restarted after the third node was removed', () => {
+    const story = replicasOn(3)
+    const [leader, damaged, removed] = story.nodes
     story.fill(8)
     for (const node of story.nodes) story.stop(node, false)
     removed.isRemoved = true
     story.loseFiles(damaged)
-    for (const node of [holder, damaged]) story.start(node)
+    for (const node of [leader, damaged]) story.start(node)
     story.until('a record is acknowledged', story.put())
-    story.until('there are two copies again', () => story.chain.at(-1)!.copies.length === 2)
+    story.until('there are two replicas again', () => story.chain.at(-1)!.copies.length === 2)
     story.heal()
   })
 
-  it('is also one that has what the others have lost, and keeps it beside', () => {
-    const story = copiesOn(3)
-    const [holder, copy] = story.nodes
+  it('is also reported if it has acknowledged records that the others have lost, and its old files are kept', () => {
+    const story = replicasOn(3)
+    const [leader, follower] = story.nodes
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message
     story.fill(5)
-    for (const node of [holder, copy]) story.stop(node, false)
-    story.putBack(copy)
+    for (const node of [leader, follower]) story.stop(node, false)
+    story.resetDisk(follower)
     story.isLost = () => false
-    story.start(copy)
-    story.until('the others go on without the records', story.put(2))
-    story.start(holder)
-    expect(holder.partition!.failure).toMatchObject({
+    story.start(follower)
+    story.until('the others continue without the records', story.put(2))
+    story.start(leader)
+    expect(leader.partition!.failure).toMatchObject({
       message: expect.stringContaining('records 0 to 4 were acknowledged'),
     })
-    story.until('node 1 follows them', () => holder.partition!.log.synced === 1)
-    // Once, and with its index if it was sealed.
-    expect(keptAt(holder).filter((name) => name.includes('.log.'))).toEqual([expect.stringContaining(SEGMENT)])
+    story.until('node 1 follows them', () => leader.partition!.log.synced === 1)
+    // The segment is kept once. Its index is kept too if it was sealed.
+    expect(keptAt(leader).filter((name) => name.includes('.log.'))).toEqual([expect.stringContaining(SEGMENT)])
   })
 
-  it('stays as it is while nobody has the records', () => {
-    const story = copiesOn(3)
+  it('is left untouched while no other replica has the records', () => {
+    const story = replicasOn(3)
     story.fill(5)
     story.pass(300)
     for (const node of story.nodes) story.stop(node, false)

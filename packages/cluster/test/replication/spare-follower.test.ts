@@ -1,4 +1,4 @@
-// The follower that the last commit did without.
+// Tests the spare follower: the one that the last commit did not need.
 
 import { expect, it } from 'vitest'
 import { Replicator } from '#cluster/replication/replicator.js'
@@ -40,13 +40,13 @@ function setUp() {
   return { replicator, fedAtMs, step }
 }
 
-it('is fed every 50 ms while commits are quick', () => {
+it('the spare follower is sent batches every 50 ms while commits are fast', () => {
   const { fedAtMs, step } = setUp()
   for (let ms = 0; ms < 120; ms++) step()
   expect(fedAtMs).toEqual([0, 50, 100])
 })
 
-it('is fed once a commit has taken 10 ms', () => {
+it('the spare follower is sent batches once a commit has waited 10 ms', () => {
   const { replicator, fedAtMs, step } = setUp()
   for (let ms = 0; ms < 20; ms++) step()
   step({ isStalled: true })
@@ -55,7 +55,7 @@ it('is fed once a commit has taken 10 ms', () => {
   expect(fedAtMs).toEqual([0, 30])
 })
 
-it('is fed at once when the lease ends', () => {
+it('the spare follower is sent batches at once when the lease ends', () => {
   const { replicator, fedAtMs, step } = setUp()
   for (let ms = 0; ms < 20; ms++) step()
   replicator.spareNone()

@@ -16,22 +16,22 @@ interface StorageThreadOptions {
   disk?: SimulatedDisk
   thread?: number
   filesMax?: number
-  /** Without it, each replica enters the WAL at once, and a checkpoint comes after 20 s. */
+  /** If false, each replica enters the WAL at once, and a checkpoint happens after 20 s. */
   hasRealThresholds?: boolean
 }
 
-/** A data thread that has just started, with replicas' files but no replicas. Its disk and its time are simulated. */
+/** A newly started data thread that has replica logs but no replicas. Its disk and clock are simulated. */
 export class StorageThread {
   readonly time = new VirtualClock()
   readonly disk: SimulatedDisk
   readonly storage: ReplicaStorage
   /** The files that were synced in the background, written and closed, in order. */
   readonly calls = { synced: [] as string[], written: [] as string[], closed: [] as string[] }
-  /** Syncs of these files do not end for now. */
+  /** Selects the files whose syncs hang. */
   isHanging: (file: string) => boolean = () => false
   /** How long a sync of a directory blocks the thread. */
   directorySyncMs = 0
-  /** The sum of those times. The thread's clock includes it. */
+  /** The total time spent blocked in directory syncs. The thread's clock includes it. */
   blockedMs = 0
   readonly #options: StorageThreadOptions
 
@@ -54,7 +54,7 @@ export class StorageThread {
     this.storage = new ReplicaStorage(machine, { directory: NODE_FOLDER, thread, filesMax })
   }
 
-  /** Not opened yet. */
+  /** Creates a log without opening it. */
   logOf(topic: string): ReplicaLog {
     const { storage } = this
     const files = { directory: folderOf(topic), markFile: markFileOf(NODE_FOLDER, `${topic}/0`) }
@@ -68,18 +68,18 @@ export class StorageThread {
     return log
   }
 
-  /** A log that has the records `a` and `b` in its segment, and `c` in the WAL alone. */
+  /** Opens a log that has the records `a` and `b` in its segment, and `c` only in the WAL. */
   openInWal(topic = 'trips'): ReplicaLog {
     const log = this.open(topic)
     this.store([log], 'a')
-    // Too large for the WAL, whether or not the ticket is written by now.
+    // Too large for the WAL, whether or not the ticket has been written yet.
     this.store([log], 'b'.padEnd(70_000))
     this.store([log], 'c')
     if (log.sharedSyncs !== 1) throw new Error(`the WAL has served ${log.sharedSyncs} syncs`)
     return log
   }
 
-  /** Appends a record to each log, and lets time pass until all are durable. */
+  /** Appends a record to each log, and advances time until all are durable. */
   store(logs: readonly ReplicaLog[], value: string): void {
     for (const log of logs) {
       append(log, value)
@@ -95,12 +95,12 @@ export class StorageThread {
     this.time.advance(ms)
   }
 
-  /** The power takes all that was not synced. */
+  /** Loses all unsynced data. */
   losePower(): void {
     this.disk.losePower(() => 0.5)
   }
 
-  /** The same thread of the node's next start. */
+  /** Returns this thread's successor after a restart of the node. */
   restart(): StorageThread {
     this.disk.restart()
     return new StorageThread({ ...this.#options, disk: this.disk })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { StorageThread } from './storage-thread.js'
 
-/** Writes `count` times in one moment. Resolves to whether the turn came before the event loop's next one. */
+/** Notes `count` simultaneous writes. Resolves to whether the storage turn ran before the next turn of the event loop. */
 async function isTurnPrompt({ storage, time }: StorageThread, count: number): Promise<boolean> {
   let turns = 0
   for (let write = 0; write < count; write++) storage.noteWrite()
@@ -19,13 +19,13 @@ async function promptTurns(thread: StorageThread, rounds: number, writes: number
   return count
 }
 
-test('writes that keep coming singly get their turns at once', async () => {
+test('a steady stream of single writes is flushed without waiting', async () => {
   const thread = new StorageThread()
   expect(await promptTurns(thread, 16, 1)).toBe(0)
   expect(await promptTurns(thread, 100, 1)).toBe(100)
 })
 
-test('writes that come together again soon wait for each other again', async () => {
+test('gathering resumes soon after writes start arriving together again', async () => {
   const thread = new StorageThread()
   await promptTurns(thread, 16, 1)
   expect(await promptTurns(thread, 128, 2)).toBe(128)

@@ -11,20 +11,20 @@ import {
   stampBatch,
 } from '@walrus-log/core'
 
-/** A client that sends numbered records, each once, whatever becomes of the nodes that it talks to. */
+/** A client that sends numbered records exactly once, despite node failures. */
 export class Producer {
   readonly id: number
-  /** Sequence of the next record to make. */
+  /** The sequence of the next record. */
   made = 0
-  /** Those below it are known to be committed. */
+  /** All records below this sequence are known to be committed. */
   settled = 0
-  /** Batches that are not, in order; they are sent again as they were. */
+  /** Unacknowledged batches, in order. They are resent unchanged. */
   readonly open: { sequenceEnd: number; batch: Uint8Array }[] = []
-  /** How many of these were sent since the last refusal. */
+  /** The number of open batches sent since the last refusal. */
   sent = 0
   sentMs = 0
-  /** After a refusal it waits a moment. */
-  restsUntilMs = 0
+  /** The end of the pause after a refusal. */
+  pausedUntilMs = 0
 
   constructor(number: number) {
     this.id = NAMED_PRODUCER_ID_MIN + number
@@ -37,7 +37,7 @@ export class Producer {
   }
 }
 
-/** A record is named `PRODUCER:SEQUENCE`, which is its value. Keys come again for a while, and some end with a tombstone. */
+/** A record's name and value are `PRODUCER:SEQUENCE`. Keys repeat for a while, and some end with a tombstone. */
 export function recordOf(name: string): { key: string; isTombstone: boolean } {
   const [producer, sequence] = name.split(':').map(Number)
   return { key: `${producer}.${Math.floor(sequence / 60)}.${sequence % 5}`, isTombstone: sequence % 60 > 56 }

@@ -8,7 +8,7 @@ function twoOfThree(): PartitionStory {
 }
 
 describe('A failover of two replicas', () => {
-  it('keeps both if both are there', () => {
+  it('keeps both if both are available', () => {
     const story = twoOfThree()
     story.stop(story.nodes[0], false)
     story.start(story.nodes[0])
@@ -20,12 +20,12 @@ describe('A failover of two replicas', () => {
     story.heal()
   })
 
-  it('goes on with one if the node of the other is alive, but its replica never answers', () => {
+  it("continues with one if the other's node is alive but its replica never answers", () => {
     const story = twoOfThree()
     story.isLost = (from) => from === 1
     story.stop(story.nodes[0], false)
     story.start(story.nodes[0])
-    story.until('one goes on', () => story.chain.length > 1)
+    story.until('one replica continues', () => story.chain.length > 1)
     expect(story.chain[1].copies).toHaveLength(1)
     story.heal()
   })

@@ -1,17 +1,17 @@
 import type { Random } from '../../../core/test/support/random.js'
 import type { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
-/** Takes messages from node to node: late, out of order, twice, or not at all. */
+/** Delivers messages between nodes: late, out of order, twice, or not at all. */
 export class VirtualNetwork {
-  /** How many of a hundred messages are lost, and come twice. */
+  /** The probabilities that a message is lost or duplicated. */
   lossRate = 0
   repeatRate = 0
   delayMsMax = 20
-  /** Pairs of nodes that do not hear each other, as `low-high`. */
+  /** Pairs of nodes that cannot reach each other, as `low-high`. */
   readonly cut = new Set<string>()
-  /** Pairs of which the first one is not heard by the other, as `from>to`. */
+  /** Links that drop messages in one direction, as `from>to`. */
   readonly oneWay = new Set<string>()
-  /** How many of a hundred messages come very late, and how late. */
+  /** The probability that a message is very late, and its maximum delay. */
   lateRate = 0
   lateMsMax = 3000
   readonly #time: VirtualClock

@@ -1,8 +1,7 @@
 import fs from 'node:fs'
 import { NodeFileSystem } from '@walrus-log/core'
 
-// The host's file system, whose disk is full for a moment: for the next write to a segment after somebody has made the file
-// that WALRUS_TEST_FULL names.
+// The host's file system with a briefly full disk: the next write to a segment fails once the file named by WALRUS_TEST_FULL exists.
 
 /** @param {string} file */
 function meetFullDisk(file) {

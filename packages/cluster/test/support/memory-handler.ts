@@ -1,7 +1,7 @@
 import { WalrusError } from '@walrus-log/core'
 import type { FetchedEntry, NodeMetrics, TextHandler, TopicState } from '#cluster/text/handler.js'
 
-/** A node of one, in memory, whose segments are sealed at three entries. */
+/** An in-memory handler for a single node, whose segments are sealed at three entries. */
 export class MemoryHandler implements TextHandler {
   readonly topics = new Map<string, { entries: string[]; cursor: number }>()
   readonly segmentEntries = 3
@@ -30,7 +30,7 @@ export class MemoryHandler implements TextHandler {
     const sealed = Math.floor(entries.length / this.segmentEntries)
     const segments = Array.from({ length: sealed + 1 }, (_, index) => index + 1)
     return {
-      // Not in the order of the protocol, which is the server's business.
+      // Deliberately not in the protocol's order, which the server must restore.
       segment_leaders: Object.fromEntries(segments.map((segment) => [segment, 1])),
       sealed_segments: Object.fromEntries(segments.slice(0, sealed).map((segment) => [segment, this.segmentEntries])),
       leader_node: 1,

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 
-/** Below the ports that systems choose themselves (from 32,768 on), so no socket gets one by chance. */
+/** Below the ephemeral range (from 32,768), so no socket gets one of these ports by chance. */
 const FIRST = 12_000
 const COUNT = 7_000
 
@@ -20,8 +20,8 @@ async function maybeListen(port) {
 }
 
 /**
- * A loopback port at which nothing listens, and which no other test gets until this process ends. The process keeps listening at a second
- * port, `COUNT` above, as a lock. So a node can restart at its port, and an address where nobody answers stays one.
+ * Returns a free loopback port that no other test gets until this process exits. As a lock, the process listens on a second port, `COUNT`
+ * higher. A node can therefore restart on its port, and an unused address stays unused.
  *
  * @returns {Promise<number>}
  */

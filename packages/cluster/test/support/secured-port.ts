@@ -22,7 +22,7 @@ export class TestAccess {
   readonly caKey = caKeyOf(this.secret)
   readonly settings: TlsServerSettings = { secrets: [this.secret], names: [] }
   readonly authenticator: Authenticator
-  /** What a refresh of the metadata does. */
+  /** Called to refresh the metadata. */
   refresh = async (): Promise<void> => {}
   #state = accessStateOf(undefined, [this.secret], { isPlainAllowed: false, isCurrent: true })
 
@@ -53,7 +53,7 @@ export class TestAccess {
 
 export type PortOptions = Partial<ListenerOptions> & { binary?: Partial<ClientConnectionsOptions> }
 
-/** A client port with a secret. Its text protocol has topics in memory, and a call is answered with its caller's name. */
+/** A client port with a secret. Its text protocol keeps topics in memory, and each binary call returns its caller's name. */
 export async function securedPort(machine: NodeMachine, host: string, { binary, ...options }: PortOptions = {}) {
   const access = new TestAccess(machine)
   const { authenticator } = access

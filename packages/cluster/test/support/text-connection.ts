@@ -4,17 +4,17 @@ import { thisMachine } from '#cluster/machine.js'
 import { type ClientListener, type ListenerOptions, startListener } from '#cluster/text/listener.js'
 import { MemoryHandler } from './memory-handler.js'
 
-/** The length that is told, and the text. */
+/** Prefixes the text with `length`, which may be deliberately wrong. */
 export function frame(text: string | Uint8Array, length = Buffer.byteLength(text)): Buffer {
   const head = Buffer.alloc(4)
   head.writeUInt32LE(length)
   return Buffer.concat([head, Buffer.from(text)])
 }
 
-/** A client's end, byte by byte: it knows nothing of the product's own client. */
+/** A raw text protocol connection, independent of the product's own client. */
 export class TextConnection {
   readonly socket: Socket
-  /** How often there was something to read. */
+  /** The number of chunks received. */
   reads = 0
   readonly #answers: string[] = []
   #uncut: Buffer[] = []
@@ -39,7 +39,7 @@ export class TextConnection {
     }
   }
 
-  /** Everything answered so far, once there are so many answers, or the server has hung up. */
+  /** Resolves to all answers so far, once there are `count` of them or the server has closed the connection. */
   async answers(count: number): Promise<string[]> {
     while (this.#answers.length < count && !this.#isEnded) {
       await new Promise<void>((resolve) => {
@@ -49,7 +49,7 @@ export class TextConnection {
     return [...this.#answers]
   }
 
-  /** All answers, up to where the server hangs up. */
+  /** Resolves to all answers once the server closes the connection. */
   async rest(): Promise<string[]> {
     return this.answers(Number.POSITIVE_INFINITY)
   }
@@ -79,25 +79,25 @@ export class TextConnection {
   }
 }
 
-export interface ServedDoor<Served> {
+export interface ServedHandler<Served> {
   door: Served
   server: ClientListener
   connect(): TextConnection
 }
 
-/** Serves a door for as long as the test runs. */
+/** Serves a text handler until the current test ends. */
 export async function serve<Served extends MemoryHandler = MemoryHandler>(
-  door: Served = new MemoryHandler() as Served,
+  handler: Served = new MemoryHandler() as Served,
   options: Partial<ListenerOptions> = {},
-): Promise<ServedDoor<Served>> {
-  const server = await startListener({ machine: thisMachine, host: '127.0.0.1', port: 0, door, ...options })
+): Promise<ServedHandler<Served>> {
+  const server = await startListener({ machine: thisMachine, host: '127.0.0.1', port: 0, door: handler, ...options })
   const connections: TextConnection[] = []
   onTestFinished(async () => {
     for (const { socket } of connections) socket.destroy()
     await server.close()
   })
   return {
-    door,
+    door: handler,
     server,
     connect() {
       const connection = new TextConnection(server.port)

@@ -26,7 +26,7 @@ async function scene() {
 
 const rest = async (socket: Socket): Promise<Buffer> => Buffer.concat(await socket.toArray())
 
-test('a text client that has shut down its side gets its answers over TLS', async () => {
+test('a text client that has half-closed its connection still gets its answers over TLS', async () => {
   const { access, secure } = await scene()
   const token = access.create('app', { admin: ['t'] })
   const entry = 'x'.repeat(60_000)
@@ -35,7 +35,7 @@ test('a text client that has shut down its side gets its answers over TLS', asyn
   expect(await rest(socket)).toEqual(requests('OK', 'OK', 'OK', `OK 1 ${entry}`))
 })
 
-test('a binary client is served over TLS, and told when its token is revoked', async () => {
+test('a binary client is served over TLS, and is notified when its token is revoked', async () => {
   const { access, secure, calls, listener } = await scene()
   const socket = await secure()
   socket.write(Buffer.concat([greeting({ token: access.create('app', {}) }), call(1, 'who', Buffer.alloc(1 << 20))]))
@@ -49,14 +49,14 @@ test('a binary client is served over TLS, and told when its token is revoked', a
   expect(listener.report()).toMatchObject({ secure: 0, refusals: { revoked: 1 } })
 })
 
-test('a plain client is told what it needs', async () => {
+test('a client without TLS is told that it needs a token', async () => {
   const { plain } = await scene()
   const socket = plain()
   socket.write(requests('METRICS'))
   expect(String(await rest(socket))).toMatch(/ERR UNAUTHENTICATED: this cluster needs a token.*send AUTH/)
 })
 
-test('a handshake that goes on beyond its limit is ended', async () => {
+test('a handshake that exceeds the size limit is aborted', async () => {
   const { plain, listener } = await scene()
   const socket = plain().resume()
   // Records that begin a ClientHello of 64 KiB, which OpenSSL would wait for.

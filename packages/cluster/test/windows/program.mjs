@@ -1,4 +1,4 @@
-// Does what renames files, and fails if any of it does.
+// Runs the operations that rename files, and fails if any of them fails.
 import assert from 'node:assert/strict'
 import { setTimeout } from 'node:timers/promises'
 import { Walrus } from '@walrus-log/actors'

@@ -1,5 +1,5 @@
-// Preloaded into each thread. Imitates two rules of Windows on Linux: a rename fails if its target is open, or a file below its source;
-// and a locked file cannot be read through another descriptor.
+// Preloaded into each thread to imitate two Windows rules on Linux. A rename fails if its target, or a file below its source, is open. A
+// locked file cannot be read through another descriptor.
 const fs = require('node:fs')
 const path = require('node:path')
 

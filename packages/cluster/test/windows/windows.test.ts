@@ -21,7 +21,7 @@ it.runIf(process.platform === 'linux')(
   },
 )
 
-it('a rename is tried again while its target is in use', () => {
+it('a rename is retried while its target is in use', () => {
   const directory = temporaryDirectory()
   const [from, to] = [path.join(directory, 'from'), path.join(directory, 'to')]
   fs.writeFileSync(from, 'new')

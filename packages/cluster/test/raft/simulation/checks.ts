@@ -1,24 +1,24 @@
 import type { Entry, Message, Snapshot, Write } from '#cluster/raft/raft.js'
 import { numberIn } from './machine.js'
 
-/** Terms by index, as a peer has them on its disk or is about to. */
+/** The terms of a peer's entries by index, including those that are not yet durable. */
 export type Terms = number[]
 
 export function fail(what: string): never {
   throw new Error(what)
 }
 
-/** Files give back copies. */
+/** Compares by value, because entries read from files are copies. */
 const isSame = (one: Entry, other: Entry): boolean =>
   one === other ||
   (JSON.stringify(one.members) === JSON.stringify(other.members) &&
     Buffer.compare(one.data ?? new Uint8Array(), other.data ?? new Uint8Array()) === 0)
 
-/** What the group has promised and done so far, and whether it may do what it does next. One method for each property of figure 3 of the paper. */
+/** Records the group's history, and checks each step against the safety properties in figure 3 of the Raft paper. */
 export class Checks {
-  /** Up to here somebody was shown what is in the log: acknowledged proposals and answered reads. */
+  /** The highest index that a client has observed, through an acknowledged proposal or an answered read. */
   shownIndex = 0
-  /** How often each property was at stake. */
+  /** How often each property was checked. */
   elections = 0
   acknowledged = 0
   reads = 0
@@ -28,10 +28,10 @@ export class Checks {
   readonly #committed: number[] = []
   /** By index, the term of the leader that committed it. */
   readonly #committedIn: number[] = []
-  /** Numbers by index, of what was applied or acknowledged. */
+  /** The applied or acknowledged number at each index. */
   readonly #numbers = new Map<number, number>()
 
-  /** Election safety: a term has one leader. Leader completeness: it has all that was committed in earlier terms. */
+  /** Election safety: a term has at most one leader. Leader completeness: a leader has every entry committed in earlier terms. */
   leads(id: number, term: number, terms: Terms): void {
     const known = this.#leaders.get(term)
     if (known === id) return
@@ -45,7 +45,7 @@ export class Checks {
     }
   }
 
-  /** Log matching: an index and a term name one entry, and all before it. */
+  /** Log matching: an index and a term identify an entry and all entries before it. */
   writes(id: number, { snapshot, entries }: Write, terms: Terms): void {
     if (snapshot) {
       this.commits(id, snapshot.index, snapshot.term)
@@ -55,7 +55,7 @@ export class Checks {
     }
     for (const entry of entries) {
       const { index, term } = entry
-      if (index > terms.length) fail(`node ${id} writes ${index} behind ${terms.length - 1}`)
+      if (index > terms.length) fail(`node ${id} writes ${index} after ${terms.length - 1}`)
       terms.length = index
       const previousTerm = terms[index - 1]
       const known = this.#entries.get(`${index}:${term}`)
@@ -64,13 +64,13 @@ export class Checks {
         !isSame(known.entry, entry) ||
         (previousTerm ?? known.previousTerm) !== (known.previousTerm ?? previousTerm)
       ) {
-        fail(`node ${id} has another entry ${index} of term ${term} than others`)
+        fail(`node ${id} has an entry ${index} of term ${term} that differs from the other nodes'`)
       }
       terms.push(term)
     }
   }
 
-  /** What is committed stays. */
+  /** A committed entry never changes. */
   commits(id: number, index: number, term: number | undefined, termOfPeer = term): void {
     const known = this.#committed[index]
     if (term === undefined || (known !== undefined && known !== term)) {
@@ -80,7 +80,7 @@ export class Checks {
     this.#committedIn[index] ??= termOfPeer!
   }
 
-  /** State machine safety: all apply the same. */
+  /** State machine safety: all peers apply the same entry at each index. */
   applies(id: number, { index, term, data }: Entry): void {
     this.commits(id, index, term)
     if (data) this.#hasNumber(id, index, numberIn(data))
@@ -108,7 +108,7 @@ export class Checks {
     this.shownIndex = Math.max(this.shownIndex, index)
   }
 
-  /** Linearizable: a read shows at least what anybody was shown before it began. */
+  /** Linearizability: a read sees everything that any client had observed before the read began. */
   answersRead(id: number, index: number, shownBefore: number): void {
     if (index < shownBefore)
       fail(`a read on node ${id} shows entries up to ${index}, and ${shownBefore} was shown before it began`)
@@ -123,7 +123,7 @@ export class Checks {
     if (known !== message.from) fail(`node ${message.from} leads term ${message.term}, and so does ${known}`)
   }
 
-  /** At the end, everybody has everything, and nothing else. */
+  /** At the end, every peer has applied exactly the same entries. */
   allHave(texts: ReadonlyMap<number, string>): void {
     const expected = [...this.#numbers].sort(([left], [right]) => left - right).join()
     for (const [id, text] of texts) if (text !== expected) fail(`node ${id} has ${text}, not ${expected}`)

@@ -4,17 +4,17 @@ import type { Stored, Write } from '#cluster/raft/raft.js'
 import { below, type Random } from '../../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../../core/test/support/simulated-disk.js'
 
-/** Some writes, so that stories come to their ends. */
+/** Small enough that stories fill several segments. */
 const SEGMENT_BYTES = 8 * 1024
-/** How likely each is at a call that it can hit. */
+/** The maximum probability of each fault, per call that it can affect. */
 const FAULT_RATE_MAX = 0.02
 
-/** The store of a node on a disk that fails, as `SimulatedStore` is one on a disk that loses its power alone. */
+/** A real `RaftStore` on a disk with I/O errors. `SimulatedStore`, in contrast, models only power failures. */
 export class FileStore {
   readonly #disk: SimulatedDisk
   readonly #random: Random
   #raftStore: RaftStore | undefined
-  /** Syncs that have begun, and end when the story says so, in any order. */
+  /** Pending syncs, which the story completes in any order. */
   #syncs: (() => void)[] = []
   #synced = 0
   #failure: unknown
@@ -28,7 +28,7 @@ export class FileStore {
   }
 
   open(): Stored {
-    // The process may have lived on.
+    // After a disk error the process survives, so the old store may still be open.
     this.#raftStore?.close()
     this.#raftStore = undefined
     this.#syncs = []
@@ -53,7 +53,7 @@ export class FileStore {
     return true
   }
 
-  /** Lets syncs end until the write is durable. Returns how far the store has come. */
+  /** Completes syncs until the write is durable. Returns the number of the last durable write. */
   sync(number: number): number {
     while (this.#synced < number && this.#failure === undefined) {
       this.#syncs.splice(below(this.#random, this.#syncs.length), 1)[0]()
@@ -73,7 +73,7 @@ export class FileStore {
   }
 }
 
-/** The disk, with syncs that do not end by themselves: each call of `syncs` ends one. */
+/** Wraps the disk so that syncs stay pending. Each function added to `syncs` completes one. */
 export function withSyncs(disk: SimulatedDisk, syncs: (() => void)[]): FileSystem {
   return {
     open(path, mode) {

@@ -1,8 +1,8 @@
 import type { Entry, Snapshot } from '#cluster/raft/raft.js'
 
-/** A state machine that remembers every number that it was given, and at which entry. */
+/** A state machine that records every applied number with the index of its entry. */
 export class Machine {
-  /** The last entry that it has applied. */
+  /** The index of the last applied entry. */
   index = 0
   /** Pairs of index and number. */
   #applied: number[] = []
@@ -21,7 +21,7 @@ export class Machine {
     return new Uint8Array(Uint32Array.from(this.#applied).buffer)
   }
 
-  /** `index:number` of each, for comparisons. */
+  /** The applied pairs as text, for comparisons. */
   get text(): string {
     return this.#applied.join()
   }

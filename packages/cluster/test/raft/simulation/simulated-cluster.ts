@@ -27,14 +27,14 @@ const RATES: readonly [Fault, number][] = [
   ['disk hangs', 0.2],
 ]
 
-/** A node that is no member at first. */
+/** The number of nodes that are not members at first. */
 const SPARES = 2
-/** Stories with real files take longer. */
+/** The fraction of stories that use `FileStore`, which is slower. */
 const FILES_SHARE = 0.15
 /** Longer than any election. */
 const CALM_MS = 2_000
 
-/** Nodes, what lies between them, and all that happens to them. The seed decides everything. */
+/** Simulates the nodes, their network and their faults. The seed determines everything. */
 export class SimulatedCluster {
   readonly checks = new Checks()
   readonly counts = new Map<string, number>()
@@ -43,7 +43,7 @@ export class SimulatedCluster {
   readonly #random: Random
   readonly #trace: ((line: string) => void) | undefined
   readonly #rates = new Map<Fault, number>()
-  /** Pairs `from>to` between which nothing arrives. */
+  /** Links that drop all messages, as `from>to`. */
   readonly #cut = new Set<string>()
   #isCalm = false
   #number = 0
@@ -74,11 +74,11 @@ export class SimulatedCluster {
       return new SimulatedNode(at + 1, at < founders ? members : undefined, services)
     })
     this.#clients()
-    this.#misfortune()
+    this.#injectFaults()
     this.#operator()
   }
 
-  /** Some seconds with faults; then everything must come right by itself. */
+  /** Injects faults for a few seconds. After that, the cluster must recover on its own. */
   run(): void {
     this.#pass(1_000 + below(this.#random, 4_000))
     this.#isCalm = true
@@ -89,11 +89,11 @@ export class SimulatedCluster {
     const leader = this.#leader()
     leader.propose(++this.#number)
     this.#pass(500)
-    if (this.checks.acknowledged <= acknowledged) fail('a calm cluster takes no proposal')
+    if (this.checks.acknowledged <= acknowledged) fail('the cluster commits no proposal after the faults have ended')
     this.#checkEnd(leader)
   }
 
-  /** Leaves the events of the period's last instant to the next period. */
+  /** Events at the last instant of the period are left for the next period. */
   #pass(ms: number): void {
     this.#clock.advance(ms - 1)
     this.#clock.moveTo(this.#clock.nowMs() + 1)
@@ -105,7 +105,7 @@ export class SimulatedCluster {
     this.checks.allHave(new Map(nodes.map((node) => [node.id, node.machineText])))
     for (const { status } of nodes) {
       for (const [id, index] of status!.matches) {
-        if (index !== lastIndex) fail(`node ${status!.id} takes node ${id} to be at ${index}, not ${lastIndex}`)
+        if (index !== lastIndex) fail(`node ${status!.id} believes that node ${id} is at ${index}, not ${lastIndex}`)
       }
     }
     const writes = nodes.map((node) => node.writes)
@@ -121,7 +121,10 @@ export class SimulatedCluster {
     const leaders = this.#leaders()
     leaders.sort((left, right) => right.status!.term - left.status!.term)
     return (
-      leaders[0] ?? fail(`a calm cluster has no leader: ${JSON.stringify(this.#nodes.map(({ status }) => status))}`)
+      leaders[0] ??
+      fail(
+        `the cluster has no leader after the faults have ended: ${JSON.stringify(this.#nodes.map(({ status }) => status))}`,
+      )
     )
   }
 
@@ -159,7 +162,7 @@ export class SimulatedCluster {
     })
   }
 
-  /** A node asks whoever thinks that it leads, and answers from its own state machine. */
+  /** Asks every node that believes it is the leader for a read index, and reads from `node`'s own state machine. */
   #read(node: SimulatedNode): void {
     const shownBefore = this.checks.shownIndex
     for (const leader of this.#leaders()) {
@@ -173,7 +176,7 @@ export class SimulatedCluster {
     return this.#nodes[below(this.#random, this.#nodes.length)]
   }
 
-  #misfortune(): void {
+  #injectFaults(): void {
     const random = this.#random
     this.#clock.after(below(random, 200), () => {
       if (this.#isCalm) return
@@ -182,14 +185,14 @@ export class SimulatedCluster {
       if (this.#happens('power failure of all')) for (const node of this.#nodes) this.#crash(node)
       if (this.#happens('pause')) this.#victim().pausedUntilMs = nowMs + below(random, 1_000)
       if (this.#happens('disk hangs')) this.#victim().diskHangsUntilMs = nowMs + below(random, 1_000)
-      if (this.#happens('partition')) this.#part(true)
-      if (this.#happens('one-way partition')) this.#part(false)
+      if (this.#happens('partition')) this.#partitionNetwork(true)
+      if (this.#happens('one-way partition')) this.#partitionNetwork(false)
       if (random() < 0.3) this.#cut.clear()
-      this.#misfortune()
+      this.#injectFaults()
     })
   }
 
-  /** Leaders have more to lose. */
+  /** Prefers leaders, because their failure is more disruptive. */
   #victim(): SimulatedNode {
     const leaders = this.#leaders()
     return this.#random() < 0.5 && leaders.length > 0 ? leaders[below(this.#random, leaders.length)] : this.#any()
@@ -201,7 +204,7 @@ export class SimulatedCluster {
     this.#clock.after(below(this.#random, this.#random() < 0.5 ? 1_000 : 50), () => node.start())
   }
 
-  #part(isBothWays: boolean): void {
+  #partitionNetwork(isBothWays: boolean): void {
     const here = new Set(this.#nodes.filter(() => this.#random() < 0.5))
     for (const from of here) {
       for (const to of this.#nodes) {
@@ -212,7 +215,7 @@ export class SimulatedCluster {
     }
   }
 
-  /** Nodes join, get a vote and leave; the lead moves. */
+  /** Randomly adds, promotes and removes members, and transfers leadership. */
   #operator(): void {
     this.#clock.after(below(this.#random, 300), () => {
       if (this.#isCalm) return

@@ -7,7 +7,7 @@ import { FileStore } from './file-store.js'
 import { dataOf, Machine } from './machine.js'
 import { SimulatedStore } from './simulated-store.js'
 
-/** What is under test: the built core, or one that lacks a rule. */
+/** The code under test: the built Raft core, or a mutant that lacks a rule. */
 export type Core = Pick<typeof import('#cluster/raft/raft.js'), 'Raft' | 'restore'>
 
 export interface NodeServices {
@@ -18,14 +18,14 @@ export interface NodeServices {
   send: (message: Message) => void
   /** Chosen once for each story. */
   limits: { messageBytes: number; entriesKept: number; compactAfter: number; syncMsMax: number }
-  /** Peers write to the files that nodes have, on disks that fail, and not to a list in memory. */
+  /** Whether peers use a `FileStore` on a faulty disk instead of a list in memory. */
   hasFiles: boolean
   count: (what: string) => void
 }
 
 const TICK_MS = 10
 
-/** A peer with its disk, its state machine and its clients: what the project's own actor does around it, in the smallest form. */
+/** A peer with its disk, state machine and clients: a minimal version of the actor that hosts Raft in a real node. */
 export class SimulatedNode {
   readonly id: number
   readonly #services: NodeServices
@@ -33,19 +33,18 @@ export class SimulatedNode {
   readonly #store: SimulatedStore | FileStore
   #raft: Raft | undefined
   #machine = new Machine()
-  /** Events of a former life mean nothing. */
-  #life = 0
+  /** Events scheduled by an earlier incarnation are ignored. */
+  #incarnation = 0
   #terms: Terms = []
   #committed = 0
   #isTurnDue = false
   #proposed = new Map<number, { term: number; number: number }>()
   #reads = new Map<number, (index: number | null) => void>()
   #readsWaiting: { index: number; answer: () => void }[] = []
-  /** Until then the process stands still, as under SIGSTOP or a long garbage collection. */
+  /** The process is paused until this time, as by SIGSTOP or a long garbage collection. */
   pausedUntilMs = 0
-  /** Until then no sync ends. */
+  /** No sync completes until this time. */
   diskHangsUntilMs = 0
-  /** How often something was written. */
   writes = 0
 
   constructor(id: number, founders: Member[] | undefined, services: NodeServices) {
@@ -85,7 +84,7 @@ export class SimulatedNode {
     this.#turnSoon()
   }
 
-  /** A peer whose disk fails ends, and begins again from what is there. */
+  /** If the disk fails, the peer stops and later restarts from the state on disk. */
   #tryDisk<Result>(action: () => Result): Result | undefined {
     try {
       return action()
@@ -103,7 +102,7 @@ export class SimulatedNode {
     this.#store.crash(this.#services.random)
   }
 
-  /** From now on nothing fails. */
+  /** Ends all faults. */
   calm(): void {
     this.pausedUntilMs = 0
     this.diskHangsUntilMs = 0
@@ -113,26 +112,26 @@ export class SimulatedNode {
 
   #end(): void {
     this.#raft = undefined
-    this.#life++
+    this.#incarnation++
     this.#isTurnDue = false
     this.#proposed.clear()
     this.#reads.clear()
     this.#readsWaiting = []
   }
 
-  /** Does it in this life, and not while the process stands still. */
+  /** Schedules `call` for the current incarnation, and defers it while the process is paused. */
   #later(delayMs: number, call: (raft: Raft) => void): void {
-    const life = this.#life
+    const incarnation = this.#incarnation
     const { clock } = this.#services
     clock.after(delayMs, () => {
-      if (life !== this.#life || !this.#raft) return
+      if (incarnation !== this.#incarnation || !this.#raft) return
       if (clock.nowMs() < this.pausedUntilMs) this.#later(this.pausedUntilMs - clock.nowMs(), call)
       else call(this.#raft)
     })
   }
 
   #tick(): void {
-    // No two clocks run alike.
+    // Clocks drift.
     this.#later(TICK_MS - 1 + below(this.#services.random, 3), (raft) => {
       raft.tick()
       this.#turnSoon()
@@ -148,7 +147,7 @@ export class SimulatedNode {
     })
   }
 
-  /** Whatever comes until then is in the same output. */
+  /** All input that arrives before the turn is covered by one output. */
   #turnSoon(): void {
     if (this.#isTurnDue) return
     this.#isTurnDue = true
@@ -179,7 +178,7 @@ export class SimulatedNode {
     }
     for (const entry of apply) {
       if (entry.index !== this.#machine.index + 1)
-        fail(`node ${this.id} applies ${entry.index} behind ${this.#machine.index}`)
+        fail(`node ${this.id} applies ${entry.index} after ${this.#machine.index}`)
       checks.applies(this.id, entry)
       this.#machine.apply(entry)
       const proposed = this.#proposed.get(entry.index)
@@ -217,7 +216,7 @@ export class SimulatedNode {
     })
   }
 
-  /** Asks this node, as a leader, for the index of a read. */
+  /** Asks this node, as the leader, for a read index. */
   readIndex(id: number, answer: (index: number | null) => void): void {
     this.#later(0, (raft) => {
       this.#reads.set(id, answer)
@@ -226,7 +225,7 @@ export class SimulatedNode {
     })
   }
 
-  /** Answers a read from this node's state machine, once it has come to `index`. */
+  /** Answers a read from this node's state machine, once it has applied `index`. */
   readAt(index: number, shownBefore: number): void {
     this.#later(0, () => {
       const answer = (): void => this.#services.checks.answersRead(this.id, this.#machine.index, shownBefore)
@@ -241,7 +240,7 @@ export class SimulatedNode {
     for (const { answer } of ready) answer()
   }
 
-  /** Something that an operator or a keeper asks of the leader. */
+  /** Runs an administrative request on the leader. */
   ask(what: (raft: Raft) => void): void {
     this.#later(0, (raft) => {
       what(raft)

@@ -2,8 +2,8 @@ import type { Stored, Write } from '#cluster/raft/raft.js'
 import { below, type Random } from '../../../../core/test/support/random.js'
 
 /**
- * The writes of a peer on a disk in memory. A crash takes those that were not synced, from any of them on: they reach the disk in their order,
- * and each one whole or not at all, as batches of a partition do.
+ * A peer's writes on an in-memory disk. A crash loses a random suffix of the unsynced writes. Like the batches of a partition, writes reach
+ * the disk in order, and each one is atomic.
  */
 export class SimulatedStore {
   readonly #restore: (writes: Iterable<Write>) => Stored
@@ -14,7 +14,7 @@ export class SimulatedStore {
     this.#restore = restore
   }
 
-  /** What a new life finds. */
+  /** Returns the state that a restarted peer finds. */
   open(): Stored {
     return this.#restore(this.#synced)
   }
@@ -24,7 +24,7 @@ export class SimulatedStore {
     return true
   }
 
-  /** Makes everything up to this number durable, and returns it. What came before a snapshot goes, as it may. */
+  /** Makes all writes up to `number` durable, and returns `number`. Writes before a snapshot are discarded. */
   sync(number: number): number {
     while (this.#unsynced.length > 0 && this.#unsynced[0].number <= number) this.#reachDisk()
     return number

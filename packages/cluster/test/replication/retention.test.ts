@@ -9,16 +9,16 @@ function storyOf(settings: TopicRequest = {}, nodes = 3): PartitionStory {
   return new PartitionStory(1, { nodes, copies: nodes, isQuiet: true, settings: { segmentBytes: 4096, ...settings } })
 }
 
-/** In batches of two records, of which some 25 fill a segment. */
+/** Appends batches of two records. About 25 batches fill a segment. */
 function fill(story: PartitionStory, records: number, producer = 1): void {
   for (let left = records; left > 1; left -= 2) story.producers[producer - 1].make(2)
-  story.until('all is acknowledged', () => story.producers[producer - 1].open.length === 0)
+  story.until('all records are acknowledged', () => story.producers[producer - 1].open.length === 0)
 }
 
 const segmentsOf = ({ disk }: StoryNode): string[] => disk.list(DIRECTORY).filter((name) => name.endsWith('.log'))
 
-describe('A copy that was away', () => {
-  it('while the beginning of the log was forgotten begins where the log does, and knows all producers', () => {
+describe('A replica that was down', () => {
+  it('during a trim resumes at the new start of the log, and knows all producers', () => {
     const story = storyOf()
     const [, , away] = story.nodes
     fill(story, 4, 2)
@@ -26,17 +26,17 @@ describe('A copy that was away', () => {
     fill(story, 4, 2)
     fill(story, 200)
     story.trim(190)
-    story.until('the holder has forgotten them', () =>
+    story.until('the leader has trimmed the records', () =>
       story.nodes.every(({ partition }) => (partition?.log.first ?? 190) === 190),
     )
     story.start(away)
-    story.until('it has the rest', () => away.partition!.log.first === 190)
+    story.until('the replica has caught up', () => away.partition!.log.first === 190)
     expect(segmentsOf(away).length).toBeLessThan(3)
     expect(away.partition!.log.producers.lastSequence(story.producers[1].id)).toBe(7)
     story.heal()
   })
 
-  it('while records were compacted goes on in the middle of what is left of them', () => {
+  it('during compaction resumes in the middle of the compacted records', () => {
     const story = storyOf({ cleanup: 'compact' })
     const [, , away] = story.nodes
     fill(story, 10)
@@ -45,19 +45,21 @@ describe('A copy that was away', () => {
     fill(story, 300)
     story.pass(2000)
     story.start(away)
-    story.until('it has the rest', () => away.partition!.log.synced === 310)
+    story.until('the replica has caught up', () => away.partition!.log.synced === 310)
     expect(away.partition!.log.counted.records).toBe(300)
     story.heal()
   })
 
-  it('while tombstones were removed does not keep the records that they have deleted', () => {
+  it('while tombstones were purged does not keep the deleted records', () => {
     const story = storyOf(COMPACTED)
     const [, , away] = story.nodes
     fill(story, 56)
     story.pass(300)
     story.stop(away, false)
     fill(story, 300)
-    story.until('tombstones may go', () => story.nodes.every(({ partition }) => (partition?.log.purged ?? 60) >= 60))
+    story.until('tombstones are purged', () =>
+      story.nodes.every(({ partition }) => (partition?.log.purged ?? 60) >= 60),
+    )
     story.pass(2000)
     story.start(away)
     story.heal()
@@ -65,7 +67,7 @@ describe('A copy that was away', () => {
 })
 
 describe('A trim', () => {
-  it('gives room to a copy whose disk is full, and whose node therefore hears nothing of the metadata', () => {
+  it('frees space on a replica whose disk is full, and whose node therefore receives no metadata', () => {
     const story = storyOf()
     const [, , full] = story.nodes
     fill(story, 200)
@@ -79,26 +81,26 @@ describe('A trim', () => {
     story.heal()
   })
 
-  it('beyond the end of the one copy that an operator goes on with gives no offset twice', () => {
+  it('beyond the end of a rescued replica does not cause an offset to be reused', () => {
     const story = storyOf()
-    const [holder, other, last] = story.nodes
+    const [leader, other, last] = story.nodes
     fill(story, 10)
     story.pass(300)
     story.stop(last, false)
     // The first lease is not full yet.
     fill(story, 8, 2)
     story.trim(15)
-    for (const node of [holder, other]) story.stop(node, false)
-    story.told.length = 15
+    for (const node of [leader, other]) story.stop(node, false)
+    story.committedRecords.length = 15
     story.start(last)
     story.chain.push({ number: 2, holder: 3, generation: last.generation, first: 15, copies: [3] })
     story.until('it holds a lease', () => last.partition!.isHolding)
     story.fill(1)
-    expect(story.told.slice(15)).toEqual(['1:10'])
+    expect(story.committedRecords.slice(15)).toEqual(['1:10'])
   })
 })
 
-describe('A producer without a name', () => {
+describe('An unnamed producer', () => {
   const producer = NAMED_PRODUCER_ID_MIN + 99
   function batchOf(sequenceFirst: number): Uint8Array {
     const origin = { producerId: producer, producerEpoch: 0, sequenceFirst, timestampMs: 1 }
@@ -107,7 +109,7 @@ describe('A producer without a name', () => {
     return region.u8.slice(0, length)
   }
 
-  it('is forgotten after some hours, unlike one with a name, and may come back', () => {
+  it('expires after a few hours, unlike a named one, and can append again later', () => {
     const story = storyOf({}, 1)
     fill(story, 2)
     const partition = story.nodes[0].partition!
@@ -124,7 +126,7 @@ describe('A producer without a name', () => {
     expect(known()).toEqual([0, 1])
     passHours(0.2)
     expect(known()).toEqual([-1, 1])
-    // The batch before it may have been lost on its way.
+    // The previous batch may have been lost in transit.
     submitOne(partition, batchOf(2))
     expect(known()).toEqual([-1, 1])
     submitOne(partition, batchOf(1), { isFirst: true })

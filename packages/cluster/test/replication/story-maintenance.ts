@@ -7,39 +7,39 @@ import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js
 import type { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { namesOf, recordOf } from './story-records.js'
 
-export interface StoryUpkeepOptions {
+export interface StoryMaintenanceOptions {
   partition: Replica
   disk: SimulatedDisk
   directory: string
   settings: TopicRequest
   time: VirtualClock
   random: Random
-  isLiving: () => boolean
+  isRunning: () => boolean
   trim: (before: number) => void
 }
 
-/** A copy's upkeep, whose chores are done at some moment between their beginning and their end. */
-export function upkeepOf({
+/** A replica's maintenance, whose tasks take effect at a random moment between their start and their completion. */
+export function maintenanceOf({
   partition,
   disk,
   directory,
   settings,
   time,
   random,
-  isLiving,
+  isRunning,
   trim,
-}: StoryUpkeepOptions): ReplicaMaintenance {
+}: StoryMaintenanceOptions): ReplicaMaintenance {
   let checksLeft = Number.POSITIVE_INFINITY
-  const chores = maintenanceTasksOn(disk, () => checksLeft-- <= 0)
-  const later = (action: () => void): void => void time.after(random() ** 4 * 300, () => isLiving() && action())
+  const tasks = maintenanceTasksOn(disk, () => checksLeft-- <= 0)
+  const later = (action: () => void): void => void time.after(random() ** 4 * 300, () => isRunning() && action())
   const run = <Result>(
-    chore: (chores: MaintenanceTasks) => Result,
+    task: (tasks: MaintenanceTasks) => Result,
     done: (result?: Result, error?: unknown) => void,
   ): void => {
     checksLeft = Number.POSITIVE_INFINITY
     later(() => {
       try {
-        const result = chore(chores)
+        const result = task(tasks)
         later(() => done(result))
       } catch (error) {
         later(() => done(undefined, error))
@@ -48,8 +48,8 @@ export function upkeepOf({
   }
   return new ReplicaMaintenance(partition, newTopicConfig('trips', settings, { durability: 'disk', createdMs: 0 }), {
     dateMs: () => Math.floor(time.nowMs()),
-    tidy: (request, done) => run((chores) => chores.tidy(directory, request), done),
-    rewrite: (request, done) => run((chores) => chores.rewrite(directory, request), done),
+    tidy: (request, done) => run((tasks) => tasks.tidy(directory, request), done),
+    rewrite: (request, done) => run((tasks) => tasks.rewrite(directory, request), done),
     stop: () => {
       checksLeft = Math.floor(random() * 100)
     },
@@ -60,10 +60,10 @@ export function upkeepOf({
   })
 }
 
-/** Whoever reads the copy from its first offset finds the last value of each key, or all records if none is to be removed. */
-export function requireWhole(
+/** Checks that the replica has the last value of each key if the topic is compacted, and all records otherwise. */
+export function requireComplete(
   { node, log, first, committed }: Replica,
-  told: readonly string[],
+  records: readonly string[],
   isCompacted: boolean,
 ): void {
   const names: string[] = []
@@ -72,7 +72,7 @@ export function requireWhole(
     for (const [name, at] of namesOf(bytes)) if (at >= first) names.push(name)
     offset = next
   }
-  const [found, expected] = [names, told.slice(first, committed)].map(
+  const [found, expected] = [names, records.slice(first, committed)].map(
     (all) => new Set(isCompacted ? lastOfKeys(all) : all),
   )
   for (const name of found) if (!expected.has(name)) throw new Error(`node ${node} has ${name} as the last of its key`)
