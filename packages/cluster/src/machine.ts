@@ -16,47 +16,47 @@ import {
 import { opensslTls } from './openssl-tls.js'
 import type { Tls } from './tls.js'
 
-/** Time, chance and the disk, as a node and its actors have them. Simulations hand in their own. */
+/** The clock, randomness and file system of a node and its actors. Simulations supply their own. */
 export interface Machine extends Clock {
   readonly fs: FileSystem
-  /** A smaller number in place of one that says how rarely something is done, so that a short story has it too. */
+  /** Lowers the threshold of a rare action, so that short simulations reach it too. */
   sooner?(count: number): number
 }
 
-/** What the node's own thread needs beside that. */
+/** The additional services that the node's main thread needs. */
 export interface NodeMachine extends Machine {
   readonly net: Pick<typeof net, 'connect' | 'createServer'>
   readonly tls: Tls
-  /** Only one process may have it. */
+  /** Locks the directory against other processes. */
   lock(directory: string): DirectoryLock
   startActors(options: ActorSystemOptions): Promise<Actors>
   startChores(): Promise<MaintenanceThreads>
-  /** Throws `INVALID_ARGUMENT` for a wrong option. */
+  /** Throws `INVALID_ARGUMENT` for an invalid option. */
   startTier(store: string | StoreOptions): Promise<TierThread>
-  /** The module node/kafka/listener.ts, which alone loads the Kafka package. Its type would make a cycle here. */
+  /** Loads node/kafka/listener.ts, the only module that imports the Kafka package. Naming its type here would create an import cycle. */
   loadKafka(): Promise<unknown>
-  /** How long this thread's event loop has been busy so far. */
+  /** Total busy time of this thread's event loop. */
   busyMs(): number
-  /** How long the cores that this process may use have been idle so far, all together. */
+  /** Total idle time of all the cores that this process may use. */
   idleMs(): number
 }
 
-/** Threads for `Chores`, which start when they are needed, and end when they are idle. */
+/** A pool for maintenance tasks. Its threads start on demand and exit when idle. */
 export interface MaintenanceThreads {
-  /** `stop` is one word of shared memory: storing 1 there asks the task to end soon. */
+  /** `stop` is one word of shared memory. Storing 1 in it cancels the task. */
   run(task: { call: CallMessage; stop: Int32Array }): Promise<AnswerMessage>
   close(): Promise<void>
 }
 
-/** The thread that has a node's client of the object store, and answers the calls of `TierTasks`. */
+/** The thread that runs a node's object store client and answers the calls of `TierTasks`. */
 export interface TierThread {
   readonly url: string
   readonly endpoint: string | undefined
-  /** When a node that has become the collector first looks at the whole bucket, and how often it does from then on. */
+  /** The delay before a new collector's first sweep of the bucket, and the interval between later sweeps. */
   readonly firstSweepMs: number
   readonly sweepMs: number
   run(call: CallMessage): Promise<AnswerMessage>
-  /** Totals by method. */
+  /** Request counts by HTTP method. */
   requests(): Record<string, number>
   close(): Promise<void>
 }
@@ -64,7 +64,7 @@ export interface TierThread {
 const FIRST_SWEEP_MS = 60_000
 const SWEEP_MS = 6 * 3600 * 1000
 
-/** A pool of one thread, which replaces that thread if it dies. A node without a store loads none of this. */
+/** Uses a pool of one thread, so that the thread is replaced if it dies. The imports are lazy because most nodes have no store. */
 async function startTier(store: string | StoreOptions): Promise<TierThread> {
   const [{ Piscina }, { storeSettings }, { requestCounts }, { serveCredentials }] = await Promise.all([
     import('piscina'),
@@ -79,7 +79,7 @@ async function startTier(store: string | StoreOptions): Promise<TierThread> {
     minThreads: 1,
     maxThreads: 1,
     concurrentTasksPerWorker: Number.MAX_SAFE_INTEGER,
-    // Otherwise the thread blocks between calls, and its prefetches and sockets stand still.
+    // Otherwise the thread blocks between calls, which stalls its prefetches and sockets.
     atomics: 'disabled',
     ...threadFlags('package'),
   }).on('error', () => {})
@@ -99,31 +99,31 @@ async function startTier(store: string | StoreOptions): Promise<TierThread> {
   }
 }
 
-/** One of them at most rewrites segments. */
-const CHORE_THREADS_MAX = 3
-const CHORE_IDLE_MS = 10_000
+/** At most one of these threads rewrites segments at a time. */
+const MAINTENANCE_THREADS_MAX = 3
+const MAINTENANCE_IDLE_MS = 10_000
 
-async function startChores(): Promise<MaintenanceThreads> {
+async function startMaintenanceThreads(): Promise<MaintenanceThreads> {
   const { Piscina } = await import('piscina')
   const filename = new URL('./replication/maintenance/maintenance.worker.js', import.meta.url).href
   const pool = new Piscina({
     filename,
     minThreads: 0,
-    maxThreads: CHORE_THREADS_MAX,
-    idleTimeout: CHORE_IDLE_MS,
+    maxThreads: MAINTENANCE_THREADS_MAX,
+    idleTimeout: MAINTENANCE_IDLE_MS,
     ...threadFlags('package'),
   })
-  // A task whose thread has failed is told so itself.
+  // A thread's failure also rejects its task, so the event can be ignored.
   return pool.on('error', () => {})
 }
 
-/** As much of a system of actors as a node uses. */
+/** The part of `ActorSystem` that a node uses. */
 export type Actors = Pick<ActorSystem, 'spawn' | 'watch' | 'stop' | 'kill' | 'inspect' | 'ref' | 'close'>
 
 function idleMs(): number {
   const cores = cpus()
   if (availableParallelism() >= cores.length) return cores.reduce((sum, { times }) => sum + times.idle, 0)
-  // A container may use only some of the host's cores, which are taken to be its own.
+  // A container may be limited to some of the host's cores. Assume that no other process uses them.
   const { user, system } = process.cpuUsage()
   return availableParallelism() * performance.now() - (user + system) / 1000
 }
@@ -143,7 +143,7 @@ export const thisMachine: NodeMachine = {
   tls: opensslTls,
   lock: lockDirectory,
   startActors: (options) => ActorSystem.startInternal(options),
-  startChores,
+  startChores: startMaintenanceThreads,
   startTier,
   loadKafka: () => import(new URL('./node/kafka/listener.js', import.meta.url).href),
   busyMs: () => performance.eventLoopUtilization().active,

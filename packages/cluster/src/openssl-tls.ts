@@ -1,4 +1,4 @@
-// `Tls` on node:tls, which is loaded with the first handshake. OpenSSL parses and verifies every certificate.
+// Implements `Tls` with node:tls, which is loaded at the first handshake. OpenSSL parses and verifies every certificate.
 
 import { constants, type KeyObject } from 'node:crypto'
 import { isIP, type Socket } from 'node:net'
@@ -22,14 +22,14 @@ const PROTOCOL = {
   ciphers: 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256',
 } as const satisfies SecureContextOptions
 
-/** What OpenSSL says of bytes that are no TLS record. */
+/** OpenSSL's errors for bytes that are not a TLS record. */
 const NOT_TLS = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/
-/** Of 64, 128 and 256 KiB, none reads measurably faster. */
+/** 64, 128 and 256 KiB measured equally fast. */
 const SLICE_BYTES = 128 * 1024
 type Piece = Parameters<NonNullable<TLSSocket['_writev']>>[0][number]
 const UNKNOWN: TlsPeer = { kind: 'unknown' }
 
-/** A server keeps its default certificate beside the one chosen by name if their key types differ, so ask for the derived one's type. */
+/** A server keeps its default certificate alongside the one chosen by name if their key types differ, so request the derived one's type. */
 const derivedContext = (caKey: string, own?: SecureContextOptions): SecureContext =>
   nodeTls().createSecureContext({ ...PROTOCOL, ...own, ca: trustAnchorOf(caKey), sigalgs: 'ecdsa_secp256r1_sha256' })
 const contextOfClient = remembered((caKey) => derivedContext(caKey))
@@ -39,7 +39,7 @@ function dialling(settings: TlsClientSettings): { options: ConnectionOptions; pe
   if ('host' in settings) {
     const { servername, ca, cert, key } = settings
     const host = servername ?? settings.host
-    // An address is verified too, but may not be sent as a name.
+    // An IP address is verified too, but must not be sent as the server name.
     return {
       options: { ...PROTOCOL, ca, cert, key, host, ...(isIP(host) === 0 && { servername: host }) },
       peer: UNKNOWN,
@@ -50,7 +50,7 @@ function dialling(settings: TlsClientSettings): { options: ConnectionOptions; pe
   return { options: { secureContext, servername: serverNameOf(caKey) }, peer: { kind: 'node', caKey } }
 }
 
-/** One handshake, from either end. It reports once: the secured socket, or a failure when the TCP socket has closed. */
+/** One handshake, from either end. It reports once: the secured socket, or a failure after the TCP socket has closed. */
 class Handshake {
   readonly #tcp: Socket
   readonly #allowHalfOpen: boolean
@@ -135,7 +135,7 @@ function connect(tcp: Socket, settings: TlsClientSettings, done: OnHandshake): v
   const begin = (): void => {
     try {
       const { options, peer } = dialling(settings)
-      // Stated, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn it off.
+      // Explicit, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn it off.
       const socket = nodeTls().connect({ ...options, socket: tcp.setNoDelay(true), rejectUnauthorized: true })
       socket.once('secureConnect', () => handshake.succeed(socket, peer))
       socket.on('error', (error: NodeJS.ErrnoException) => {
@@ -144,16 +144,16 @@ function connect(tcp: Socket, settings: TlsClientSettings, done: OnHandshake): v
         handshake.fail(isUntrusted ? 'untrusted' : NOT_TLS.test(code) ? 'plain' : 'lost', error)
       })
     } catch (error) {
-      // OpenSSL does not take this side's key or certificates.
+      // OpenSSL has rejected this side's key or certificates.
       handshake.fail('untrusted', error as Error)
     }
   }
-  // Until then Node may swap the socket's handle, to try a host's next address.
+  // Until the socket connects, Node may swap its handle to try the host's next address.
   if (tcp.connecting) tcp.once('connect', begin)
   else if (!tcp.destroyed) begin()
 }
 
-/** Identifies a connection on the TCP socket and on the TLS socket, between which Node offers no public link. */
+/** Matches a TLS socket to its TCP socket, because Node offers no public link between them. */
 const endpointsOf = (socket: Socket): string =>
   `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress} ${socket.localPort}`
 
@@ -170,7 +170,7 @@ class Acceptor {
     this.#hasClientCa = own.clientCa !== undefined
     this.#authorities = caKeys.map((caKey) => ({ caKey, publicKey: caPublicKeyOf(caKey) }))
     const ca = [...caKeys.map(trustAnchorOf), ...(own.clientCa === undefined ? [] : [own.clientCa])]
-    // No session is resumed, so each connection proves its certificate.
+    // Session resumption is disabled, so every connection must present its certificate.
     const shared = { ...PROTOCOL, ca, honorCipherOrder: true, secureOptions: constants.SSL_OP_NO_TICKET }
     const pairs = secrets.map((secret) => makeNodeCertificate(secret, names))
     const contexts = new Map(
@@ -179,10 +179,10 @@ class Acceptor {
     const [first] = contexts.values()
     this.#server = tls.createServer({
       ...shared,
-      // The oldest secret, because a client's CA file lacks a line that was just added.
+      // Use the oldest secret, because a client's CA file does not cover a line that was just added.
       ...(own.cert === undefined ? pairs.at(-1) : { cert: own.cert, key: own.key }),
       requestCert: true,
-      // Clients with tokens have no certificate. `#peerOf` says what a certificate proves.
+      // Clients with tokens have no certificate. `#peerOf` decides what a certificate proves.
       rejectUnauthorized: false,
       SNICallback: (name, choose) =>
         choose(null, name.endsWith(DERIVED_DOMAIN) ? (contexts.get(name) ?? first) : undefined),
@@ -207,7 +207,7 @@ class Acceptor {
     this.#server.emit('connection', tcp.setNoDelay(true))
   }
 
-  /** OpenSSL has verified the chain against all CAs. Only a derived CA's own signature makes a node, whatever names a certificate has. */
+  /** OpenSSL has verified the chain against all CAs. A peer is a node only if a derived CA signed its certificate directly, whatever names it has. */
   #peerOf(socket: TLSSocket): TlsPeer {
     const certificate = socket.authorized ? socket.getPeerX509Certificate() : undefined
     if (certificate === undefined) {

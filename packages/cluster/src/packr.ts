@@ -1,2 +1,2 @@
-// The build puts a copy of msgpackr into this module's own file (scripts/build/bundle.mjs), as into that of the actors.
+// The build bundles msgpackr into this module (scripts/build/bundle.mjs), as it does for the actors package.
 export { Packr } from 'msgpackr/pack'

@@ -1,5 +1,5 @@
-// What the checks of options and of messages need of zod. The build puts it into this module's own file (scripts/build/bundle.mjs), because the
-// library as it is published takes a command a tenth of a second to load.
+// The parts of zod that the option and message checks use. The build bundles them into this module (scripts/build/bundle.mjs), because
+// loading the published library would cost a command 100 ms.
 export {
   array,
   boolean,

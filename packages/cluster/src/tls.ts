@@ -1,14 +1,14 @@
-// TLS 1.3 as a `Machine` offers it: an upgrade of a TCP socket that also identifies the peer. The cluster's own CA is named by secrets and
+// The TLS 1.3 interface of a `Machine`: it upgrades a TCP socket and identifies the peer. The cluster's own CA is specified by secrets and
 // public keys, so a simulation needs no certificates.
 
 import type { Socket } from 'node:net'
 
 export interface Tls {
-  /** `tcp` may still be connecting. Nothing may have been written to it. */
+  /** `tcp` may still be connecting, but nothing must have been written to it. */
   connect(tcp: Socket, settings: TlsClientSettings, done: OnHandshake): void
   /**
-   * If the caller has read from `tcp`, it must pause it, remove its `data` listener, and unshift the bytes. Certificates are made once for
-   * each `settings` object, so keep passing the same one. A new object takes effect at once, and ends no connection.
+   * If the caller has read from `tcp`, it must pause it, remove its `data` listener, and unshift the bytes. Certificates are generated once
+   * per `settings` object, so keep passing the same one. A new object takes effect immediately, and closes no connection.
    */
   accept(tcp: Socket, settings: TlsServerSettings, done: OnHandshake): void
 }
@@ -17,7 +17,7 @@ export interface Tls {
 export type OnHandshake = (result: Secured | HandshakeFailure) => void
 
 export type TlsClientSettings =
-  /** A node: shows a certificate of this secret's CA, and trusts only that CA. */
+  /** A node: presents a certificate of this secret's CA, and trusts only that CA. */
   | { secret: string }
   /** A client: trusts only the CA with this key, which is in its token. */
   | { caKey: string }
@@ -32,42 +32,42 @@ export type TlsClientSettings =
 
 /** Can be cloned to another thread. */
 export interface TlsServerSettings {
-  /** At least one. A dialler gets the certificate of the secret that it asks for, and nodes of all of them are recognised. */
+  /** At least one. A dialler gets the certificate for the secret that it requests, and nodes with any of the secrets are recognised. */
   readonly secrets: readonly string[]
-  /** Hosts that the derived certificates name beside loopback. */
+  /** The hosts that the derived certificates name, in addition to loopback. */
   readonly names: readonly string[]
   readonly own?: OwnCertificates | undefined
 }
 
 /** The operator's files, in PEM. */
 export interface OwnCertificates {
-  /** With its chain. Served to every dialler that does not ask for a derived certificate. */
+  /** The certificate and its chain. Served to every dialler that does not request a derived certificate. */
   readonly cert?: string | undefined
   readonly key?: string | undefined
   readonly clientCa?: string | undefined
 }
 
 export type TlsPeer =
-  /** It has a certificate of the derived CA with this key, and so the secret. */
+  /** The peer has a certificate of the derived CA with this key, so it has the secret. */
   | { kind: 'node'; caKey: string }
   /** A client with a certificate of the operator's client CA. `name` is its CN. */
   | { kind: 'certificate'; name: string }
   /** A client without a certificate, or with one that this node has no client CA for, or a server that passed ordinary verification. */
   | { kind: 'unknown' }
-  /** A client whose certificate proves nothing, at a node with a client CA. `fault` is safe to print. */
+  /** A client with an invalid certificate, at a node that has a client CA. `fault` is safe to print. */
   | { kind: 'rejected'; fault: string }
 
 export interface Secured {
   failure?: undefined
   /**
-   * Use it in place of `tcp`. `resetAndDestroy`, `setKeepAlive` and `setNoDelay` work, and `allowHalfOpen` is that of `tcp`. Destroying
-   * either closes both.
+   * Use this instead of `tcp`. `resetAndDestroy`, `setKeepAlive` and `setNoDelay` work, and `allowHalfOpen` is inherited from `tcp`.
+   * Destroying either socket closes both.
    */
   socket: Socket
   peer: TlsPeer
 }
 
-/** `tcp` is destroyed. */
+/** After a failure, `tcp` has been destroyed. */
 export interface HandshakeFailure {
   /**
    * - `untrusted`: the peer speaks TLS, but failed verification or refused this side's settings.
@@ -81,6 +81,6 @@ export interface HandshakeFailure {
   error?: Error | undefined
 }
 
-/** Whether a connection's first bytes may begin a handshake. Three bytes settle it: as a frame's length, they exceed any first request. */
+/** Whether a connection's first bytes may begin a handshake. Three bytes are enough: read as a frame length, they exceed any first request. */
 export const mayBeTls = (first: Uint8Array): boolean =>
   first[0] === 0x16 && (first.length < 2 || first[1] === 0x03) && (first.length < 3 || (first[2] >= 1 && first[2] <= 3))

@@ -2,18 +2,17 @@
 
 import { isIP } from 'node:net'
 
-/** `HOST:PORT`, as it can be given back to a flag. */
+/** Formats as `HOST:PORT`, the form that flags accept. */
 export const nameOf = ({ host, port }: { host: string; port: number }): string =>
   host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 
-/** The address that `HOST:PORT` names, with an IPv6 address in brackets; undefined: none. */
+/** Parses `HOST:PORT`, where an IPv6 address is in brackets. Returns undefined if the text is malformed. */
 export function addressOf(text: string): { host: string; port: number } | undefined {
   const [, bracketed, plain, port] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? []
   if (port === undefined || Number(port) < 1 || Number(port) > 65_535) return undefined
   return { host: bracketed ?? plain, port: Number(port) }
 }
 
-/** Whether only processes of the same host get there. */
 export const isLoopback = (host: string): boolean =>
   host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'))
 

@@ -37,45 +37,45 @@ import { SHORT_VERSION, shortHeadOfRead } from './wire/short-messages.js'
 import { TOO_LARGE_TO_UNPACK, UNPACKED_BYTES_MAX } from './wire/unpacked-size.js'
 
 export interface ClientLimits {
-  /** While a connection has so much in flight, no further call of it is read. */
+  /** A connection is not read while it has this many bytes in flight. */
   bytesMax: number
-  /** Beyond this for all of them together, the one that has most is hung up on. */
+  /** If all connections together exceed this, the one with the most bytes in flight is closed. */
   allBytesMax: number
-  /** How long a connection may take to greet, or to continue a frame that it has begun. */
+  /** How long a connection may take to greet, or may pause in the middle of a frame. */
   stallMs: number
 }
 
 export interface ClientConnectionsOptions extends Partial<ClientLimits> {
   machine: Pick<Machine, 'after' | 'nowMs' | 'soon'>
   hello: () => Hello
-  /** Runs a call, if the caller has the right. Name and arguments may be anything. */
+  /** Runs a call if the caller has the right. The name and arguments are untrusted. */
   answer: (name: string, args: readonly unknown[], caller: Caller) => unknown
-  /** Left out: the node has no secret. */
+  /** Omitted if the node has no secret. */
   authenticator?: Authenticator | undefined
-  /** Makes these the connections of a data thread, whose port wants this key. */
+  /** Set on a data thread, whose port requires this key. */
   key?: string
-  /** A client that appends or reads at the wrong port is told the right one. The call still goes to `answer`. */
+  /** Finds the port to announce to a client that appends or reads at the wrong one. The call still goes to `answer`. */
   routeOf?: RouteOf
-  /** A client has greeted at this data thread's port. */
+  /** Called when a client has greeted at this data thread's port. */
   onReached?: () => void
-  /** What the node's other threads have in flight, which counts towards `allBytesMax` too. */
+  /** The bytes in flight on the node's other threads, which also count towards `allBytesMax`. */
   bytesElsewhere?: () => number
 }
 
 const LIMITS: ClientLimits = { bytesMax: 16 * 1024 * 1024, allBytesMax: 512 * 1024 * 1024, stallMs: 30_000 }
-/** What a call that waits counts for at least, beside its own bytes; one that reads counts for what it may be given. */
+/** The minimum charge for a pending call, in addition to its own bytes. A read is charged for its possible answer. */
 const CALL_BYTES = 1024
 const READ_BYTES = 1024 * 1024
-/** What an answer to `read` has around its batches, at most. */
+/** The maximum overhead of an answer to `read`, excluding its batches. */
 const READ_HEAD_BYTES = 128
-/** No receipt joins this many unsent bytes. There is room for those of many partitions at once. */
+/** Receipts are dropped while this many bytes are unsent. That leaves room for the receipts of many partitions. */
 const RECEIPTS_BYTES_MAX = 64 * 1024
 
 /**
  * A client greets, and then only sends calls. A connection's bytes *in flight* are those of its unanswered calls, of a partly received
- * frame, and of answers that it has not read.
+ * frame, and of answers that the client has not read.
  *
- * Invariant: `#bytes` is the sum of all connections' `bytes`, and is at most `allBytesMax` between two events.
+ * Invariant: `#bytes` is the sum of all connections' `bytes`, and is at most `allBytesMax` between events.
  */
 export class ClientConnections {
   readonly #options: ClientConnectionsOptions & ClientLimits
@@ -86,19 +86,19 @@ export class ClientConnections {
     this.#options = { ...LIMITS, ...options }
   }
 
-  /** What all connections have in flight. */
+  /** The bytes in flight across all connections. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** `incoming` may be left out for a plain socket that no `Admission` has seen. */
+  /** `incoming` may be omitted for a plain socket that bypasses `Admission`. */
   accept(socket: Socket, incoming: Admittance = withoutAdmission(socket)): void {
     const connection = new BinaryConnection(incoming, this.#options, (bytes) => this.#count(bytes))
     this.#connections.add(connection)
     socket.on('close', () => this.#end(connection))
   }
 
-  /** Tells the clients that wait for appends to the partition that its batches are slowly arriving at another replica. */
+  /** Notifies clients with pending appends to the partition that replication is slow but making progress. */
   replicating(partition: string): void {
     for (const connection of this.#connections) connection.replicating(partition)
   }
@@ -129,7 +129,7 @@ const withoutAdmission = (socket: Socket): Admittance => ({
 })
 
 class BinaryConnection {
-  /** In flight. */
+  /** Bytes in flight. */
   bytes = 0
   readonly #incoming: Admittance
   readonly #socket: Socket
@@ -139,13 +139,13 @@ class BinaryConnection {
   readonly #inflow: Inflow
   readonly #writes: GatheredWrites
   #announcer: RouteAnnouncer | undefined
-  /** The partitions of the appends that have no answer yet, by their ids. Only for a client that wants receipts. */
+  /** The partitions of unanswered appends, by call id. Set only if the client wants receipts. */
   #appends: Map<number, readonly unknown[]> | undefined
-  /** Received, and no whole frame that was dealt with. */
+  /** Bytes that were received but not yet processed as frames. */
   #unreadBytes = 0
   #heardMs: number
   #timer: Timer
-  /** The newest one that both sides speak. */
+  /** The newest protocol version that both sides support. */
   #version = 0
   #caller: Caller = PLAIN_CALLER
   /** No call is read, and no byte counts as in flight, before the greeting is accepted. */
@@ -167,7 +167,7 @@ class BinaryConnection {
     this.#onCount = onCount
     this.#inflow = new Inflow(machine)
     this.#heardMs = machine.nowMs()
-    this.#timer = machine.after(stallMs, () => this.#look())
+    this.#timer = machine.after(stallMs, () => this.#checkStalled())
     this.#writes = new GatheredWrites(machine, socket)
     if (!this.#greetsLast) socket.write(encodeMessage(options.hello()))
     socket.on('data', (chunk: Buffer) => {
@@ -183,7 +183,7 @@ class BinaryConnection {
     })
   }
 
-  /** A client without the port's key or the credentials learns nothing about the node. */
+  /** A client learns nothing about the node until it has presented the port's key or its credentials. */
   get #greetsLast(): boolean {
     return this.#options.key !== undefined || this.#options.authenticator !== undefined
   }
@@ -194,18 +194,18 @@ class BinaryConnection {
       this.#sendReceipt({ to: 'receipt', calls, partition })
   }
 
-  /** Receipts do not pile up for a client that does not read. */
+  /** Drops the receipt if the client is not reading. */
   #sendReceipt(receipt: Receipt): void {
     const socket = this.#socket
     if (this.#appends !== undefined && socket.writable && socket.writableLength < RECEIPTS_BYTES_MAX)
       writeMessage(socket, receipt)
   }
 
-  #look(): void {
+  #checkStalled(): void {
     const { machine, stallMs } = this.#options
     const isStalled = this.#unreadBytes > 0 && !this.#isPaused && machine.nowMs() - this.#heardMs >= stallMs
     if (this.#stage !== 'greeted' || isStalled) this.#socket.destroy()
-    else this.#timer = machine.after(stallMs, () => this.#look())
+    else this.#timer = machine.after(stallMs, () => this.#checkStalled())
   }
 
   #count(bytes: number): void {
@@ -214,7 +214,7 @@ class BinaryConnection {
     this.#onCount(bytes)
   }
 
-  /** Deals with the frames that are there, as long as there is room. */
+  /** Processes buffered frames until the in-flight limit is reached. */
   #read(): void {
     if (this.#isReading) return
     this.#isReading = true
@@ -235,7 +235,7 @@ class BinaryConnection {
       if (isFull) this.#socket.pause()
       else this.#socket.resume()
     } catch {
-      // It speaks another language, or what it said was damaged on its way.
+      // The client speaks another protocol, or its bytes were corrupted in transit.
       this.#socket.destroy()
     } finally {
       this.#isReading = false
@@ -272,7 +272,7 @@ class BinaryConnection {
     })
   }
 
-  /** Each part counts as a call of its own, and stops counting when it is answered: a slow partition takes no room from the others. */
+  /** Each part is charged as a separate call until it is answered, so a slow partition does not hold back the others. */
   #appendMany(id: number, args: readonly unknown[], frameBytes: number, unpackedBytes: number): void {
     let checked: AppendManyArguments
     try {
@@ -334,7 +334,7 @@ class BinaryConnection {
         this.#greet(hello, caller)
         this.#read()
       },
-      // Clients treat a refusal as final, and redial after a connection that just ends.
+      // Clients treat a refusal as final, but redial if the connection closes without one.
       onRefused: ({ code, message }) =>
         code === 'UNAUTHENTICATED'
           ? encodeMessage({ refused: message, isFinal: false, code } satisfies RefusalMessage)
@@ -366,7 +366,7 @@ class BinaryConnection {
     this.#socket.end(encodeMessage({ refused: reason, isFinal: false } satisfies RefusalMessage))
   }
 
-  /** `callBytes`: what the message takes out of flight. `batches`: those that it has, if it answers a `read`. */
+  /** `callBytes`: the in-flight bytes that this message releases. `batches`: its batches, if it answers a `read`. */
   #send(message: NodeMessage, callBytes: number, mayWait: boolean, batches: Batches | null = null): void {
     const socket = this.#socket
     if (!socket.writable) return
@@ -391,7 +391,7 @@ class BinaryConnection {
   }
 }
 
-/** Only a log that was adopted can have such a batch. The client would hang up on its frame, and ask again for ever. */
+/** Only an adopted log can contain a batch that exceeds a frame. The client would disconnect and retry forever. */
 function requireFitting({ bytes, first }: Batches): void {
   if (bytes.length + READ_HEAD_BYTES <= FRAME_BYTES_MAX) return
   const message = `the batch at offset ${first} has ${bytes.length} bytes, and a frame carries at most ${FRAME_BYTES_MAX}; read it from a node's folder with 'walrus read --dir'`

@@ -1,13 +1,13 @@
-// What a client is told of an error on the node.
+// Sanitizes a node's errors before they are sent to a client.
 
 import { basename } from 'node:path'
 import type { EncodedError } from '@walrus-log/core'
 import type { Caller } from '../security/access.js'
 
-/** The fields in which our errors and the system's name a file. */
+/** The fields in which Walrus errors and system errors name a file. */
 const PATH_FIELDS = ['file', 'path', 'dest']
 
-/** Without stacks. Only a caller that may operate the cluster is told where the node's files are. */
+/** Removes stacks. Also hides file paths, unless the caller may operate the cluster. */
 export function errorForClient(error: EncodedError, caller: Caller): EncodedError {
   const paths = caller.kind === 'token' && !caller.rights.operate ? pathsOf(error) : []
   const hidePaths = (text: string): string => paths.reduce((rest, path) => rest.replaceAll(path, basename(path)), text)

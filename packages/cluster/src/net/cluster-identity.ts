@@ -12,21 +12,22 @@ const ADDRESSES_BYTES_MAX = 8 * 1024
 const OTHERS_MAX = 64
 
 /**
- * The cluster that a client belongs to: the one whose node greeted it first. Node ids and addresses do not tell clusters apart, because most
- * clusters have a node 1 on the default port.
+ * The cluster that a client belongs to, which is that of the first node to greet it. Node ids and addresses cannot identify a cluster,
+ * because most clusters have a node 1 on the default port.
  *
- * The id is kept in shared memory, so that it outlives the thread that has the connections. It is written once, before a second thread uses it.
- * So are the nodes' last addresses, because all that the application was given may be gone when that thread restarts.
+ * The id is kept in shared memory, so that it outlives the thread that owns the connections. It is written once, before a second thread
+ * uses it. The nodes' latest addresses are kept there too, because the application's seed addresses may all be gone when that thread
+ * restarts.
  */
 export class ClusterIdentity {
-  /** Makes the same identity in another thread. */
+  /** Pass this to the constructor to share the identity with another thread. */
   readonly memory: SharedArrayBuffer
   /** Called once, when another cluster first answers. */
   onOtherCluster: ((reason: string) => void) | undefined
   readonly #length: Int32Array
   readonly #bytes: Buffer
   readonly #addresses: Buffer
-  /** The other cluster that answered last, by address. */
+  /** The id of the other cluster that last answered, by address. */
   readonly #others = new Map<string, string>()
 
   constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(LENGTHS_BYTES + ID_BYTES_MAX + ADDRESSES_BYTES_MAX)) {
@@ -52,7 +53,7 @@ export class ClusterIdentity {
     return this.#bytes.toString('utf8', 0, Atomics.load(this.#length, 0))
   }
 
-  /** Empty if a thread is writing them, or has died doing so. */
+  /** Empty if a thread is writing the addresses, or died while doing so. */
   get addresses(): Address[] {
     try {
       const pairs = JSON.parse(this.#addresses.toString('utf8', 0, Atomics.load(this.#length, 1))) as [string, number][]
@@ -82,7 +83,7 @@ export class ClusterIdentity {
     return { reason, isFinal: false }
   }
 
-  /** Says which other clusters have answered at these addresses, and what to do. Undefined if none has. */
+  /** An error message naming the other clusters that answered at these addresses, or undefined if none did. */
   mismatchAt(addresses: readonly Address[]): string | undefined {
     const names = [...new Set(addresses.map(nameOf))].filter((name) => this.#others.has(name))
     if (names.length === 0) return undefined

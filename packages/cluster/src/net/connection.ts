@@ -1,9 +1,9 @@
-// What a link runs on: a socket, with what TLS has established about it.
+// The transport of a link: a socket, and what TLS has established about its peer.
 
 import type { Socket } from 'node:net'
 import { errorsOf, isError, systemErrorCode, type WalrusError } from '@walrus-log/core'
 
-/** After so long without traffic, the system checks whether the other host is still there. */
+/** The idle time after which the kernel sends keep-alive probes. */
 export const KEEP_ALIVE_MS = 10_000
 
 export interface Connection {
@@ -11,11 +11,14 @@ export interface Connection {
   readonly isSecure: boolean
   /** The other side has a certificate of the derived CA with this key. */
   readonly caKey?: string | undefined
-  /** The token to present. Only a connection to a verified node has one. */
+  /** The token to present. Set only if the other side is a verified node. */
   readonly token?: string | undefined
 }
 
-/** Why a connection ended: nothing listens there, the listener is not a node, the host's name is unknown, or the connection was lost. */
+/**
+ * Why a connection ended. `nobody`: nothing is listening. `stranger`: the listener is not a node. `nameless`: the host name did not
+ * resolve. `lost`: any other reason.
+ */
 export type Ending = 'nobody' | 'stranger' | 'nameless' | 'lost'
 
 /** A dial calls exactly one of these. Only `onConnected` may be called before the dial returns, with a socket that is still connecting. */
@@ -31,7 +34,7 @@ export type Dial = (events: DialEvents) => () => void
 export const plainConnection = (socket: Socket): Connection => ({ socket, isSecure: false })
 
 export function endingOf(error: unknown): Ending {
-  // Of a name with several addresses, the last one counts.
+  // If the name has several addresses, use the error from the last one.
   const last = (isError(error) && errorsOf(error)?.at(-1)) || error
   if (systemErrorCode(last) === 'ECONNREFUSED') return 'nobody'
   return systemErrorCode(last) === 'ENOTFOUND' ? 'nameless' : 'lost'

@@ -1,4 +1,4 @@
-// Opens the connections of nodes, clients and commands, and remembers for each address what has worked and what was denied.
+// Opens the connections of nodes, clients and commands, and remembers for each address which credentials worked and which were denied.
 
 import type { Socket } from 'node:net'
 import { backoffMs, WalrusError } from '@walrus-log/core'
@@ -8,7 +8,7 @@ import { type Connection, type Dial, type DialEvents, endingOf, KEEP_ALIVE_MS, p
 import { fingerprintOf, type Proof, type Proofs, untrustedNode } from './proofs.js'
 import type { Address } from './wire/messages.js'
 
-/** After a denial, a client's dials fail without a connection for this long, unless its credentials change. */
+/** After a denial, a client's dials fail immediately for this long, unless its credentials change. */
 const DENIED_MS_MIN = 500
 const DENIED_MS_MAX = 8000
 const ADDRESSES_MAX = 1024
@@ -16,20 +16,20 @@ const ADDRESSES_MAX = 1024
 interface Peer {
   /** The id of the proof to try first. */
   preferred: string | undefined
-  /** The tokens that it has refused since its last greeting or denial. */
+  /** The tokens that the peer has refused since its last greeting or denial. */
   readonly refused: Set<string | undefined>
   denial: { error: WalrusError; fingerprint: string; count: number; untilMs: number } | undefined
 }
 
 /**
- * With any proof, a dial begins with TLS. It goes on to the next proof if the node is not trusted, and to a plain connection only if that is
- * allowed and the node has answered with something other than TLS. A handshake that is cut or hangs proves nothing, and is no denial.
+ * If there is any proof, a dial begins with TLS. It tries the next proof if the node is not trusted. It falls back to a plain connection
+ * only if that is allowed and the node answered with something other than TLS. An interrupted or stalled handshake is not a denial.
  */
 export class Dialler {
   readonly #machine: NodeMachine
   readonly #read: () => Proofs
   readonly #peers = new Map<string, Peer>()
-  /** The id of the proof that has worked last, for a new address such as a data thread's port. */
+  /** The id of the last proof that worked. It is tried first at a new address, such as a data thread's port. */
   #latest: string | undefined
 
   /** `read` is called for each dial. */
@@ -38,7 +38,7 @@ export class Dialler {
     this.#read = read
   }
 
-  /** `opening` is written first, at a port that serves other protocols too. */
+  /** `opening` is written first, to select the protocol at a port that serves several. */
   to(address: Address, opening?: Uint8Array): Dial {
     return ({ onConnected, onFailed }) =>
       this.#dial(address, {
@@ -64,7 +64,7 @@ export class Dialler {
   }
 
   #connect({ host, port }: Address): Socket {
-    // From the start, because nothing else ends a handshake with a host that has lost its power.
+    // Enable keep-alive now, because nothing else ends a handshake with a host that has lost power.
     return this.#machine.net.connect({ host, port }).setKeepAlive(true, KEEP_ALIVE_MS)
   }
 
@@ -73,7 +73,7 @@ export class Dialler {
     let tcp: Socket
     let isCancelled = false
     const fallBack = (): void => {
-      // Only the first attempt of a dial may report that nothing listens.
+      // Only the first attempt of a dial may report that nothing is listening.
       const onClosed = (): void => onFailed('lost')
       tcp = this.#connect(address)
       tcp.on('error', () => {}).once('close', onClosed)
@@ -108,7 +108,7 @@ export class Dialler {
     return (left.length > 0 ? left : all).toSorted((one, other) => isPreferred(other) - isPreferred(one))
   }
 
-  /** The node at the address has greeted. */
+  /** Records that the node at the address has greeted. */
   accepted(address: Address): void {
     const peer = this.#peerAt(address)
     peer.refused.clear()
@@ -116,8 +116,8 @@ export class Dialler {
   }
 
   /**
-   * The node has answered `UNAUTHENTICATED` on a connection of this dialler, at once or later. Returns the denial, or undefined if there is
-   * another token to try: that of the secret's next line, or a renewed one.
+   * Records that the node answered `UNAUTHENTICATED`, during the greeting or later. Returns the denial, or undefined if there is another
+   * token to try: one derived from the secret's next line, or a renewed one.
    */
   refused(address: Address, { token }: Connection, reason: string): WalrusError | undefined {
     const peer = this.#peerAt(address)
@@ -133,7 +133,7 @@ export class Dialler {
 
   #deny(peer: Peer, proofs: Proofs, error: WalrusError): WalrusError {
     const count = peer.denial?.count ?? 0
-    // A node's redials are slow enough, and it must find a peer soon after that has been given the right secret.
+    // Nodes need no backoff: they redial slowly anyway, and must reach a peer soon after it gets the right secret.
     const waitMs = proofs.kind === 'node' ? 0 : backoffMs(count, DENIED_MS_MIN, DENIED_MS_MAX)
     const untilMs = this.#machine.nowMs() + waitMs
     peer.refused.clear()
@@ -141,7 +141,7 @@ export class Dialler {
     return error
   }
 
-  /** How the last dial of the address was denied, unless the credentials have changed since. */
+  /** The denial of the last dial to the address, unless the credentials have changed since. */
   denialAt(address: Address): WalrusError | undefined {
     const denial = this.#peers.get(nameOf(address))?.denial
     return denial !== undefined && denial.fingerprint === fingerprintOf(this.#read()) ? denial.error : undefined

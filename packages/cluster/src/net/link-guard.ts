@@ -1,4 +1,4 @@
-// Decides whether a link's connection, plain or secure, is good enough now. The secret and the consent to plain links change at run time.
+// Decides whether a link's connection, plain or secure, is still acceptable. The secret and `allowPlain` can change at run time.
 
 import { caKeyOf } from '../security/secret.js'
 import type { Connection } from './connection.js'
@@ -13,7 +13,7 @@ const OUTDATED: Refusal = {
 export const takesPlain = ({ secrets, allowPlain }: LinkSecurity): boolean => secrets.length === 0 || allowPlain
 
 export class LinkGuard {
-  /** Undefined for a client, whose connections the nodes end. */
+  /** Undefined for a client, because the nodes close its connections when necessary. */
   readonly #security: (() => LinkSecurity) | undefined
   /** The latest incarnation of each node that has greeted over TLS. */
   readonly #secured = new Map<number, Pick<Hello, 'disk' | 'generation'>>()
@@ -29,8 +29,8 @@ export class LinkGuard {
   }
 
   /**
-   * A node that has spoken TLS is not spoken to in plain until it has restarted, which is how a secret is taken away again. Nothing is
-   * stored: while plain links are allowed, anybody who reaches the port can claim to be a node anyway.
+   * Once a node has used TLS, its plain connections are refused until it restarts, as it must to drop its secret. This is not persisted:
+   * while plain links are allowed, anyone who can reach the port can claim to be a node anyway.
    */
   check(connection: Connection, { node, disk, generation }: Hello): Refusal | undefined {
     if (!this.allows(connection)) return OUTDATED
@@ -44,7 +44,7 @@ export class LinkGuard {
     return { reason, isFinal: false }
   }
 
-  /** A final refusal retires a node for good, so a node with a secret believes one only over TLS. */
+  /** A final refusal retires a node permanently, so a node with a secret trusts one only over TLS. */
   believed(refusal: Refusal, { isSecure }: Connection): Refusal {
     const hasSecret = (this.#security?.().secrets.length ?? 0) > 0
     if (!refusal.isFinal || isSecure || !hasSecret) return refusal

@@ -1,4 +1,4 @@
-// The listener at a raft port. It lets through nodes with a certificate of the derived CA, and plain connections while those are allowed.
+// The listener at a Raft port. It accepts nodes with a certificate of the derived CA, and plain connections while those are allowed.
 
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
@@ -15,9 +15,9 @@ import type { Address, RefusalMessage } from './wire/messages.js'
 export interface LinkListenerOptions {
   machine: NodeMachine
   security: () => LinkSecurity
-  /** Makes a link, which calls `admit` when it has accepted the greeting. */
+  /** Creates a link, which calls `admit` once it has accepted the greeting. */
   serve: (connection: Connection, admit: () => void) => void
-  /** For the log. At most once a minute for each reason and host. */
+  /** For logging. Called at most once a minute for each reason and host. */
   onRefusal: (reason: string) => void
 }
 
@@ -48,7 +48,7 @@ export class LinkListener {
     })
   }
 
-  /** The same object while the secret stays the same, because certificates are made for each one. */
+  /** Returns the same object until the secret changes, because certificates are generated per settings object. */
   #tlsSettings(): TlsServerSettings | undefined {
     const { secrets } = this.#options.security()
     if (secrets.length === 0) return undefined
@@ -56,7 +56,7 @@ export class LinkListener {
     return this.#tls
   }
 
-  /** Resolves to the port when other nodes can connect. */
+  /** Resolves to the port number once other nodes can connect. */
   async listen({ host, port }: Address): Promise<number> {
     const server = this.#options.machine.net.createServer((socket) => this.accept(socket))
     this.#server = server
@@ -100,7 +100,7 @@ export class LinkListener {
     return this.#admission.report()
   }
 
-  /** Ends the connections that have not been admitted. Resolves when the others have ended too. */
+  /** Closes the connections that have not been admitted. Resolves once the admitted ones have closed too. */
   close(): Promise<void> {
     this.#admission.close()
     return new Promise((resolve) => {

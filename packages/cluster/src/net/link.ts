@@ -12,7 +12,7 @@ import { SHORT_VERSION } from './wire/short-messages.js'
 export type { Address } from './wire/messages.js'
 
 export interface LinkEvents {
-  /** The other side has said who it is. Returns why it is not to be talked to, if it is not. */
+  /** The other side has identified itself. Return a refusal to reject it. */
   onHello(hello: Hello): Refusal | undefined
   onMessage(message: NodeMessage): void
   /** The other side is slowly receiving what was sent, or replicating it. */
@@ -21,30 +21,30 @@ export interface LinkEvents {
   onReceiving(): void
   /** Batches of the partition are slowly arriving at the other side. */
   onReplicating(partition: string): void
-  /** The other side does not want this node, and says why. */
+  /** The other side has refused this one. */
   onRefused(refusal: Refusal): void
-  /** `denial`: the dial has failed in a way that trying again does not cure. */
+  /** `denial` is set if retrying the dial cannot help. */
   onClosed(ending: Ending, denial?: WalrusError): void
 }
 
-/** What waits for a node that does not read: more is dropped, and said again by who needs it. */
+/** Limit on unsent bytes. Further messages are dropped, and their senders retry as needed. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024
 
 /** A connection that has made progress within this time is slow, not dead. */
 const MOVING_MS = 3000
-/** The progress of smaller feeds is not followed. */
-const FOLLOWED_BYTES_MIN = 16 * 1024
+/** Progress is tracked only for replication messages of at least this size. */
+const TRACKED_BYTES_MIN = 16 * 1024
 
 type First = Hello | RefusalMessage
 
 /** One connection between two nodes, from either end, or from a client to a node. It exists from the start of its dial. */
 export class Link {
-  /** Given to the socket so far, from the greeting on. */
+  /** Bytes written to the socket so far, including the greeting. */
   sentBytes = 0
-  /** Undefined while it is being dialled. */
+  /** Undefined during the dial. */
   connection: Connection | undefined
   readonly #machine: Pick<Machine, 'nowMs' | 'soon'>
-  /** Like `#writes`, set with `connection`. */
+  /** Set together with `connection`, as is `#writes`. */
   #socket!: Socket
   readonly #cancelDial: (() => void) | undefined
   readonly #events: LinkEvents
@@ -54,14 +54,14 @@ export class Link {
   /** This side's greeting, until it is sent. */
   #own: Hello | undefined
   readonly #waitingBytesMax: number
-  /** Where the last large feed of each partition ends in `sentBytes`, until a receipt says that it has arrived. */
-  readonly #feedEnds = new Map<string, number>()
+  /** The position in `sentBytes` at which each partition's last large replication message ends. Removed once a receipt confirms it. */
+  readonly #replicationEnds = new Map<string, number>()
   #movedMs = Number.NEGATIVE_INFINITY
   #wantsReceipts = false
-  /** The newest one that both sides speak, once they have greeted. */
+  /** After the greeting, the newest protocol version that both sides support. */
   #version: number
   #isGreeted = false
-  /** What still comes is of no interest. */
+  /** Once set, further input is ignored. */
   #isOver = false
   #ending: Ending = 'lost'
 
@@ -117,7 +117,7 @@ export class Link {
     return this.#inflow.bytes
   }
 
-  /** The two have taken each other. */
+  /** Whether the other side's greeting has been accepted. */
   get isGreeted(): boolean {
     return this.#isGreeted
   }
@@ -146,7 +146,7 @@ export class Link {
       }
       if (this.#inflow.add(bytes, this.#messages.isInsideFrame) && this.isReady) this.#reportInflow()
     } catch {
-      // It speaks another protocol, or its bytes were corrupted in transit: the next connection starts over.
+      // The other side speaks another protocol, or its bytes were corrupted in transit. The next connection starts over.
       if (!this.#isGreeted) this.#ending = 'stranger'
       this.#socket.destroy()
     }
@@ -157,21 +157,21 @@ export class Link {
     this.#movedMs = this.#machine.nowMs()
     this.#events.onReceipt(message)
     if (message.bytes === undefined) return
-    for (const [partition, endBytes] of this.#feedEnds) {
+    for (const [partition, endBytes] of this.#replicationEnds) {
       if (message.bytes < endBytes) this.#events.onReplicating(partition)
-      else this.#feedEnds.delete(partition)
+      else this.#replicationEnds.delete(partition)
     }
   }
 
   #reportInflow(): void {
     this.#movedMs = this.#machine.nowMs()
     this.#events.onReceiving()
-    // A receipt queued after other messages would be stale when it arrives, and those show that the connection is alive.
+    // A receipt queued after other messages would arrive stale, and those messages already show that the connection is alive.
     if (this.#wantsReceipts && this.#socket.writableLength === 0)
       this.sentBytes += writeMessage(this.#socket, { to: 'receipt', bytes: this.#inflow.bytes } satisfies Receipt)
   }
 
-  /** Whether one of the two does not want the other: then the connection ends. */
+  /** Returns whether either side refuses the other, and ends the connection if so. */
   #isRefused(message: First | NodeMessage): boolean {
     if ('refused' in message) {
       const refusal: Refusal = { reason: String(message.refused), isFinal: message.isFinal === true }
@@ -186,26 +186,27 @@ export class Link {
     return true
   }
 
-  /** Ends the connection, and says why. */
+  /** Sends the refusal and ends the connection. */
   refuse({ reason, isFinal, code }: Refusal): void {
     this.#isOver = true
     this.#socket.end(encodeMessage({ refused: reason, isFinal, ...(code && { code }) } satisfies RefusalMessage))
   }
 
-  /** Returns whether the message is on its way; it may be lost all the same. */
+  /** Returns whether the message was queued. It may still be lost. */
   send(message: NodeMessage): boolean {
     if (!this.isReady || this.#socket.writableLength > this.#waitingBytesMax) return false
     const bytes = (this.#version >= SHORT_VERSION ? writeShortly : writeMessage)(this.#socket, message)
     this.sentBytes += bytes
     if (message.to === 'copy' || message.to === 'route') this.#writes.gather()
     else this.#writes.flush()
-    if (bytes >= FOLLOWED_BYTES_MIN && message.to === 'copy') this.#feedEnds.set(message.partition, this.sentBytes)
+    if (bytes >= TRACKED_BYTES_MIN && message.to === 'copy')
+      this.#replicationEnds.set(message.partition, this.sentBytes)
     return true
   }
 
   /**
-   * Ends a connection that seems dead: what waits to be sent is not to arrive when the other host comes back. A slow transfer is left alone,
-   * because it would start from the beginning each time.
+   * Resets a connection that seems dead, so that its unsent bytes do not arrive when the other host comes back. A slow transfer is left
+   * alone, because it would restart from the beginning each time.
    */
   resetUnlessMoving(): void {
     if (this.#machine.nowMs() - this.#movedMs < MOVING_MS) return

@@ -1,5 +1,7 @@
 import type { Socket } from 'node:net'
 import { answerCall, type CallMessage, type Remote, remoteOf, type Timer, type WalrusError } from '@walrus-log/core'
+import type { NodeMachine } from '../machine.js'
+import type { Credentials } from '../security/access.js'
 import type { AdmissionReport } from './access/admission.js'
 import { nameOf } from './addresses.js'
 import type { NodeCalls } from './calls/node-calls.js'
@@ -10,36 +12,70 @@ import { Dialler } from './dialler.js'
 import { type Address, Link, type LinkEvents } from './link.js'
 import { LinkGuard } from './link-guard.js'
 import { LinkListener } from './link-listener.js'
-import type { LinksOptions } from './links-options.js'
 import { type LinkSecurity, proofsOfClient, proofsOfNode } from './proofs.js'
-import { isSameKey, PORT_SILENT_MS, RouteAnnouncer, Routes } from './routes.js'
+import { isSameKey, PORT_SILENT_MS, RouteAnnouncer, type RouteOf, Routes } from './routes.js'
 import type { Hello, NodeMessage, Refusal, Route, Versions } from './wire/messages.js'
 
-export type { LinkSecurity, LinksOptions }
+export type { LinkSecurity }
 
-/** So long a call may be without progress. */
+export interface LinksOptions {
+  machine: NodeMachine
+  /** This node's current greeting. It can change, because the node may learn its cluster id later. */
+  hello: () => Hello
+  /** Returns a refusal if the other node must be rejected. */
+  check: (hello: Hello, isSecure: boolean) => Refusal | undefined
+  /** Set for a node's links. Call `recheck` when the result changes. */
+  security?: () => LinkSecurity
+  /** Set for a client's links. */
+  credentials?: Credentials | undefined
+  /** Logs that a link was denied, in either direction. Called at most once a minute for each peer and reason. */
+  onDenied?: (reason: string) => void
+  /** Like `check`, for a client that has dialled `address`. Runs before all other checks. */
+  checkAddress?: (hello: Hello, address: Address) => Refusal | undefined
+  onMessage: (from: number, message: NodeMessage) => void
+  /** Runs a call from another node. The name and arguments are untrusted. */
+  answer: (name: string, args: readonly unknown[]) => unknown
+  /** Another node has refused this one. */
+  onRefused: (refusal: Refusal) => void
+  /** The node's host refuses connections, so its process has exited. */
+  onGone: (node: number) => void
+  /** Batches of the partition are slowly arriving at another node. */
+  onReplicating?: (partition: string) => void
+  /** Written first, to select the protocol at ports that serve several. */
+  opening?: Uint8Array
+  /** Set on a data thread, whose port requires this key. Its links carry only replication messages and reads. */
+  key?: string
+  /** Finds the port to announce to a node that sends a replica's message to the wrong one. The message still goes to `onMessage`. */
+  routeOf?: RouteOf
+  /** Another node has greeted at this data thread's port. */
+  onReached?: (node: number) => void
+  /** A port that another node keeps announcing does not greet, so its main port is used. Called at most once for each node. */
+  onUnreachable?: (node: number, address: Address) => void
+}
+
+/** How long a call may go without progress. */
 const ASK_MS = 2000
 const REDIAL_MS = 200
-/** After a connection that has served for a while: by then a process that was killed has closed its port too, and is known to be gone. */
+/** The delay after a long-lived connection ends. By then a killed process has closed its port too, so the redial detects that it is gone. */
 const FIRST_REDIAL_MS = 20
-/** After a denial. A renewed token is noticed this soon; the dialler decides whether the node is contacted. */
+/** The delay after a denial. A renewed token is noticed within this time; the dialler decides whether to contact the node. */
 const DENIED_REDIAL_MS = 1000
 const DENIAL_LOG_MS = 60_000
 const NO_SECRET: LinkSecurity = { secrets: [], allowPlain: false }
 /** How long a connection has to show that its other end is alive. */
 const TRIAL_MS = 5000
 
-/** What may be large, or many, and would hold up the rest. */
-const LOADS: ReadonlySet<NodeMessage['to']> = new Set(['copy'])
+/** Message kinds that can be large or frequent, and would delay the others. */
+const BULK_KINDS: ReadonlySet<NodeMessage['to']> = new Set(['copy'])
 
 export interface AskOptions {
   timeoutMs?: number
-  /** What comes first, at a port that has others to serve too. */
+  /** Written first, to select the protocol at a port that serves several. */
   opening?: Uint8Array
 }
 
-/** One of two connections that this node has to another one: for loads, and for what has to come soon. */
-interface Way {
+/** One of this node's two connections to another node. One carries bulk data, and the other urgent messages. */
+interface Channel {
   address: Address
   link: Link | undefined
   redial: Timer | undefined
@@ -47,15 +83,15 @@ interface Way {
 }
 
 /**
- * This node's connections to the others. It dials each of them, and sends by these connections; what they send comes by theirs. Messages of
- * a kind keep their order.
+ * This node's connections to the other nodes. It dials each node and sends on the connections that it dialled; their messages arrive on the
+ * connections that they dialled. Messages of the same kind stay in order.
  */
 export class Links {
   readonly #options: LinksOptions
-  readonly #ways = new Map<number, readonly [soon: Way, loads: Way]>()
-  /** All that are open or being dialled, in both directions. */
+  readonly #channels = new Map<number, readonly [soon: Channel, loads: Channel]>()
+  /** All links that are open or being dialled, in both directions. */
   readonly #links = new Set<Link>()
-  /** Connections that were not refused, with what the other side has said of itself. */
+  /** Accepted links, each with the other side's greeting. */
   readonly #greeted = new Map<Link, Hello>()
   readonly #calls = new WeakMap<Link, OpenCalls>()
   readonly #heardMs = new Map<number, number>()
@@ -94,17 +130,16 @@ export class Links {
     return key === undefined ? hello() : { ...hello(), isDataThread: true }
   }
 
-  /** Resolves to the port when other nodes can connect. */
+  /** Resolves to the port number once other nodes can connect. */
   listen(address: Address): Promise<number> {
     return this.#listener.listen(address)
   }
 
-  /** Serves an incoming connection. */
   accept(socket: Socket): void {
     this.#listener.accept(socket)
   }
 
-  /** At a data thread's port, a caller without the key learns nothing, and nothing that it says has an effect. */
+  /** At a data thread's port, a caller without the key learns nothing, and its messages have no effect. */
   #serve(connection: Connection, admit: () => void): void {
     const { machine, key, onReached } = this.#options
     this.#open((events) => {
@@ -121,7 +156,7 @@ export class Links {
     })
   }
 
-  /** Makes a link whose messages are dealt with. */
+  /** Creates a link and dispatches its messages. */
   #open(make: (events: LinkEvents) => Link, onClosed?: LinkEvents['onClosed']): Link {
     const { machine, onMessage, onRefused, routeOf, onReplicating = () => {} } = this.#options
     let node = 0
@@ -137,15 +172,15 @@ export class Links {
         isOtherVersion = ofVersion !== undefined
         const refusal = ofVersion ?? this.#check(link, hello)
         if (refusal === undefined) this.#greeted.set(link, hello)
-        // Both sides know it, and an older one would say less. A command tells it itself.
+        // Both sides detect a version mismatch, and an older node would give less detail. A command reports it separately.
         else if (isOtherVersion && node !== 0) onRefused(refusal)
         return refusal
       },
       onMessage: (message) => {
-        // An answer comes by this node's own connection, and the other one may have none.
+        // Answers arrive on the connection that this node dialled, so they do not prove that the other node can reach this one.
         if (message.to === 'asker') return calls.answered(message.answer)
         if (message.to === 'parts') return calls.answeredInPart(message.id, message.answers)
-        if (message.to === 'route') return this.#ways.has(node) ? this.#routes.learn(node, message) : undefined
+        if (message.to === 'route') return this.#channels.has(node) ? this.#routes.learn(node, message) : undefined
         if (!isDataThread) this.#heardMs.set(node, machine.nowMs())
         const announcement = message.to === 'copy' ? announcer?.maybeAnnounce(message.partition) : undefined
         if (announcement !== undefined) link.send(announcement)
@@ -156,7 +191,7 @@ export class Links {
       onReceiving: () => calls.receiving(),
       onReplicating,
       onRefused: (refusal) => {
-        // One with a code is reported as a denial.
+        // A refusal with a code is reported as a denial.
         if (!isOtherVersion && refusal.code === undefined) onRefused(this.#guard.believed(refusal, link.connection!))
       },
       onClosed: (ending, denial) => {
@@ -177,8 +212,8 @@ export class Links {
   }
 
   /**
-   * Ends plain connections if they are no longer allowed, and those made with a line that the secret has lost. Also ends the connections to
-   * nodes that are not to be talked to any more, and tells them why.
+   * Closes plain connections if they are no longer allowed, and those made with a line that was removed from the secret. Also sends a
+   * refusal to nodes that no longer pass `check`.
    */
   recheck(): void {
     for (const link of this.#links) {
@@ -202,26 +237,26 @@ export class Links {
     answerCall(methods, call, (answer) => void link.send({ to: 'asker', answer }))
   }
 
-  /** Whom this node talks to from now on. */
+  /** Sets the nodes to stay connected to. */
   setAddresses(addresses: ReadonlyMap<number, Address>): void {
-    for (const [node, ways] of this.#ways) {
-      const { address } = ways[0]
+    for (const [node, channels] of this.#channels) {
+      const { address } = channels[0]
       const next = addresses.get(node)
       if (next?.host === address.host && next.port === address.port) continue
-      this.#ways.delete(node)
+      this.#channels.delete(node)
       this.#routes.forget(node)
-      for (const way of ways) hangUp(way)
+      for (const channel of channels) hangUp(channel)
     }
     for (const [node, address] of addresses) {
-      if (this.#isClosed || this.#ways.has(node)) continue
-      const loads = wayTo(address)
-      const ways = [this.#options.key === undefined ? wayTo(address) : loads, loads] as const
-      this.#ways.set(node, ways)
-      for (const way of new Set(ways)) this.#dial(node, way)
+      if (this.#isClosed || this.#channels.has(node)) continue
+      const bulk = channelTo(address)
+      const channels = [this.#options.key === undefined ? channelTo(address) : bulk, bulk] as const
+      this.#channels.set(node, channels)
+      for (const channel of new Set(channels)) this.#dial(node, channel)
     }
   }
 
-  /** Dials a node's main port, and tells the dialler how the node has answered. `events.onClosed` gets a refusal of credentials as a denial. */
+  /** Dials a node's main port, and reports the outcome to the dialler. If the credentials are refused, `events.onClosed` receives a denial. */
   #dialMain(address: Address, opening: Uint8Array | undefined, events: LinkEvents, callee?: number): Link {
     let refusalDenial: WalrusError | undefined
     const own = { ...this.#hello(), ...(callee !== undefined && { callee }) }
@@ -240,30 +275,30 @@ export class Links {
     return link
   }
 
-  #dial(node: number, way: Way): void {
+  #dial(node: number, channel: Channel): void {
     const { machine, opening, checkAddress, onGone } = this.#options
-    const { address } = way
-    way.dialledMs = machine.nowMs()
-    way.link = this.#open(
+    const { address } = channel
+    channel.dialledMs = machine.nowMs()
+    channel.link = this.#open(
       (events) =>
         this.#dialMain(
           address,
           opening,
           {
             ...events,
-            // Another node may have the address by now, or this one, where that of the other is no destination.
+            // The address may now belong to another node, or may lead back to this one if it is a wildcard.
             onHello: (hello) =>
               checkAddress?.(hello, address) ?? (hello.node === node ? events.onHello(hello) : notThere(node, address)),
           },
           node,
         ),
       (ending, denial) => {
-        if (this.#ways.get(node)?.includes(way) !== true) return
+        if (this.#channels.get(node)?.includes(channel) !== true) return
         if (ending === 'nobody' && this.#heardMs.delete(node)) onGone(node)
         if (denial !== undefined) this.#reportDenial(node, denial)
-        const hasServed = way.link?.isGreeted && machine.nowMs() - way.dialledMs > REDIAL_MS
+        const hasServed = channel.link?.isGreeted && machine.nowMs() - channel.dialledMs > REDIAL_MS
         const waitMs = denial !== undefined ? DENIED_REDIAL_MS : hasServed ? FIRST_REDIAL_MS : REDIAL_MS
-        way.redial = machine.after(waitMs, () => this.#dial(node, way))
+        channel.redial = machine.after(waitMs, () => this.#dial(node, channel))
       },
     )
   }
@@ -276,7 +311,7 @@ export class Links {
   }
 
   #hostOf(node: number): string {
-    return this.#ways.get(node)![0].address.host
+    return this.#channels.get(node)![0].address.host
   }
 
   /** The port may lead to another node or cluster, so a refusal there says nothing about this node's membership. */
@@ -292,51 +327,51 @@ export class Links {
   }
 
   /**
-   * Redials a node that does not answer, unless that was just done. Its host may have lost power, or its
-   * name may have a new address: the kernel would keep the old connection for minutes.
+   * Redials an unresponsive node, unless it was dialled recently. Its host may have lost power, or its name may resolve to a new address,
+   * and the kernel would keep the old connection for minutes.
    */
   renew(node: number): void {
-    for (const { link, dialledMs } of this.#ways.get(node) ?? []) {
+    for (const { link, dialledMs } of this.#channels.get(node) ?? []) {
       if (this.#options.machine.nowMs() - dialledMs > TRIAL_MS) link?.resetUnlessMoving()
     }
   }
 
-  /** Returns false where the message is certainly lost. */
+  /** Returns false if the message is certainly lost. */
   send(node: number, message: NodeMessage): boolean {
     const direct = message.to === 'copy' ? this.#routes.linkTo(node, message.partition) : undefined
-    const link = direct ?? this.#ways.get(node)?.[LOADS.has(message.to) ? 1 : 0].link
+    const link = direct ?? this.#channels.get(node)?.[BULK_KINDS.has(message.to) ? 1 : 0].link
     return link?.send(message) === true
   }
 
   /**
-   * A node that this one talks to. Its methods reject with its own error, or `ASK_TIMEOUT` where there is no answer. `isLoad`: calls or answers
-   * may be large, and use the other connection, which is redialled if one of them gets no answer. `timeoutMs` counts time
-   * without progress, of which `onProgress` is told.
+   * A proxy for calls to a node. They reject with the node's error, or with `ASK_TIMEOUT` if there is no answer. Set `isLoad` if calls or
+   * answers may be large: they then use the bulk connection, which is redialled after a timeout. `timeoutMs` limits the time without
+   * progress, and `onProgress` reports progress.
    */
   to(node: number, timeoutMs = ASK_MS, isLoad = false, onProgress?: () => void): Remote<NodeCalls> {
     return remoteOf<NodeCalls>(async (name, args) => {
       if (!this.isConnected(node, isLoad)) throw notAnswered(`there is no connection to node ${node}`)
-      // Reads need no order, so each takes the best route. A data thread answers few other calls.
+      // Reads need no ordering, so each takes the best route. A data thread answers few other calls.
       const direct = name === 'read' ? this.#routes.linkTo(node, args[0]) : undefined
-      const link = direct ?? this.#ways.get(node)![Number(isLoad)].link!
+      const link = direct ?? this.#channels.get(node)![Number(isLoad)].link!
       return this.#calls.get(link)!.ask(name, args, { timeoutMs, isLoad, onProgress })
     })
   }
 
-  /** The calls of the connection that carries the partition's records now. Undefined: none is ready. */
+  /** The calls of the connection that currently carries the partition's records, or undefined if none is ready. */
   forRecords(node: number, partition: string): OpenCalls | undefined {
-    const link = this.#routes.linkTo(node, partition) ?? this.#ways.get(node)?.[1].link
+    const link = this.#routes.linkTo(node, partition) ?? this.#channels.get(node)?.[1].link
     return link?.isReady ? this.#calls.get(link) : undefined
   }
 
-  /** Whether a call would leave now. */
+  /** Whether a call could be sent now. */
   isConnected(node: number, isLoad = false): boolean {
-    return this.#ways.get(node)?.[Number(isLoad)].link?.isReady === true
+    return this.#channels.get(node)?.[Number(isLoad)].link?.isReady === true
   }
 
   /**
-   * The node at an address, with a connection for each call. Its methods reject with `NOT_CONNECTED`, `UNAUTHENTICATED` or `UNTRUSTED_NODE`
-   * where the call was not sent, and otherwise as those of `to` do.
+   * A proxy for the node at an address, with a new connection for each call. A call that was not sent rejects with `NOT_CONNECTED`,
+   * `UNAUTHENTICATED` or `UNTRUSTED_NODE`. Otherwise it behaves like a call through `to`.
    */
   at(address: Address, { timeoutMs = ASK_MS, opening }: AskOptions = {}): Remote<NodeCalls> {
     const { machine, hello, checkAddress } = this.#options
@@ -364,35 +399,35 @@ export class Links {
   }
 
   /**
-   * `UNAUTHENTICATED` or `UNTRUSTED_NODE`, if the last connection to the address has ended in one and the credentials have not changed since.
-   * It says nothing about calls that were already sent.
+   * The `UNAUTHENTICATED` or `UNTRUSTED_NODE` error that ended the last connection to the address, unless the credentials have changed
+   * since. It implies nothing about calls that were already sent.
    */
   denialAt(address: Address): WalrusError | undefined {
     return this.#dialler.denialAt(address)
   }
 
-  /** The open links that have been greeted, in both directions. */
+  /** Counts the open, greeted links in both directions. */
   get counts(): { secure: number; plain: number } {
     const secure = [...this.#greeted.keys()].filter((link) => link.isSecure).length
     return { secure, plain: this.#greeted.size - secure }
   }
 
-  /** The incoming connections, and those that were refused. */
+  /** Counts the incoming connections and the refusals. */
   report(): AdmissionReport {
     return this.#listener.report()
   }
 
-  /** How long ago the node was last heard by a connection of its own; infinite where it never was. */
+  /** The time since the last message on a connection that the node dialled, or infinity if there was none. */
   silentMs(node: number): number {
     return this.#options.machine.nowMs() - (this.#heardMs.get(node) ?? Number.NEGATIVE_INFINITY)
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
-    const ways = [...this.#ways.values()].flat()
-    this.#ways.clear()
+    const channels = [...this.#channels.values()].flat()
+    this.#channels.clear()
     this.#routes.close()
-    for (const way of ways) hangUp(way)
+    for (const channel of channels) hangUp(channel)
     const closed = this.#listener.close()
     for (const link of this.#links) link.close()
     await closed
@@ -405,9 +440,9 @@ export const WRONG_KEY: Refusal = {
   isFinal: false,
 }
 
-const wayTo = (address: Address): Way => ({ address, link: undefined, redial: undefined, dialledMs: 0 })
+const channelTo = (address: Address): Channel => ({ address, link: undefined, redial: undefined, dialledMs: 0 })
 
-function hangUp({ link, redial }: Way): void {
+function hangUp({ link, redial }: Channel): void {
   redial?.cancel()
   link?.close()
 }
@@ -417,7 +452,7 @@ const notThere = (node: number, address: Address): Refusal => ({
   isFinal: false,
 })
 
-/** Why two sides cannot talk, if they have no version in common. Names no node, so that each one says it once, however many others there are. */
+/** Returns a refusal if the two sides have no version in common. It names no node, so that it is logged once and not once per peer. */
 export function otherVersion(own: Versions, other: Versions): Refusal | undefined {
   const [older, newer] = [own, other].sort((one, next) => one.version - next.version)
   const { version, versionMin = version } = newer
@@ -428,7 +463,7 @@ export function otherVersion(own: Versions, other: Versions): Refusal | undefine
   }
 }
 
-/** What an error says has happened: without its code, and without what to do, with which each message ends. */
+/** An error's message without the leading code and the trailing advice. */
 export function reasonOf({ code, message }: WalrusError): string {
   return message.replace(`${code}: `, '').replace(/; [^;]*$/, '')
 }

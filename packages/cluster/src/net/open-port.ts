@@ -6,14 +6,14 @@ import type { NodeMachine } from '../machine.js'
 import type { Address } from './wire/messages.js'
 
 export interface OpenPort extends Address {
-  /** Accepts no further connection, and resolves when all have ended. */
+  /** Stops accepting connections, and resolves once all have closed. */
   close(): Promise<void>
 }
 
-/** Clients whose hosts have gone are noticed within some minutes, and not after two hours. */
+/** Detects a dead client host within minutes, instead of the default two hours. */
 const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 60_000 }
 
-/** Resolves when clients can connect. `whom` and `field` are for the error if the port cannot be opened. */
+/** Resolves once clients can connect. `whom` and `field` appear in the error if the port cannot be opened. */
 export async function openPort(
   machine: Pick<NodeMachine, 'net'>,
   { host, port }: Address,
@@ -30,10 +30,10 @@ export async function openPort(
     })
     server.listen(port, host, resolve)
   })
-  // Such as too many open files: the one connection was not taken, and the next one may be.
+  // An error such as EMFILE affects only one connection. The next accept may succeed.
   server.on('error', () => {})
   const address = server.address() as AddressInfo
-  // Clients may take either address of this name. A host may have one of them only.
+  // Clients may resolve `localhost` to either address. Errors are ignored because a host may have only one of them.
   const second = host === 'localhost' ? open().on('error', () => {}) : undefined
   second?.listen(address.port, address.family === 'IPv6' ? '127.0.0.1' : '::1')
   return {

@@ -1,4 +1,4 @@
-// What a dialler can show to a node, and what it tells the user when that fails. No message quotes a token or a secret.
+// The credentials that a dialler can present to a node, and the errors for when they fail. No message quotes a token or a secret.
 
 import { type FileSystem, isWalrusError, WalrusError } from '@walrus-log/core'
 import type { Credentials } from '../security/access.js'
@@ -6,28 +6,28 @@ import { parseSecrets, readSecrets } from '../security/secret.js'
 import { checkToken, parseToken, readToken, secretTokenOf } from '../security/token.js'
 import type { HandshakeFailure, TlsClientSettings } from '../tls.js'
 
-/** A node's side of its links. */
+/** A node's security settings for its links. */
 export interface LinkSecurity {
-  /** The lines of the node's secret. Empty: it has none, and all its links are plain. */
+  /** The lines of the node's secret. If empty, all its links are plain. */
   secrets: readonly string[]
   allowPlain: boolean
 }
 
 /** One way to connect with TLS. */
 export interface Proof {
-  /** The secret or token that it comes from. Empty: it has neither. */
+  /** The secret or token that the proof comes from, or empty if there is neither. */
   readonly id: string
   readonly token?: string | undefined
   settings(host: string): TlsClientSettings
 }
 
-/** What a dialler has at one moment. */
+/** A snapshot of a dialler's credentials. */
 export interface Proofs {
-  /** Tried in turn. Empty: connect without TLS. */
+  /** Tried in order. If empty, the dialler connects without TLS. */
   readonly all: readonly Proof[]
   readonly allowPlain: boolean
   readonly kind: 'node' | 'token' | 'secret' | 'own'
-  /** Why the token or secret cannot be read, if it cannot. */
+  /** Set if the token or secret cannot be read. */
   readonly unreadable?: WalrusError
 }
 
@@ -35,7 +35,7 @@ export function proofsOfNode({ secrets, allowPlain }: LinkSecurity): Proofs {
   return { all: secrets.map((secret) => ({ id: secret, settings: () => ({ secret }) })), allowPlain, kind: 'node' }
 }
 
-/** Reads the files of the credentials. */
+/** Reads the token or secret file, if there is one. */
 export function proofsOfClient(fs: FileSystem, credentials: Credentials): Proofs {
   const { tls, allowPlain = false } = credentials
   const hasSecret = credentials.secret !== undefined || credentials.secretFile !== undefined
@@ -86,7 +86,7 @@ const IF_UNTRUSTED: Record<Proofs['kind'], readonly [what: string, advice: strin
   own: ['has failed TLS verification', "check the CA, the server name and this client's certificate"],
 }
 
-/** For a handshake with the node at `name` that has failed for good. */
+/** The error for a handshake with the node at `name` that has failed permanently. */
 export function untrustedNode(name: string, { kind }: Proofs, { failure, reason }: HandshakeFailure): WalrusError {
   const [what, advice] = IF_UNTRUSTED[kind]
   const message =

@@ -6,26 +6,25 @@ import type { Machine } from '../machine.js'
 import type { Link } from './link.js'
 import type { Route, RouteMessage } from './wire/messages.js'
 
-/** How often a connection that is in use is checked for signs of life. */
+/** The interval between liveness checks of a connection in use. */
 const CHECK_MS = 1000
-/** A route that was unused for this many checks is forgotten, and a connection ends with its last route. */
+/** A route that is unused for this many checks is forgotten. A connection is closed with its last route. */
 const IDLE_CHECKS = 30
 /** Time limit for a port's greeting, and for its answer to a probe. */
 export const PORT_SILENT_MS = 3000
 const REDIAL_MS_MIN = 250
 const REDIAL_MS_MAX = 60_000
-/** Fewer failures may come from a thread that has just ended. */
+/** Fewer failures may only mean that the thread has just exited. */
 const FAILURES_BEFORE_WARNING = 3
-/** For each node. Further partitions use its main port. */
+/** Per node. Further partitions use the node's main port. */
 const ROUTES_MAX = 65_536
 const PORTS_MAX = 256
 const NAME_LENGTH_MAX = 1024
 const KEY_BYTES = 16
 const KEY_LENGTH_MAX = 128
-/** A peer that keeps using the main port is told a partition's route again at this interval. */
-const RETELL_MS = 1000
+/** The interval at which a route is announced again to a peer that keeps using the main port. */
+const REANNOUNCE_MS = 1000
 
-/** The key for one port of a data thread. */
 export const newRouteKey = (machine: Pick<Machine, 'randomBytes'>): string =>
   machine.randomBytes(KEY_BYTES).toString('hex')
 
@@ -35,15 +34,15 @@ export function isSameKey(own: string, offered: unknown): boolean {
   return one.length === other.length && timingSafeEqual(one, other)
 }
 
-/** Where this node's replica of a partition is. Undefined: at the port that asks. null: elsewhere, so use the main port. */
+/** Locates this node's replica of a partition. Returns undefined if it is at the current port, and null if the peer should use the main port. */
 export type RouteOf = (partition: string) => Route | null | undefined
 
-/** Decides what to tell the other end of one connection about the partitions that it addresses. */
+/** Decides which routes to announce on one connection. */
 export class RouteAnnouncer {
   readonly #machine: Pick<Machine, 'nowMs'>
   readonly #routeOf: RouteOf
-  readonly #told = new Set<string>()
-  #retellAtMs = 0
+  readonly #announced = new Set<string>()
+  #reannounceAtMs = 0
 
   constructor(machine: Pick<Machine, 'nowMs'>, routeOf: RouteOf) {
     this.#machine = machine
@@ -55,12 +54,12 @@ export class RouteAnnouncer {
     if (route === undefined) return undefined
     if (route === null) return { to: 'route', partition, route }
     const nowMs = this.#machine.nowMs()
-    if (nowMs >= this.#retellAtMs) {
-      this.#retellAtMs = nowMs + RETELL_MS
-      this.#told.clear()
+    if (nowMs >= this.#reannounceAtMs) {
+      this.#reannounceAtMs = nowMs + REANNOUNCE_MS
+      this.#announced.clear()
     }
-    if (this.#told.has(partition)) return undefined
-    this.#told.add(partition)
+    if (this.#announced.has(partition)) return undefined
+    this.#announced.add(partition)
     return { to: 'route', partition, route: { port: route.port, key: route.key } }
   }
 }
@@ -79,13 +78,13 @@ export interface RoutesOptions {
 interface Port {
   readonly route: Route
   link: Link | undefined
-  /** Attempts in a row that ended without a greeting. */
+  /** Consecutive attempts that ended without a greeting. */
   failures: number
   dialAtMs: number
-  /** The numbers of the checks before which it was last used, and last announced. */
+  /** The values of `#checks` when the port was last used and last announced. */
   usedAt: number
   toldAt: number
-  /** What the link had received at the last check. */
+  /** The link's byte count at the last check. */
   receivedBytes: number
   isProbing: boolean
 }
@@ -97,8 +96,8 @@ interface NodeRoutes {
 }
 
 /**
- * A route is a shortcut: without a ready connection the caller uses the node's main port, which serves every partition and announces the
- * current route again. A port is dialled only upon an announcement, so one that no longer exists is not redialled.
+ * A route is a shortcut. Without a ready connection the caller uses the node's main port, which serves every partition and announces the
+ * current route again. A port is dialled only after an announcement, so a port that no longer exists is not redialled.
  */
 export class Routes {
   readonly #options: RoutesOptions
@@ -111,7 +110,7 @@ export class Routes {
     this.#options = options
   }
 
-  /** Undefined: use the main port. */
+  /** Returns undefined if the main port must be used. */
   linkTo(node: number, partition: string): Link | undefined {
     const known = this.#nodes.get(node)?.partitions.get(partition)
     if (known?.port.link?.isReady !== true) return undefined
@@ -119,7 +118,7 @@ export class Routes {
     return known.port.link
   }
 
-  /** The message comes from a socket. One that is malformed leaves the partition at the main port. */
+  /** The message is untrusted. If it is malformed, the partition falls back to the main port. */
   learn(node: number, { partition, route }: RouteMessage): void {
     this.#nodes.get(node)?.partitions.delete(partition)
     if (typeof partition !== 'string' || partition.length > NAME_LENGTH_MAX || !isRoute(route)) return
@@ -175,7 +174,7 @@ export class Routes {
     port.receivedBytes = receivedBytes
     if (port.isProbing) return
     if (this.#options.hasOpenCalls(link)) port.usedAt = this.#checks
-    // What was sent since the check before the last one has had no sign of life after it.
+    // Probe only if the link was used during the last two intervals, and has received nothing in the last one.
     if (!isSilent || port.usedAt < this.#checks - 1) return
     port.isProbing = true
     void this.#options
@@ -186,7 +185,7 @@ export class Routes {
       })
   }
 
-  /** The node has left, or has another address. */
+  /** Call when the node has left or changed its address. */
   forget(node: number): void {
     for (const port of this.#nodes.get(node)?.ports.values() ?? []) hangUp(port)
     this.#nodes.delete(node)

@@ -2,7 +2,7 @@
 
 import { createHistogram } from 'node:perf_hooks'
 
-/** A wait of an hour counts as one: a histogram takes no larger value than it was made for. */
+/** Longer waits are recorded as one hour, because a histogram has a fixed maximum. */
 const WAIT_US_MAX = 3_600_000_000
 
 export class AckLatency {
@@ -22,8 +22,8 @@ export class AckLatency {
     return this.#seconds
   }
 
-  /** So long, or less, the given share of them has taken. */
-  secondsOf(share: number): number {
-    return this.#histogram.percentile(share * 100) / 1e6
+  /** The acknowledgement latency at this quantile. */
+  secondsOf(quantile: number): number {
+    return this.#histogram.percentile(quantile * 100) / 1e6
   }
 }

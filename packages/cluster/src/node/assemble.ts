@@ -1,4 +1,4 @@
-// Builds a node's parts, each from those before it, and lists them. Nothing here waits, so no message or call sees a half-built node.
+// Builds a node's parts in dependency order, and lists them. This is synchronous, so no message or call sees a half-built node.
 
 import { EventEmitter } from 'node:events'
 import { type ActorRef, defineActor } from '@walrus-log/actors'
@@ -45,7 +45,7 @@ import { Tier } from './tier/tier.js'
 import { TopicOwners } from './topic-owners.js'
 import { isOwnTopic, Topics } from './topics.js'
 
-/** What the metadata and the replicas report to parts that are built from them. */
+/** Events from the metadata and the replicas to the parts that depend on them. */
 type Events = EventEmitter<{
   changed: [keys: readonly string[]]
   trim: [partition: string, lease: number, before: number, isLost: boolean]
@@ -89,19 +89,19 @@ export function assemble(base: NodeBase, joined: Surroundings, setup: ReplicaSet
   const adminCalls: Part['methods'] = {
     ...admin,
     status: () => securing.addTo(threads.addTo(admin.status())),
-    // A node that is to remove itself learns by the others' refusal that it is done.
+    // A node that removes itself learns of its success when the other nodes refuse it.
     remove: (id) =>
       id === node ? Promise.race([admin.remove(id), membership.excluded.catch(() => null)]) : admin.remove(id),
   }
 
-  // Each hook runs in this order. The heartbeat reports what the threads' tick has found, and replicas hear of a lease before its users.
+  // Each hook runs in this order. The heartbeat reports what the threads' tick found, and replicas learn of a lease before their users do.
   const parts = new Parts([
     { release: () => core.main.close() },
     threads,
     mode,
     securing,
     members(core, isWell),
-    new Balancer({ ...api, leaseEntriesMax: settings.leaseEntriesMax, onKept: failures.maintenanceFailed }),
+    new Balancer({ ...api, leaseEntriesMax: settings.leaseEntriesMax, onRemovalFailed: failures.maintenanceFailed }),
     tier ?? { methods: { takeOverStore: () => Promise.reject(noStore()) } },
     core.replicas,
     kafkaPort,
@@ -122,7 +122,7 @@ export function assemble(base: NodeBase, joined: Surroundings, setup: ReplicaSet
     majorityWatch(core),
     core.metadata,
     clientPort,
-    { release: () => core.replicas.chores.close() },
+    { release: () => core.replicas.maintenance.close() },
   ])
 
   const dispatcher = dispatcherOf({ ...core, parts, stamp, threads })
@@ -184,7 +184,7 @@ function coreOf(base: NodeBase, { own, system, binding }: Surroundings, setup: R
     watermarkPlace: (topic, createdMs, partition) => watermarks.take(topic, createdMs, partition),
   }))
   const reporter = system.spawn(reports, { mailbox: { bytes: MAILBOX_BYTES } })
-  // Without it the node would hear nothing more of its replicas and of the metadata, and look alive.
+  // Without this actor the node would appear alive, but receive nothing from its replicas or the metadata.
   void system.watch(reporter).then(
     ({ error }) => {
       const message = `an internal actor of this node has failed (${error?.message ?? 'it has ended'}); restart the node`
@@ -204,8 +204,13 @@ function coreOf(base: NodeBase, { own, system, binding }: Surroundings, setup: R
     }),
     { reentrant: true },
   )
-  const chores = system.spawn(maintenance, { mailbox: { bytes: MAINTENANCE_MAILBOX_BYTES } })
-  const actors = { system, user: reporter as ActorRef<ReplicaUser>, raftUser: reporter as ActorRef<RaftUser>, chores }
+  const maintenanceUser = system.spawn(maintenance, { mailbox: { bytes: MAINTENANCE_MAILBOX_BYTES } })
+  const actors = {
+    system,
+    user: reporter as ActorRef<ReplicaUser>,
+    raftUser: reporter as ActorRef<RaftUser>,
+    maintenanceUser,
+  }
 
   const outlet: ReplicaOutlet = {
     send: (partition, to, message) => void links.send(to, { to: 'copy', partition, message }),
@@ -216,7 +221,7 @@ function coreOf(base: NodeBase, { own, system, binding }: Surroundings, setup: R
   const replicas = new Replicas({
     ...services,
     main,
-    chores: queue,
+    maintenance: queue,
     hasStore: binding !== undefined,
     limitsOf: (topic) =>
       limitsOf(settings, {
@@ -227,7 +232,7 @@ function coreOf(base: NodeBase, { own, system, binding }: Surroundings, setup: R
     propose: (partition, lease) => leases.propose(partition, lease),
     onFailed: failures.replicaFailed,
     onLost: (partition) => appends.drop((call) => call.partition === partition),
-    onKept: (topic, error) => failures.maintenanceFailed(topic, String((error as Error).message)),
+    onRemovalFailed: (topic, error) => failures.maintenanceFailed(topic, String((error as Error).message)),
   })
   const peers = new FailureDetector(
     {

@@ -1,22 +1,22 @@
-// Runs a node's work that has no caller, so that a failure is reported and does not end the task for good.
+// Runs a node's background tasks. A failure is reported, and does not prevent the next run.
 
 import { isError, systemErrorCode } from '@walrus-log/core'
 import type { NodeEvent } from './options.js'
 
-/** Silent nodes and a missing majority have events of their own, and a node that closes ends its tasks. */
+/** Not reported: unreachable nodes and a missing majority have their own events, and `CLOSED` is normal during shutdown. */
 const EXPECTED: ReadonlySet<string> = new Set(['ASK_TIMEOUT', 'NOT_CONNECTED', 'CLOSED'])
 
 export class BackgroundTasks {
   readonly #onEvent: (event: NodeEvent) => void
   readonly #running = new Set<string>()
-  /** The last failure of each task, until it succeeds. */
+  /** The last failure of each task, cleared when the task succeeds. */
   readonly #failures = new Map<string, string>()
 
   constructor(onEvent: (event: NodeEvent) => void) {
     this.#onEvent = onEvent
   }
 
-  /** For work that is repeated anyway: it is skipped while the last run of that name is unfinished. */
+  /** For periodic work. The run is skipped if the previous run with that name has not finished. */
   run(task: string, work: () => unknown): void {
     if (this.#running.has(task)) return
     this.#running.add(task)
@@ -27,7 +27,7 @@ export class BackgroundTasks {
     )
   }
 
-  /** Reports a rejection, once for each cause in a row. The caller repeats the work. */
+  /** Reports a rejection, unless it repeats the previous one. Retrying is up to the caller. */
   watch(task: string, work: Promise<unknown>): void {
     work.then(
       () => this.#failures.delete(task),

@@ -1,4 +1,4 @@
-// A node's part in balancing. The node that plans sends the running moves to the partitions' leaders, and each node removes what has left it.
+// Balancing: the planner sends the current moves to the partition leaders, and each node deletes the replicas that have moved away.
 
 import { NodeWatch } from '../balancing/node-watch.js'
 import { hasSameReplicas } from '../balancing/placement.js'
@@ -16,18 +16,18 @@ export interface BalancerOptions extends MovedReplicasOptions, Needs<'metadata' 
   leaseEntriesMax: number
 }
 
-/** How often the leaders are asked how far their new replicas have come. */
+/** How often the leaders are asked for the progress of their new replicas. */
 const PROGRESS_MS = 5000
 
 /**
- * The live node with the lowest id plans, among those whose version can. No election is needed: a move is only a request, it names the
- * lease that it is meant for, and the leader checks that it is safe.
+ * The planner is the live node with the lowest id whose version supports balancing. No election is needed: a move is only a request for a
+ * specific lease, and the leader checks that it is safe.
  */
 export class Balancer implements Part {
   readonly #options: BalancerOptions
   readonly #moved: MovedReplicas
   readonly #watch: NodeWatch
-  /** While this node plans. */
+  /** Set while this node is the planner. */
   #schedule: Schedule | undefined
   #askAtMs = 0
 
@@ -50,13 +50,13 @@ export class Balancer implements Part {
     return able.length === 0 ? undefined : Math.min(...able.map(([id]) => id))
   }
 
-  /** As the other nodes see it, which goes for this node too. */
+  /** Judges this node as the others would, so it counts as dead while it hangs. */
   readonly #isAlive = (id: number): boolean => {
     const { node, peers } = this.#options
     return id === node ? peers.isWell : peers.isAlive(id)
   }
 
-  #look(): Schedule {
+  #updatedSchedule(): Schedule {
     const { machine, catalog, leaseEntriesMax } = this.#options
     this.#schedule ??= new Schedule({
       catalog,
@@ -80,7 +80,7 @@ export class Balancer implements Part {
     }
     const isAsking = machine.nowMs() >= this.#askAtMs
     if (isAsking) this.#askAtMs = machine.nowMs() + PROGRESS_MS
-    for (const { partition, from, to, reason } of this.#look().advance(machine.nowMs())) {
+    for (const { partition, from, to, reason } of this.#updatedSchedule().advance(machine.nowMs())) {
       if (isAsking && (!hasSameReplicas(from, to) || catalog.nodes.get(from.holder)?.kafka !== undefined))
         void this.#askLeader(from.holder, partition)
       const message: Move = { type: 'move', lease: catalog.chains.get(partition)!.at(-1)!.number, ...to }
@@ -104,9 +104,9 @@ export class Balancer implements Part {
     const { machine, node, metadata, links, majority } = this.#options
     await metadata.refresh(majority.signal)
     const planner = this.#planner ?? node
-    // Two nodes may each take the other for the planner.
+    // Two nodes may each believe that the other is the planner.
     if (planner !== node && !isForwarded) return links.to(planner).balance(true)
-    return this.#look().status(planner, machine.nowMs())
+    return this.#updatedSchedule().status(planner, machine.nowMs())
   }
 
   async #set(isEnabled: boolean): Promise<null> {

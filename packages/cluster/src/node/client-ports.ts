@@ -1,4 +1,4 @@
-// The ports for a node's clients. Each is a part from the beginning, and has no listener until it is opened.
+// The node's client ports. Each is a part from the start, but has no listener until it is opened.
 
 import { WalrusError } from '@walrus-log/core'
 import { type AdmissionReport, noConnections } from '../net/access/admission.js'
@@ -15,7 +15,7 @@ interface ClientPortOptions extends Needs<'security'> {
   connections: ClientConnections
 }
 
-/** Serves the text protocol and the binary one. */
+/** Serves the text and binary protocols. */
 export function clientPortOf({ machine, settings, security, text, connections }: ClientPortOptions) {
   let listener: ClientListener | undefined
   let closed: Promise<void> | undefined
@@ -36,7 +36,7 @@ export function clientPortOf({ machine, settings, security, text, connections }:
     },
     report: (): AdmissionReport => listener?.report() ?? noConnections(),
     close(): void {
-      // A graceful shutdown has closed it already. Requests that still wait end with the node's links and actors.
+      // A graceful shutdown has already closed the listener. Pending requests end with the node's links and actors.
       closed = listener?.close().catch(() => {})
     },
     release: () => closed,
@@ -59,7 +59,7 @@ export function kafkaPortOf(node: KafkaNode, isEnded: () => boolean) {
       listener = kafka
       if (!isEnded()) return kafka
       await kafka.end()
-      throw new WalrusError('CLOSED', 'the start of this node was given up')
+      throw new WalrusError('CLOSED', 'the start of this node was aborted')
     },
     report: (): AdmissionReport => listener?.report() ?? noConnections(),
     changed: (keys: readonly string[]) => listener?.changed(keys),

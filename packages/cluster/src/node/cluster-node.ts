@@ -17,10 +17,7 @@ import { NodeSecurity } from './security/node-security.js'
 import { leave } from './shutdown.js'
 import { type ReplicaSetup, usualSetup } from './threads/thread-replicas.js'
 
-/**
- * A running node of a cluster. Its parts are in the thread that started it; the Raft peer is an actor on another thread, and busy replicas
- * move to further data threads.
- */
+/** A running node. Its parts run on the thread that started it. The Raft peer and busy replicas run on other threads. */
 export class ClusterNode {
   readonly parts: AssembledNode
   readonly #base: NodeBase
@@ -35,7 +32,7 @@ export class ClusterNode {
     this.#kafka = kafka
   }
 
-  /** Resolves when the node belongs to its cluster and serves clients. The node closes `security`, also if it fails to start. */
+  /** Resolves once the node has joined its cluster and serves clients. The node closes `security`, even if it fails to start. */
   static async join(
     options: FilledNodeOptions,
     machine: NodeMachine = thisMachine,
@@ -73,7 +70,7 @@ export class ClusterNode {
     await parts.raft.start(joined.system, parts.raftUser, joined.own)
     security.follow({ registers: metadata.registers, refresh: () => securing.refresh() })
     parts.peers.connect()
-    // Each by itself, because one of them may never answer.
+    // Announce to each address concurrently, because one of them may never answer.
     for (const address of [...settings.join, ...settings.peers])
       void announce(parts, address, () => base.phase === 'closing' || base.isEnded)
     base.tickLater()
@@ -86,7 +83,7 @@ export class ClusterNode {
     return new ClusterNode(base, parts, listener, kafka)
   }
 
-  /** Where clients reach this node, and other nodes. */
+  /** The addresses at which clients and other nodes reach this node. */
   get addresses(): { client: Address; raft: Address; kafka?: Address } {
     const { host, port } = this.#listener
     const place = this.parts.peers.places[this.parts.node]
@@ -94,7 +91,7 @@ export class ClusterNode {
     return { client: { host, port }, raft: { host: place.host, port: place.port }, ...(kafka && { kafka }) }
   }
 
-  /** Moves a replica as the placement would. Resolves to whether it has moved. */
+  /** Moves a replica to another thread, as automatic placement would. Resolves to whether it moved. */
   moveReplica(partition: string, thread: number): Promise<boolean> {
     return this.parts.threads.move(partition, thread)
   }
@@ -103,12 +100,12 @@ export class ClusterNode {
     return this.parts.raft.ask.status()
   }
 
-  /** Whether its threads answer. */
+  /** Whether the node's threads are responsive. */
   get isWell(): boolean {
     return this.parts.isWell()
   }
 
-  /** Why this node cannot take and give records now, if it cannot. */
+  /** The reason why this node cannot serve reads and writes, or undefined if it can. */
   get obstacle(): string | undefined {
     const { majority, raft, failures } = this.parts
     if (this.#closing !== undefined) return 'this node is stopping'
@@ -119,7 +116,7 @@ export class ClusterNode {
     return failed && `${failed.partition}: its files cannot be used: ${failed.message}`
   }
 
-  /** What this node and its actors have counted, and where they stand. `refusals`: of its HTTP port. */
+  /** Collects the metrics of this node and its actors. `refusals` are those of its HTTP port. */
   measure(refusals = noRefusals()): Promise<Metric[]> {
     const { links, threads, security, produce, catalog, clients } = this.parts
     const ofHttp = { ...noConnections(), refusals }
@@ -134,17 +131,17 @@ export class ClusterNode {
     })
   }
 
-  /** Rejects when the node has no part in its cluster any more, or cannot do it. It is to be closed then. */
+  /** Rejects when the node is no longer a member of its cluster, or cannot continue. The caller must then close it. */
   get excluded(): Promise<never> {
     return this.parts.membership.excluded
   }
 
-  /** Answers what was accepted, hands the leases over, and ends. */
+  /** Finishes the accepted requests, hands over the leases, and stops. */
   close(): Promise<void> {
     const { machine, membership, threads } = this.parts
     this.#base.phase = 'closing'
     threads.stop()
-    // Answers that follow from the exclusion leave first.
+    // Let the answers that the exclusion triggers be sent first.
     this.#closing ??=
       membership.identity.excluded === '' ? this.#close() : pause(machine, 0).then(() => this.#base.end())
     return this.#closing
@@ -153,7 +150,7 @@ export class ClusterNode {
   async #close(): Promise<void> {
     try {
       await leave({ ...this.parts, listener: this.#listener })
-      // Only now, so that its clients have been told the new leaders.
+      // Close this last, so that Kafka clients can learn the new leaders first.
       if (this.#kafka !== undefined) await this.#kafka.close()
     } finally {
       await this.#base.end()

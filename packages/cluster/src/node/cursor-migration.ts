@@ -15,14 +15,14 @@ type FormerRecord = { move: [topic: string, next: number] } | { cursors: [topic:
 
 type Options = Needs<'catalog' | 'topics' | 'tasks'> & { text: TextApi; reads: ReadApi }
 
-const AGAIN_MS = 200
+const RETRY_MS = 200
 
 const packr = new Packr({ useRecords: false, moreTypes: false })
 
 /**
- * Copies the cursors, then deletes the old topic; `GET`s wait until it is gone. Every node does this at startup, and any may die
- * half-way: the copied cursors have generation 0, so they count only until the group's first grant, however often or late they are
- * written.
+ * Copies the cursors, then deletes the old topic; `GET`s wait until it is gone. Every node does this at startup, and any may crash halfway.
+ * That is safe because the copied cursors have generation 0, so they count only until the group's first grant, however often or late they
+ * are written.
  */
 export async function moveFormerCursors(options: Options): Promise<void> {
   const { machine, catalog, topics, tasks, text } = options
@@ -33,7 +33,7 @@ export async function moveFormerCursors(options: Options): Promise<void> {
       await topics.delete(FORMER_CURSORS_TOPIC, createdMs)
     } catch (error) {
       tasks.failed('moving the cursors of GET', error)
-      await pause(machine, AGAIN_MS)
+      await pause(machine, RETRY_MS)
     }
   }
 }

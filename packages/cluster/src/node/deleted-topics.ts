@@ -7,24 +7,21 @@ import type { MaintenanceQueue } from './maintenance-queue.js'
 export interface DeletedTopicsOptions {
   machine: Machine
   catalog: Catalog
-  /** Of the node's log. */
+  /** The node's log directory. */
   directory: string
   watermarks: WatermarkPlaces
-  chores: MaintenanceQueue
-  onKept: (topic: string, error: unknown) => void
+  maintenance: MaintenanceQueue
+  onRemovalFailed: (topic: string, error: unknown) => void
 }
 
-const AGAIN_MS = 1000
+const RETRY_MS = 1000
 
-/**
- * Removes a node's files of the topics that the metadata says were deleted, also of those that were while the node was away. A topic that
- * the metadata only does not know is left alone.
- */
+/** Removes the files of deleted topics, even those deleted while the node was down. Topics unknown to the metadata are left alone. */
 export class DeletedTopics {
   readonly #options: DeletedTopicsOptions
-  /** By name: the last attempt. */
+  /** The last attempt, by topic name. */
   readonly #removals = new Map<string, Promise<void>>()
-  /** One at a time, because each one also finishes those that were interrupted. */
+  /** Removals run one at a time, because each also finishes any interrupted ones. */
   readonly #inOrder = inOrder()
   #isClosed = false
 
@@ -32,36 +29,36 @@ export class DeletedTopics {
     this.#options = options
   }
 
-  /** Begins when no replica has the files any more, and tries again until they are gone. */
+  /** Starts once no replica has the files open, and retries until they are gone. */
   remove(topic: string, released?: Promise<unknown>): void {
-    const { machine, onKept } = this.#options
+    const { machine, onRemovalFailed } = this.#options
     const removal = Promise.allSettled([released, this.#removals.get(topic)]).then(() =>
       this.#inOrder(() => this.#remove(topic)),
     )
     this.#removals.set(topic, removal)
     removal.catch((error) => {
       if (this.#isClosed) return
-      onKept(topic, error)
-      machine.after(AGAIN_MS, () => {
+      onRemovalFailed(topic, error)
+      machine.after(RETRY_MS, () => {
         if (this.#removals.get(topic) === removal) this.remove(topic)
       })
     })
   }
 
-  /** Resolves when the name is free for a new topic's files; rejects if the last attempt has failed. */
+  /** Resolves once a new topic can use the name. Rejects if the last attempt failed. */
   async removed(topic: string): Promise<void> {
     await this.#removals.get(topic)
   }
 
   async #remove(topic: string): Promise<void> {
-    const { machine, catalog, directory, watermarks, chores } = this.#options
+    const { machine, catalog, directory, watermarks, maintenance } = this.#options
     const { fs } = machine
     const { count, untilMs } = catalog.deletionsOf(topic)!
     const config = this.#configOf(topic)
     const isThere = config !== undefined && config.createdMs <= untilMs
     const isInterrupted = fs.list(directory).some((name) => name.startsWith(`.deleted-${topic}.`))
     if (!isThere && !isInterrupted) return
-    await chores.run('', 'removeTopic', directory, isThere ? topic : null, machine.dateMs())
+    await maintenance.run('', 'removeTopic', directory, isThere ? topic : null, machine.dateMs())
     if (!isThere) return
     watermarks.free(config)
     for (let partition = 0; partition < config.partitions; partition++) {
@@ -75,7 +72,7 @@ export class DeletedTopics {
     try {
       return new TopicStore(machine.fs, directory).get(topic)
     } catch (error) {
-      // Where the file system ignores case, the folder may be another topic's.
+      // On a case-insensitive file system, the folder may belong to another topic.
       if (['UNKNOWN_TOPIC', 'INVALID_ARGUMENT'].includes(systemErrorCode(error))) return undefined
       throw error
     }

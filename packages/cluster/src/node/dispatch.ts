@@ -1,4 +1,4 @@
-// Routes what reaches an assembled node to its parts: messages, calls, and changes of the metadata. Used only by the node's thread.
+// Routes messages, calls and metadata changes to a node's parts. Used only by the node's main thread.
 
 import { isPromise, systemErrorCode } from '@walrus-log/core'
 import { runCall } from '../net/access/authorizer.js'
@@ -26,7 +26,7 @@ export function dispatcherOf(options: DispatcherOptions) {
   const toReplica = (from: number, { partition, message }: Extract<NodeMessage, { to: 'copy' }>): void => {
     const inlet = replicas.inletOf(partition)
     if (inlet !== undefined) inlet.receive(from, message)
-    // A topic that this node does not know yet will be known when the message is repeated.
+    // A message for a topic that this node does not know yet is dropped. The sender will repeat it.
     else if (catalog.chains.has(partition))
       void replicas.awaitInlet(partition, true).then((made) => made?.receive(from, message))
   }
@@ -48,23 +48,23 @@ export function dispatcherOf(options: DispatcherOptions) {
       else if (message.to === 'raft' && raft.isStarted) raft.tell.receive(message.message)
     },
 
-    /** Runs a call of another node or of a client, if the caller has the right. */
+    /** Runs a call from another node or a client, if the caller has the right. */
     answer(name: string, args: readonly unknown[], caller: Caller): unknown {
       if (!raft.isStarted) throw starting(node)
       const answer = runCall(caller, parts.methods, name, args)
       const [partition] = args
       if (!isPromise(answer) || typeof partition !== 'string' || !partition.includes('/')) return answer
-      // However a call fails when its partition's replica stops under it.
+      // A call can fail in many ways if its replica stops. Map these to errors that clients handle.
       return answer.catch((error) => {
         if (catalog.isDeleted(partition)) throw topicDeleted(partition)
-        // The replica, or its thread, has failed. It restarts, so the caller is to try again.
+        // The replica or its thread has failed. It will restart, so the caller should retry.
         throw systemErrorCode(error) === 'ACTOR_FAILED' ? refusal(partition, 'not-holder') : error
       })
     },
 
     changed(all: readonly string[]): void {
       const leased = catalog.update(all)
-      // A deletion that was pruned is no news.
+      // Ignore keys that changed only because a deletion was pruned.
       const keys = all.filter((key) => !key.startsWith('deleted/') || catalog.deleted.has(key.slice('deleted/'.length)))
       parts.changed(keys, leased)
     },

@@ -1,4 +1,4 @@
-// Proposes this node's leases to the metadata, and reports those that it takes and loses.
+// Proposes this node's leases to the metadata, and reports the leases that it gains and loses.
 
 import { historyKey, leaseKey, nodeKey, storedKey } from '../metadata/catalog.js'
 import type { Lease } from '../replication/lease.js'
@@ -8,9 +8,9 @@ type LeasesOptions = Needs<'metadata' | 'catalog' | 'tasks'>
 
 export class Leases implements Part {
   readonly #options: LeasesOptions
-  /** Partitions of which this node holds the newest lease, by its number. */
+  /** The lease number of each partition whose newest lease this node holds. */
   readonly #held = new Map<string, number>()
-  /** When each pending lease was first proposed. A repeated proposal has to be the same, or it would be queued again. */
+  /** When each pending lease was first proposed. A repeated proposal must be identical, or it would be queued twice. */
   readonly #proposedMs = new Map<string, number>()
 
   constructor(options: LeasesOptions) {
@@ -22,9 +22,9 @@ export class Leases implements Part {
     const { machine, node, generation, metadata, catalog, tasks } = this.#options
     const key = leaseKey(partition, number)
     if (number <= (catalog.chains.get(partition)?.at(-1)?.number ?? 0) || catalog.isDeleted(partition)) return
-    // The first lease after a start of the whole cluster has to follow the record of that start. A failover proposes again with each beat.
+    // The first lease after a full cluster restart must follow the record of that start. A failover proposes again with each heartbeat.
     if (catalog.nodes.get(node)?.generation !== generation) return
-    // A removal that is decided first has not seen this lease, whose partition leader may be its only replica.
+    // A removal that commits first has not seen this lease, whose holder may be the only replica.
     if (catalog.isRemoved(lease.holder)) return
     const holder = nodeKey(lease.holder)
     const expected: [string, number][] = [
@@ -39,8 +39,8 @@ export class Leases implements Part {
       expected.push([storedKey(partition), metadata.registers.versionOf(storedKey(partition))])
       set.push([storedKey(partition), { ...stored, local: stored.next }])
     }
-    // Only a leader that hands its lease over knows that the log continues. Otherwise all nodes may have been restored from a cold backup,
-    // and an only replica may have lost records.
+    // The log is known to continue only if a leader hands over its lease. Otherwise all nodes may have been restored from a cold backup, or
+    // a sole replica may have lost records.
     const before = catalog.chains.get(partition)?.at(-1)
     if (before?.holder !== node || before.generation !== generation || lease.copies.length === 1) {
       if (!this.#proposedMs.has(key)) this.#proposedMs.set(key, machine.dateMs())

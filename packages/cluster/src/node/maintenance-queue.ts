@@ -5,7 +5,7 @@ import { type AnswerOf, decodeError, WalrusError } from '@walrus-log/core'
 import type { MaintenanceThreads, NodeMachine } from '../machine.js'
 import type { MaintenanceTasks, RewriteRequest, Rewritten } from '../replication/maintenance/maintenance-tasks.js'
 
-/** A rewrite that has waited so long for its turn is given back, because its replica has other tasks meanwhile. */
+/** A rewrite that has waited this long is returned to its replica, which has other tasks to run. */
 const TURN_MS = 1000
 
 interface Running {
@@ -16,7 +16,7 @@ interface Running {
 
 interface Waiting {
   partition: string
-  /** With false: it gets no turn. */
+  /** Pass false to cancel the rewrite. */
   begin: (hasTurn: boolean) => void
 }
 
@@ -48,7 +48,7 @@ export class MaintenanceQueue {
     return answer[2] as AnswerOf<MaintenanceTasks, Name>
   }
 
-  /** Undefined: it had no turn. */
+  /** Resolves to undefined if the rewrite was cancelled before it started. */
   rewrite(partition: string, directory: string, request: RewriteRequest): Promise<Rewritten | undefined> {
     return new Promise((resolve) => {
       const timer = this.#machine.after(TURN_MS, () => waiting.begin(false))
@@ -72,11 +72,11 @@ export class MaintenanceQueue {
     this.#waiting.values().next().value?.begin(true)
   }
 
-  /** Ends the tasks of a partition, or all, as soon as that can be. Resolves when no thread has their files any more. */
+  /** Cancels the tasks of one partition, or of all. Resolves once no thread has their files open. */
   async stop(partition?: string): Promise<void> {
-    const isMeant = (one: Running | Waiting): boolean => one.partition === (partition ?? one.partition)
-    for (const waiting of [...this.#waiting].filter(isMeant)) waiting.begin(false)
-    const running = [...this.#running].filter(isMeant)
+    const matches = (one: Running | Waiting): boolean => one.partition === (partition ?? one.partition)
+    for (const waiting of [...this.#waiting].filter(matches)) waiting.begin(false)
+    const running = [...this.#running].filter(matches)
     for (const { stop } of running) Atomics.store(stop, 0, 1)
     await Promise.allSettled(running.map(({ ended }) => ended))
   }

@@ -19,11 +19,11 @@ import type { Tier } from './tier/tier.js'
 interface Value {
   value: number
   labels: Record<string, string | number>
-  /** Of a summary's totals: follows the metric's name. */
+  /** Appended to the metric's name, for a summary's totals. */
   suffix?: '_sum' | '_count'
 }
 
-/** In the form in which a metric of prom-client shows itself. */
+/** The same shape as a prom-client metric's `get()` result. */
 export interface Metric {
   name: string
   help: string
@@ -45,10 +45,10 @@ export interface Measured extends Needs<'replicas' | 'isAlive'> {
   members: readonly number[]
 }
 
-/** What the node knows of itself. All parts are asked at the same time, and one that does not answer is left out. */
+/** Queries all parts concurrently, and omits those that fail. */
 export async function measureNode(measured: Measured): Promise<Metric[]> {
   const parts = [
-    ofCopies,
+    ofReplicas,
     ofThreads,
     ofWals,
     ofClients,
@@ -65,13 +65,13 @@ export async function measureNode(measured: Measured): Promise<Metric[]> {
   return metrics.flat().filter(({ values }) => values.length > 0)
 }
 
-/** By the ways of Prometheus, the name of what only grows ends in `_total`. */
+/** By Prometheus convention, a name that ends in `_total` is a counter. */
 function metric(name: string, help: string, values: Value[] | number): Metric {
   const all = typeof values === 'number' ? [{ value: values, labels: {} }] : values
   return { name, help, type: name.endsWith('_total') ? 'counter' : 'gauge', values: all }
 }
 
-async function ofCopies({ replicas }: Measured): Promise<Metric[]> {
+async function ofReplicas({ replicas }: Measured): Promise<Metric[]> {
   const statuses = (await replicas.statuses()).map(([key, status]) => {
     const { topic, partition } = partitionOf(key)
     return { labels: { topic, partition: String(partition) }, status }
@@ -90,7 +90,7 @@ async function ofCopies({ replicas }: Measured): Promise<Metric[]> {
     each('walrus_log_syncs_total', 'Syncs of segment files', ({ counted }) => counted.syncs),
     each('walrus_log_sync_seconds_total', 'Seconds that these syncs took', ({ counted }) => counted.syncMs / 1000),
     each('walrus_log_next_offset', 'Offset after the last committed record', ({ committed }) => committed),
-    each('walrus_lease_held', '1 where this node has the lease', ({ isHolding }) => (isHolding ? 1 : 0)),
+    each('walrus_lease_held', '1 if this node holds the lease', ({ isHolding }) => (isHolding ? 1 : 0)),
     each('walrus_lease_number', 'Number of the newest lease', ({ lease }) => lease),
     each('walrus_copies_behind', 'Replicas that have not caught up', ({ behind }) => behind.length, held),
     metric('walrus_copy_lag_records', 'Records that a follower has not synced yet', lags),
@@ -110,7 +110,7 @@ async function ofThreads({ threads }: Measured): Promise<Metric[]> {
   return [
     metric(
       'walrus_data_thread_load',
-      'Share of its time that a data thread was busy lately',
+      'Fraction of recent time that a data thread was busy',
       each(({ load }) => load),
     ),
     metric(
@@ -236,10 +236,7 @@ async function ofDisk({ directory }: Measured): Promise<Metric[]> {
   return diskMetrics(await files.statfs(directory))
 }
 
-/**
- * Blocks are counted in `frsize`. `bsize` is the preferred size of a transfer, which is 256 times as large on virtiofs, but it is all that
- * older versions of Node report.
- */
+/** Blocks are counted in `frsize`. Older versions of Node report only `bsize`, the transfer size, which is 256 times larger on virtiofs. */
 export function diskMetrics(stats: { blocks: number; bavail: number; bsize: number; frsize?: number }): Metric[] {
   const { blocks, bavail } = stats
   const blockBytes = stats.frsize || stats.bsize
@@ -249,7 +246,7 @@ export function diskMetrics(stats: { blocks: number; bavail: number; bsize: numb
   ]
 }
 
-/** `actorMetrics` gives its metrics to a registry of prom-client, of which it needs no more than this. */
+/** `actorMetrics` expects a prom-client registry, but uses only these two methods. */
 async function ofActors({ system }: Measured): Promise<Metric[]> {
   const metrics: { get(): Promise<Metric> }[] = []
   actorMetrics(system, { registry: { registerMetric: (one) => void metrics.push(one), removeSingleMetric() {} } })

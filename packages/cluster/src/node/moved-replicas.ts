@@ -1,4 +1,4 @@
-// Stops the replicas that have moved from this node to others, or whose move to this node was given up, and removes their records.
+// Stops the replicas that have moved away from this node, or whose move to it was abandoned, and deletes their records.
 
 import { segmentBases, TopicStore } from '@walrus-log/core'
 import { type Lease, partitionOf } from '../metadata/catalog.js'
@@ -6,27 +6,27 @@ import { markFileOf } from '../replication/storage/synced-offset.js'
 import type { Needs } from './part.js'
 
 export interface MovedReplicasOptions extends Needs<'catalog' | 'links' | 'peers' | 'replicas' | 'watermarks'> {
-  /** The files could not be removed. It is tried again. */
-  onKept: (partition: string, message: string) => void
+  /** Called if the files could not be removed. The removal is retried. */
+  onRemovalFailed: (partition: string, message: string) => void
 }
 
-/** A replica is kept until it has received nothing for this long, so that a move to this node outlasts a change of leader. */
+/** A replica is kept until it has received nothing for this long, so that a move to this node survives a leader change. */
 export const UNUSED_MS = 10_000
 
 interface Surplus {
-  /** Where it ended at the last look. */
+  /** The replica's end offset at the last check. */
   next: number | undefined
   lookAtMs: number
 }
 
 /**
- * The newest lease not naming this node is not enough. The node may be catching up for the next lease, or have the only records of the
- * partition's beginning. So the leader is asked, and asked again once the replica has stopped and can acknowledge nothing more.
+ * A replica may be needed even if the newest lease does not list this node: it may be catching up for the next lease, or hold the only copy
+ * of the partition's oldest records. So the leader is asked, and asked again once the replica has stopped and can acknowledge nothing more.
  */
 export class MovedReplicas {
   readonly #options: MovedReplicasOptions
   readonly #surplus = new Map<string, Surplus>()
-  /** Partitions for which the disk was searched for files of an earlier incarnation. */
+  /** Partitions for which the disk has no files left from an earlier incarnation. */
   readonly #searched = new WeakSet<readonly Lease[]>()
   #isBusy = false
 
@@ -34,10 +34,10 @@ export class MovedReplicas {
     this.#options = options
   }
 
-  /** To be called with each of the node's heartbeats. */
+  /** Call with each heartbeat. */
   beat(): void {
     const { machine, node, catalog, replicas } = this.#options
-    // Until the replicas are open, the catalog may lack the lease that has brought a replica back.
+    // Until the replicas are open, the catalog may lack a lease that moved a replica back to this node.
     if (this.#isBusy || !replicas.isOpen) return
     for (const [partition, chain] of catalog.chains) {
       if (chain.at(-1)!.copies.includes(node)) this.#surplus.delete(partition)
@@ -46,7 +46,7 @@ export class MovedReplicas {
     }
     if (this.#surplus.size === 0) return
     this.#isBusy = true
-    void this.#lookAtAll().finally(() => {
+    void this.#checkAll().finally(() => {
       this.#isBusy = false
     })
   }
@@ -70,19 +70,19 @@ export class MovedReplicas {
     return new TopicStore(machine.fs, directory).partitionDirectory(topic, partition)
   }
 
-  /** One at a time, which leaves the disk to the replicas that stay. */
-  async #lookAtAll(): Promise<void> {
-    const { machine, catalog, onKept } = this.#options
+  /** Checks one replica at a time, to leave disk bandwidth for the remaining replicas. */
+  async #checkAll(): Promise<void> {
+    const { machine, catalog, onRemovalFailed } = this.#options
     for (const [partition, surplus] of this.#surplus) {
       if (!catalog.chains.has(partition)) this.#surplus.delete(partition)
       else if (machine.nowMs() >= surplus.lookAtMs) {
-        await this.#look(partition, surplus).catch((error: Error) => onKept(partition, error.message))
+        await this.#check(partition, surplus).catch((error: Error) => onRemovalFailed(partition, error.message))
         surplus.lookAtMs = machine.nowMs() + (machine.sooner?.(UNUSED_MS) ?? UNUSED_MS)
       }
     }
   }
 
-  async #look(partition: string, surplus: Surplus): Promise<void> {
+  async #check(partition: string, surplus: Surplus): Promise<void> {
     const { replicas } = this.#options
     const status = await (await replicas.existing(partition))?.ask.status().catch(() => undefined)
     const before = surplus.next
@@ -93,7 +93,7 @@ export class MovedReplicas {
     })
   }
 
-  /** Whether the leader does without this node, has the partition's beginning, and all replicas that it needs have caught up. */
+  /** Whether the leader no longer replicates to this node, has the partition's oldest records, and has enough followers that have caught up. */
   async #isDispensable(partition: string): Promise<boolean> {
     const { node, catalog, links, peers } = this.#options
     const lease = catalog.chains.get(partition)?.at(-1)
@@ -101,32 +101,34 @@ export class MovedReplicas {
     const { holder, number, copies } = lease
     const wanted = catalog.topics.get(partitionOf(partition).topic)!.copies
     if (copies.length < wanted || !copies.every((copy) => peers.isAlive(copy))) return false
-    // An earlier version does not list all nodes whose acknowledgements it counts on.
+    // An earlier version does not list all the nodes whose acknowledgements it relies on.
     if (!catalog.nodes.get(holder)?.canBalance) return false
     const status = await links
       .to(holder)
       .copyStatus(partition)
       .catch(() => undefined)
     if (status?.lease !== number || catalog.chains.get(partition)?.at(-1) !== lease) return false
-    const fed = status.lags.map(([id]) => id)
-    const areComplete = status.behind.length === 0 && copies.every((copy) => copy === holder || fed.includes(copy))
-    return areComplete && !fed.includes(node) && status.firstHere === status.first
+    const followers = status.lags.map(([id]) => id)
+    const areComplete =
+      status.behind.length === 0 && copies.every((copy) => copy === holder || followers.includes(copy))
+    return areComplete && !followers.includes(node) && status.firstHere === status.first
   }
 
   async #remove(key: string): Promise<void> {
     const { machine, node, directory: log, catalog, replicas, watermarks } = this.#options
     const { topic, partition } = partitionOf(key)
     const chain = catalog.chains.get(key)!
-    // An earlier version gave each node's folder its own time. On a node that never had a replica, another time means another topic.
+    // An earlier version gave each node's folder its own creation time. On a node that never had a replica, a different time means a
+    // different topic.
     const { createdMs } = new TopicStore(machine.fs, log).get(topic)
     if (createdMs === catalog.topics.get(topic)!.createdMs || chain.some((lease) => lease.copies.includes(node))) {
       const { at, synced } = watermarks.take(topic, createdMs, partition)
-      await replicas.chores.run(key, 'removeReplica', this.#directoryOf(key), {
+      await replicas.maintenance.run(key, 'removeReplica', this.#directoryOf(key), {
         log,
         partition,
         markFile: markFileOf(log, key),
         watermark: { at, synced },
-        keptFrom: givenUpFrom(chain, node),
+        keptFrom: abandonedFrom(chain, node),
       })
     }
     this.#surplus.delete(key)
@@ -134,8 +136,8 @@ export class MovedReplicas {
   }
 }
 
-/** If a rescue went on without the node, its files may be the only ones with the records from this offset on. */
-function givenUpFrom(chain: readonly Lease[], node: number): number | null {
+/** If a rescue excluded this node, its files may hold the only copy of the records from this offset on. */
+function abandonedFrom(chain: readonly Lease[], node: number): number | null {
   const last = chain.findLastIndex(({ copies }) => copies.includes(node))
   const alone = last < 0 ? [] : chain.slice(last + 1).filter(({ copies }) => copies.length === 1)
   return alone.length === 0 ? null : alone.reduce((lowest, { first }) => Math.min(lowest, first), alone[0].first)

@@ -1,4 +1,4 @@
-// What a node has before it can have parts: its locked folder, its identity, its connections and its actor system.
+// The resources that a node needs before its parts can be built: its locked folder, identity, connections and actor system.
 
 import path from 'node:path'
 import {
@@ -37,7 +37,7 @@ export class NodeBase {
   readonly services: Needs<'membership' | 'security' | 'links' | 'tasks' | 'majority' | 'watermarks' | 'raft'>
   readonly mode: SecurityMode
   readonly connections: ClientConnections
-  /** Threads that do not answer: a disk hangs, or an application does not give way. */
+  /** Unresponsive threads, blocked by a hanging disk or by application code. */
   readonly blocked = new Set<number>()
   dispatcher: Dispatcher | undefined
   phase: Phase = 'starting'
@@ -52,7 +52,7 @@ export class NodeBase {
     const node = settings.nodeId
     const directory = path.join(settings.dataDir, `node-${node}`)
     refuseBackupAsDataDir(fs, directory)
-    // Before the lock, which is written to the folder.
+    // Check before locking, because the lock writes to the folder.
     if (!hasSecret(settings)) refuseIfSecure(readIdentity(fs, directory), directory)
     fs.makeDirectory(directory)
     this.#lock = machine.lock(directory)
@@ -98,7 +98,7 @@ export class NodeBase {
       },
       onDenied: (reason) => security.log(reason, 'warn'),
       onMessage: (from, message) => {
-        // A node that closes still hands over its leases, and the lead of Raft.
+        // A closing node still hands over its leases and the Raft leadership.
         if (this.phase === 'closing' && message.to !== 'raft' && message.to !== 'copy') return
         this.dispatcher?.receive(from, message)
       },
@@ -133,7 +133,7 @@ export class NodeBase {
       await this.#binding.start(join)
     }
     const actors = machine.startActors({
-      // A node waits for disks and for other nodes, which may need the cores of this host.
+      // Do not spin: a node waits for disks and for other nodes, which may need this host's cores.
       polling: false,
       onEvent: (event) => {
         if (event.type === 'thread-blocked') this.blocked.add(event.thread)
@@ -146,7 +146,7 @@ export class NodeBase {
     return { own, system: this.#system, binding: this.#binding }
   }
 
-  /** `end` cannot close what is still starting. */
+  /** Closes the resource if the node ended while it was starting, because `end` could not. */
   async unlessEnded<Started extends { close(): Promise<void> }>(starting: Promise<Started>): Promise<Started> {
     const started = await starting
     if (!this.isEnded) return started
@@ -162,7 +162,7 @@ export class NodeBase {
     })
   }
 
-  /** Ends the node at once, however far its start has come. */
+  /** Stops the node immediately, at any stage of its startup. */
   async end(): Promise<void> {
     this.isEnded = true
     this.#tick?.cancel()
@@ -179,7 +179,7 @@ export class NodeBase {
 }
 
 export interface Surroundings {
-  /** Where other nodes reach this one. */
+  /** The address at which other nodes reach this one. */
   own: Address
   system: Actors
   binding: StoreBinding | undefined

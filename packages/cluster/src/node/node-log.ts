@@ -2,10 +2,10 @@ import type { NodeEvent } from './options.js'
 
 export type LogFormat = 'text' | 'json'
 export type Level = 'info' | 'warn' | 'error'
-/** `event`: its type, for applications that look for some of them. */
+/** `event` is the event's type, which applications can filter on. */
 export type LineOf = (level: Level, message: string, event?: string) => string
 
-/** A node's log has one line for each message: for people, or an object for what collects logs. */
+/** Formats each log message as one line: text for people, or JSON for log collectors. */
 export function linesOf(format: LogFormat, node: number): LineOf {
   return (level, message, event) => {
     const time = new Date().toISOString()
@@ -55,7 +55,7 @@ export function textOf(event: NodeEvent): string {
   if (event.type === 'lease-lost') return `${event.partition}: lease ${event.lease} ended`
   if (event.type === 'replica-moved') return `${event.partition}: moved to thread ${event.thread}`
   if (event.type === 'thread-failed')
-    return `thread ${event.thread} has failed, so thread 0 takes its work: ${event.message}`
+    return `thread ${event.thread} has failed, so thread 0 takes over its work: ${event.message}`
   if (event.type === 'wal-failed')
     return `the write-ahead log of thread ${event.thread} cannot be written, so its replicas sync their own files: ${event.message}`
   if (event.type === 'thread-unreachable')
@@ -65,11 +65,11 @@ export function textOf(event: NodeEvent): string {
     return `nothing is uploaded until all nodes run with --store ${event.url}; restart ${event.nodes.map((id) => `node ${id}`).join(', ')} with it`
   if (event.type === 'store-failed') {
     return event.message === null
-      ? `the object store serves ${event.activity} again`
-      : `the object store fails ${event.activity}: ${event.message}`
+      ? `object store ${event.activity} are working again`
+      : `object store ${event.activity} are failing: ${event.message}`
   }
   if (event.type === 'tier-failed') return `${event.partition}: ${event.message}`
-  if (event.type === 'task-failed') return `${event.task} failed, and is tried again: ${event.message}`
+  if (event.type === 'task-failed') return `${event.task} failed and will be retried: ${event.message}`
   if (event.type === 'joining') return `${event.reason}; trying again`
   if (event.type === 'excluded') return `this node is shutting down: ${event.reason}`
   if (event.type === 'majority') {

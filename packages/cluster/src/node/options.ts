@@ -7,7 +7,7 @@ import type { Votes } from './membership/quorum.js'
 
 const THREADS_DEFAULT_MAX = 8
 
-/** Of `walrus serve` and `Cluster.join`. */
+/** Shared by `walrus serve` and `Cluster.join`. */
 export const NODE_DEFAULTS = {
   nodeId: 1,
   dataDir: './data',
@@ -22,7 +22,7 @@ export const NODE_DEFAULTS = {
   clientThreadPort: 0,
 } as const
 
-/** How often nodes say that they are there, and after which silence one is gone. */
+/** The heartbeat interval, and the silence after which a node is presumed dead. */
 export const BEAT_MS = 750
 export const GONE_MS = 3000
 
@@ -33,15 +33,15 @@ export const ZONE = {
   description: 'a name of 1 to 63 letters, digits, dots, dashes and underscores',
 }
 
-/** All but `secret` and `secretFile` need one of these two. The environment is read by the callers, not by the node. */
+/** The other options require `secret` or `secretFile`. Environment variables are read by the callers, not by the node. */
 export interface SecurityOptions {
   /** The text of a secret file. */
   secret?: string | undefined
-  /** Read again every 10 s, like the three files below. */
+  /** Reloaded every 10 s, like the three files below. */
   secretFile?: string | undefined
   /** Accepts and dials plain connections too, until the cluster is secured. */
   allowPlain?: boolean | undefined
-  /** Names for the node's certificate, beside its advertised hosts and loopback. */
+  /** Names for the node's certificate, in addition to its advertised hosts and loopback. */
   tlsNames?: readonly string[] | undefined
   /** Paths of PEM files: the operator's own certificate, its key, and the CA of client certificates. */
   tlsCert?: string | undefined
@@ -60,15 +60,15 @@ export interface FilledNodeOptions extends SecurityOptions {
   dataDir: string
   raftHost: string
   raftPort: number
-  /** Where other nodes reach this one, if that is not `raftHost`. */
+  /** The host at which other nodes reach this one, if it differs from `raftHost`. */
   raftAdvertiseHost?: string | undefined
   clientHost: string
   clientPort: number
-  /** Where clients reach this node, if that is not where it listens for them. */
+  /** The address at which clients reach this node, if it differs from the listening address. */
   clientAdvertise?: Address | undefined
-  /** On `clientHost`. Left out: the node does not serve Kafka's clients. */
+  /** Opened on `clientHost`. If omitted, the node does not serve Kafka clients. */
   kafkaPort?: number | undefined
-  /** Where those reach this node, if that is not where it listens for them. */
+  /** The address at which Kafka clients reach this node, if it differs from the listening address. */
   kafkaAdvertise?: Address | undefined
   /** These three are described in `JoinOptions`. */
   kafkaAutoCreate?: boolean | undefined
@@ -76,64 +76,64 @@ export interface FilledNodeOptions extends SecurityOptions {
   kafkaOffsetsRetentionMs?: number | undefined
   /** Addresses of members of the cluster. */
   join: readonly Address[]
-  /** Where members may be found, if all have moved. */
+  /** Further addresses at which to look for members, in case all have changed their addresses. */
   peers: readonly Address[]
   leaseEntriesMax: number
   leaseCheckMs: number
-  /** Limit on the data threads, the node's own among them. Left out: 1. */
+  /** The maximum number of data threads, including the main thread. Defaults to 1. */
   threads?: number | undefined
-  /** Where thread 1 listens, and each further thread one port higher. 0 or left out: any free port. */
+  /** The port of thread 1. Each further thread uses the next port. If 0 or omitted, any free ports are used. */
   raftThreadPort?: number | undefined
   clientThreadPort?: number | undefined
   /** The replicas of a partition are spread over zones. */
   zone?: string | undefined
   store?: string | StoreOptions | undefined
   onEvent?: ((event: NodeEvent) => void) | undefined
-  /** Gives up the start. */
+  /** Aborts the startup. */
   signal?: AbortSignal | undefined
 }
 
-/** What a node tells its operator. */
+/** The events that a node reports to its operator. */
 export type NodeEvent =
   | { type: 'lease-taken'; partition: string; lease: number }
   | { type: 'lease-lost'; partition: string; lease: number }
-  /** A replica's files; null: they were mended. */
+  /** A replica's files are unusable. A null message means that they were repaired. */
   | { type: 'copy-failed'; partition: string; message: string | null }
-  /** Old records of a partition, or the files of a deleted topic, could not be removed or rewritten. It is tried again. */
+  /** A partition's old records, or a deleted topic's files, could not be removed or rewritten. The work is retried. */
   | { type: 'upkeep-failed'; partition: string; message: string }
-  /** The node's Raft peer: it restarts until the disk accepts its writes. */
+  /** The node's Raft peer has failed. It restarts until the disk accepts its writes. */
   | { type: 'peer-failed'; message: string }
-  /** Other work that has no caller. It is tried again. */
+  /** Another background task has failed, and is retried. */
   | { type: 'task-failed'; task: string; message: string }
   | { type: 'refused'; reason: string }
-  /** The node has no part in its cluster any more, and ends. */
+  /** The node is no longer a member of its cluster, and stops. */
   | { type: 'excluded'; reason: string }
-  /** The node is not admitted to the cluster yet, and keeps asking. */
+  /** The node has not been admitted to the cluster yet, and keeps retrying. */
   | { type: 'joining'; reason: string }
-  /** Whether enough of those who vote answer. While they do not, nothing can be decided. */
+  /** The majority of voters was lost or regained. Without it, the metadata cannot change. */
   | { type: 'majority'; isThere: boolean; votes: Votes }
-  /** Another node has stopped answering, or answers again. `isPlanned`: it had said that it would stop. */
+  /** Another node has stopped or resumed answering. `isPlanned`: it had announced its shutdown. */
   | { type: 'neighbour'; node: number; isAlive: boolean; isPlanned: boolean }
   | { type: 'contradicted'; reason: string }
-  /** Whether clients have as many connections as they may have. */
+  /** The limit on client connections was reached, or there is room again. */
   | { type: 'connections'; areAllTaken: boolean }
   | { type: 'replica-moved'; partition: string; thread: number }
-  /** A data thread has ended or did not start. Its replicas continue in thread 0. */
+  /** A data thread has exited or failed to start. Its replicas continue on thread 0. */
   | { type: 'thread-failed'; thread: number; message: string }
   /** A thread's write-ahead log could not be written. Nothing is lost. */
   | { type: 'wal-failed'; thread: number; message: string }
-  /** No other node has connected to a data thread's port, so nothing moves there. */
+  /** No other node has connected to a data thread's port, so no replica is moved there. */
   | { type: 'thread-unreachable'; thread: number; port: number }
   /** The store is not used yet, because these members were not started with it. */
   | { type: 'store-waiting'; url: string; nodes: readonly number[] }
   | { type: 'store-active'; url: string }
-  /** null: the activity works again. */
+  /** A null message means that the activity works again. */
   | { type: 'store-failed'; activity: string; message: string | null }
-  /** An object is damaged, or a partition's records cannot be uploaded although the store answers. */
+  /** An object is corrupt, or a partition's records cannot be uploaded although the store is reachable. */
   | { type: 'tier-failed'; partition: string; message: string }
-  /** Whether Kafka's clients are served, or what the operator has to do first. */
+  /** Reports whether Kafka clients are served, or what the operator must do first. */
   | { type: 'kafka'; level: 'info' | 'warn'; message: string }
-  /** About the secret, the certificates, the cluster's mode, or a refused connection. Never has a secret or token. */
+  /** Concerns the secret, the certificates, the security mode, or a refused connection. Never contains a secret or token. */
   | { type: 'security'; level: 'info' | 'warn' | 'error'; message: string }
 
 type Ports = Pick<FilledNodeOptions, 'threads' | 'raftPort' | 'clientPort' | 'raftThreadPort' | 'clientThreadPort'> & {
@@ -143,7 +143,7 @@ type Ports = Pick<FilledNodeOptions, 'threads' | 'raftPort' | 'clientPort' | 'ra
 
 const PORT_MAX = 65_535
 
-/** Throws `INVALID_ARGUMENT` if the threads' ports run past the last port, or include another port of the node. */
+/** Throws `INVALID_ARGUMENT` if the threads' ports exceed 65535, or overlap another port of the node. */
 export function checkThreadPorts(ports: Ports): void {
   const further = (ports.threads ?? 1) - 1
   const ranges = (['raftPort', 'clientPort', 'httpPort', 'kafkaPort', 'raftThreadPort', 'clientThreadPort'] as const)
@@ -162,13 +162,13 @@ export function checkThreadPorts(ports: Ports): void {
   }
 }
 
-/** Rollovers come no closer after each other, whatever the settings. */
+/** The minimum interval between lease rollovers, whatever the settings. */
 const LEASE_CHECK_MS_MIN = 100
 const REPLICA_BEAT_MS = 250
-/** So the first replica in turn begins one beat after it has missed the partition leader, and the second one two. */
+/** The first replica in line starts a failover one heartbeat after it misses the leader, the second after two, and so on. */
 const RECOVER_MS = REPLICA_BEAT_MS
 
-/** `isOwn`: a topic of the cluster itself, whose leases stay as long as they can. */
+/** `isOwn`: an internal topic, whose leases never roll over. */
 export function limitsOf(
   { leaseEntriesMax, leaseCheckMs }: FilledNodeOptions,
   { isOwn, copies, syncMsMax }: { isOwn: boolean; copies: number; syncMsMax: number },

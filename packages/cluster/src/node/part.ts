@@ -1,4 +1,4 @@
-// The lifecycle of a node's parts, and the services that they can depend on. Used only by the node's thread.
+// The lifecycle of a node's parts, and the services that they can depend on. Used only by the node's main thread.
 
 import { assert, type WatermarkPlaces } from '@walrus-log/core'
 import type { Metadata } from '../controller/metadata.js'
@@ -18,7 +18,6 @@ import type { Replicas } from './replicas.js'
 import type { NodeSecurity } from './security/node-security.js'
 import type { Topics } from './topics.js'
 
-/** What every part is given. */
 interface Basics {
   machine: NodeMachine
   settings: FilledNodeOptions
@@ -52,11 +51,11 @@ export type Needs<Name extends keyof Services> = Basics & Pick<Services, Name>
 /** A node is `serving` from its registration until it is asked to close. */
 export type Phase = 'starting' | 'serving' | 'closing'
 
-/** Each hook runs on all parts, in the order of their list, before the next hook runs. */
+/** Each hook runs on all parts, in list order, before the next hook runs. */
 export interface Part {
-  /** The calls of clients and other nodes that it answers. */
+  /** The calls from clients and other nodes that this part answers. */
   readonly methods?: Partial<NodeMethods>
-  /** These registers have changed, and the catalog is up to date. The next three hooks follow where they apply. */
+  /** These registers have changed, and the catalog is up to date. The next three hooks follow if they apply. */
   changed?(keys: readonly string[], leased: Iterable<string>): void
   /** A topic was deleted. */
   dropDeleted?(): void
@@ -66,7 +65,7 @@ export interface Part {
   nodesChanged?(): void
   /** Runs every `BEAT_MS`. */
   tick?(phase: Phase): void
-  /** Stops its work at once. Also runs after a failed start. */
+  /** Stops the part's work immediately. Also runs after a failed start. */
   close?(): void
   /** Runs after `close`, once the node's links and actors have ended. */
   release?(): Promise<void> | void

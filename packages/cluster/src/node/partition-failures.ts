@@ -1,4 +1,4 @@
-// Reports the failures of partitions as events. Failed work is retried, so a failure is reported only when its message changes.
+// Reports partition failures as events. Failed work is retried, so a failure is reported only when its message changes.
 
 import { nameConflict } from '@walrus-log/core'
 import { partitionOf } from '../metadata/catalog.js'
@@ -6,7 +6,7 @@ import type { Needs, Part } from './part.js'
 
 export class PartitionFailures implements Part {
   readonly #options: Needs<'catalog'>
-  /** Why each partition's files cannot be used. null: they can again. */
+  /** The reason why each partition's files are unusable, or null once they are usable again. */
   readonly #failures = new Map<string, string | null>()
   readonly #others = { 'upkeep-failed': new Map<string, string>(), 'tier-failed': new Map<string, string>() }
 
@@ -30,8 +30,8 @@ export class PartitionFailures implements Part {
   }
 
   /**
-   * A replica whose files cannot be used now. A topic with a name that only an earlier version accepted does not count: where the file system
-   * cannot store it, it fails on all nodes, and the cluster must stay ready for the other topics.
+   * A replica whose files are currently unusable. Topics with names that only an earlier version accepted are ignored: if the file system
+   * cannot store such a name, it fails on all nodes, and the cluster must stay ready for the other topics.
    */
   get failedReplica(): { partition: string; message: string } | undefined {
     for (const [partition, message] of this.#failures) {

@@ -1,4 +1,4 @@
-// Removes the registers that the cluster no longer needs. Every node looks at its own registers; of two equal changes, one takes effect.
+// Removes the registers that the cluster no longer needs. Every node checks its own copy; of two identical changes, only one takes effect.
 
 import { type DeletedEntry, nodeKey, PRUNED_KEY, type PrunedEntry } from '../metadata/catalog.js'
 import { deletedRegisters, guardsOf, markOf, nameTraces, pruneChain, tokenTraces } from '../metadata/pruning.js'
@@ -7,22 +7,22 @@ import type { Needs, Part, Phase } from './part.js'
 export type PrunerOptions = Needs<'metadata' | 'catalog' | 'peers' | 'tasks'>
 
 /** About a minute. */
-const LOOK_BEATS = 80
-/** About an hour, which no call that creates a token outlasts, and in which a node removes a deleted topic's files. */
-const TOKEN_LOOKS = 60
-/** Pruning anything but deleted topics rules out a rollback. So it waits until it frees some megabytes, and the upgrade is a week old. */
+const CHECK_BEATS = 80
+/** About an hour. That is longer than any call that creates a token, and enough for a node to remove a deleted topic's files. */
+const TOKEN_CHECKS = 60
+/** Pruning anything except deleted topics prevents a rollback, so it waits until it would free a few megabytes and the upgrade is a week old. */
 const PRUNABLE_MIN = 10_000
 const ROLLBACK_MS = 7 * 86_400_000
 /** Keeps one Raft entry below 1 MiB. */
 const KEYS_MAX = 1000
-/** Once names have been pruned, every new topic's id has a number, as in `trips~1`. A few names are not worth that. */
+/** Once names have been pruned, every new topic's id has a numeric suffix, as in `trips~1`. Pruning only a few names is not worth that. */
 const NAME_TRACES_MIN = 3000
 
 export class Pruner implements Part {
   readonly #options: PrunerOptions
   #beatsLeft = 0
-  #looks = 0
-  /** The registers' version one and two periods of `TOKEN_LOOKS` ago. */
+  #checks = 0
+  /** The registers' version one and two periods of `TOKEN_CHECKS` ago. */
   #versions = { recent: 0, settled: 0 }
 
   constructor(options: PrunerOptions) {
@@ -38,7 +38,7 @@ export class Pruner implements Part {
     if (phase === 'serving' && peers.isWell) tasks.run('pruning the metadata', () => this.beat())
   }
 
-  /** The next beat looks. */
+  /** Makes the next tick run a check. */
   #wake(): void {
     this.#beatsLeft = 0
   }
@@ -46,8 +46,8 @@ export class Pruner implements Part {
   async beat(): Promise<void> {
     const { machine, metadata, catalog } = this.#options
     if (--this.#beatsLeft > 0 || !this.#isPossible) return
-    this.#beatsLeft = this.#sooner(LOOK_BEATS)
-    if (this.#looks++ % this.#sooner(TOKEN_LOOKS) === 0)
+    this.#beatsLeft = this.#sooner(CHECK_BEATS)
+    if (this.#checks++ % this.#sooner(TOKEN_CHECKS) === 0)
       this.#versions = { recent: metadata.registers.version, settled: this.#versions.recent }
     if (!(await this.#drop(deletedRegisters(metadata.registers, catalog), new Map(), false))) return this.#wake()
 
@@ -72,7 +72,7 @@ export class Pruner implements Part {
     return this.#options.machine.sooner?.(count) ?? count
   }
 
-  /** An earlier release proposes changes that outlast a pruning. A member that is silent, or is starting, may be running one. */
+  /** An earlier release proposes changes that stay valid across a pruning. A member that is unreachable or starting may be running one. */
   get #isPossible(): boolean {
     const { catalog, peers } = this.#options
     return [...catalog.nodes].every(
@@ -81,7 +81,7 @@ export class Pruner implements Part {
     )
   }
 
-  /** `marks`: what is set together with the drop of a key. Resolves to false if anything came between. */
+  /** `marks` has the register to set when a key is dropped. Resolves to false after a conflicting change. */
   async #drop(keys: string[], marks: Map<string, [string, unknown]>, isFinal: boolean): Promise<boolean> {
     const { metadata, catalog } = this.#options
     const { registers } = metadata
@@ -89,7 +89,7 @@ export class Pruner implements Part {
       guardsOf(key).map((guard): [string, number] => [guard, registers.versionOf(guard)]),
     )
     for (let at = 0, count = catalog.pruned.count; at < keys.length; at += KEYS_MAX) {
-      // Another node's pruning may have changed what can go.
+      // Another node's pruning may have changed which keys can be dropped.
       if (!this.#isPossible || catalog.pruned.count !== count) return false
       const drop = keys.slice(at, at + KEYS_MAX)
       const entry: PrunedEntry = { ...catalog.pruned, count: ++count, isFinal: isFinal || catalog.isPruned }

@@ -1,4 +1,4 @@
-// What the node's main thread needs of a data thread in order to run replicas there. Thread 0 is one of them.
+// The interface through which the main thread runs replicas on a data thread. Thread 0 implements it too.
 
 import type { ActorRef } from '@walrus-log/actors'
 import type { Route } from '../net/wire/messages.js'
@@ -9,10 +9,10 @@ type Read = ReturnType<ReplicaProtocol['read']>
 
 export interface ReplicaHost {
   readonly thread: number
-  /** The thread's own ports, where it has them. */
+  /** The thread's own ports, if it has any. */
   readonly raftRoute?: Route | undefined
   readonly clientRoute?: Route | undefined
-  /** The thread has ended, and its replicas' files are ready for another thread. */
+  /** The thread has exited, and another thread may open its replicas' files. */
   readonly isOver: boolean
   start(start: ReplicaStart): Promise<StartedReplica>
 }
@@ -20,16 +20,16 @@ export interface ReplicaHost {
 export interface StartedReplica {
   ref: ActorRef<ReplicaProtocol>
   inlet: ReplicaInlet
-  /** See `ReplicaProtocol.read`. The bytes are the caller's own. */
+  /** See `ReplicaProtocol.read`. The caller owns the returned bytes. */
   read(from: number, bytesMax?: number): Read | Promise<Read>
-  /** Freezes the replica for a move. Undefined: it cannot move now, and carries on. */
+  /** Freezes the replica for a move. Resolves to undefined if it cannot move now, in which case it keeps running. */
   release(): Promise<Released | undefined>
   /** Resolves when another replica may open its files. */
   ended: Promise<{ error?: Error | undefined }>
 }
 
-/** What a frozen replica passes on to its successor. */
+/** The state that a frozen replica passes to its successor. */
 export interface Released extends Required<Pick<ReplicaStart, 'resigned' | 'inherited'>> {
-  /** If it was the leader: the lease with which its successor continues. */
+  /** The lease under which the successor continues, if the replica was the leader. */
   renewal: Lease | undefined
 }

@@ -1,4 +1,4 @@
-// Starts, stops and moves this node's replicas, one actor for each partition that it has or is about to get. Used only by thread 0.
+// Starts, stops and moves this node's replicas: one actor for each partition that the node has or is about to get. Used only by thread 0.
 
 import type { ActorRef } from '@walrus-log/actors'
 import type { WatermarkPlaces } from '@walrus-log/core'
@@ -13,53 +13,52 @@ import type { ReplicaHost, StartedReplica } from './replica-host.js'
 
 export interface ReplicasOptions {
   machine: NodeMachine
-  /** Thread 0, where every replica begins. */
+  /** Thread 0, where every replica starts. */
   main: ReplicaHost
-  chores: MaintenanceQueue
+  maintenance: MaintenanceQueue
   catalog: Catalog
   node: number
   directory: string
   watermarks: WatermarkPlaces
   hasStore: boolean
-  /** Of a topic. */
   limitsOf: (topic: string) => PartitionLimits
-  /** Resolves when the metadata has decided, either way. */
+  /** Resolves once the proposal is accepted or rejected. */
   propose: (partition: string, lease: Lease) => Promise<unknown>
-  /** null: what was reported for the partition is out of date. */
+  /** A null message clears the partition's earlier failure. */
   onFailed: (partition: string, message: string | null) => void
-  /** A replica has ended without answering its appends. */
+  /** Called when a replica has stopped without answering its appends. */
   onLost: (partition: string) => void
-  /** The files of a deleted topic are still there. */
-  onKept: (topic: string, error: unknown) => void
+  /** Called when the files of a deleted topic could not be removed. */
+  onRemovalFailed: (topic: string, error: unknown) => void
 }
 
 interface RunningReplica extends StartedReplica {
   host: ReplicaHost
-  /** What it was told: how many leases and which newest one, `Catalog.localFirst`, and the settings. */
+  /** The state last sent to the replica: the number of leases, the newest lease, `Catalog.localFirst`, and the settings. */
   leases: number
   newest: number
   trimmed: number
   entry: TopicEntry
-  /** `moved`: it is to end, and its successor is on the way. */
+  /** `moved`: the replica is stopping, and its successor is about to start. */
   move?: 'releasing' | 'moved' | undefined
 }
 
 type Succession = Pick<ReplicaStart, 'resigned' | 'inherited'>
 
 /** Delay before a failed replica restarts. */
-const AGAIN_MS = 1000
-/** A replica whose disk hangs does not answer. */
+const RESTART_MS = 1000
+/** Time limit for a status, because a replica whose disk hangs does not answer. */
 const STATUS_MS = 1000
-/** How long a leader that has moved waits for its next lease. Without it, the replicas fail over. */
+/** How long a leader that has moved waits for its next lease. After that, the replicas fail over. */
 const RENEWAL_MS = 1000
 
-/** Invariant: at most one replica of a partition has its files open, in all threads together. */
+/** Invariant: across all threads, at most one replica of a partition has its files open. */
 export class Replicas {
-  readonly chores: MaintenanceQueue
+  readonly maintenance: MaintenanceQueue
   readonly #options: ReplicasOptions
   readonly #deleted: DeletedTopics
-  readonly #copies = new Map<string, Promise<RunningReplica | undefined>>()
-  /** Those of `#copies` that have started, and not ended. */
+  readonly #replicas = new Map<string, Promise<RunningReplica | undefined>>()
+  /** The entries of `#replicas` that have started and not yet ended. */
   readonly #running = new Map<string, RunningReplica>()
   readonly #suspended = new Set<string>()
   #views: [number, NodeView][] = []
@@ -67,14 +66,11 @@ export class Replicas {
 
   constructor(options: ReplicasOptions) {
     this.#options = options
-    this.chores = options.chores
+    this.maintenance = options.maintenance
     this.#deleted = new DeletedTopics(options)
   }
 
-  /**
-   * To be called once the catalog has all leases that there were when the node started. A replica that knew fewer of them could help an old
-   * partition leader.
-   */
+  /** Call once the catalog has all leases from before this start. Otherwise a replica could acknowledge a former leader's writes. */
   open(): void {
     this.#isOpen = true
     const { deleted, chains } = this.#options.catalog
@@ -86,93 +82,92 @@ export class Replicas {
     return this.#isOpen
   }
 
-  /** These registers have changed. To be called before `leased`. */
+  /** Call before `leased`. */
   changed(keys: readonly string[]): void {
     if (!this.#isOpen) return
     const namesOf = (kind: string): Set<string> =>
       new Set(keys.filter((key) => key.startsWith(kind)).map((key) => key.slice(kind.length)))
     for (const topic of namesOf('deleted/')) this.#delete(topic)
-    for (const partition of [...namesOf('trimmed/'), ...namesOf('stored/')]) this.#tell(partition)
+    for (const partition of [...namesOf('trimmed/'), ...namesOf('stored/')]) this.#update(partition)
     const topics = namesOf('topic/')
-    for (const key of topics.size > 0 ? this.#copies.keys() : [])
-      if (topics.has(partitionOf(key).topic)) this.#tell(key)
+    for (const key of topics.size > 0 ? this.#replicas.keys() : [])
+      if (topics.has(partitionOf(key).topic)) this.#update(key)
   }
 
-  /** Stops the replicas of deleted topics of that name, and has their files removed. */
+  /** Stops the replicas of deleted topics with that name, and removes their files. */
   #delete(topic: string): void {
     const { catalog } = this.#options
-    const dropped = [...this.#copies].filter(([key]) => partitionOf(key).topic === topic && catalog.isDeleted(key))
+    const dropped = [...this.#replicas].filter(([key]) => partitionOf(key).topic === topic && catalog.isDeleted(key))
     const ended = dropped.map(async ([key, beginning]) => {
-      this.#copies.delete(key)
+      this.#replicas.delete(key)
       this.#running.delete(key)
       await drop(await beginning)
-      await this.chores.stop(key)
+      await this.maintenance.stop(key)
     })
     this.#deleted.remove(topic, Promise.allSettled(ended))
   }
 
-  /** Stops the partition's replica, if there is one, and runs `work` while nothing has its files open. No replica of it starts until then. */
+  /** Stops the partition's replica, if there is one, and runs `work` while its files are closed. No replica starts until `work` has finished. */
   async suspend(partition: string, work: () => Promise<void>): Promise<void> {
-    const beginning = this.#copies.get(partition)
+    const beginning = this.#replicas.get(partition)
     const suspended = Promise.resolve(undefined)
-    this.#copies.set(partition, suspended)
+    this.#replicas.set(partition, suspended)
     this.#suspended.add(partition)
     try {
-      const copy = await beginning
+      const replica = await beginning
       this.#running.delete(partition)
-      await drop(copy)
-      await this.chores.stop(partition)
+      await drop(replica)
+      await this.maintenance.stop(partition)
       await work()
     } finally {
       this.#suspended.delete(partition)
-      // The next replica reports a failure again.
+      // Clear the failure. The next replica reports it again if it persists.
       this.#options.onFailed(partition, null)
-      if (this.#copies.get(partition) === suspended) this.#copies.delete(partition)
+      if (this.#replicas.get(partition) === suspended) this.#replicas.delete(partition)
       if (!this.#options.catalog.isDeleted(partition)) this.leased(partition)
     }
   }
 
-  /** The partition has other leases now. */
   leased(partition: string): void {
     if (!this.#isOpen) return
     const chain = this.#options.catalog.chains.get(partition)!
-    if (this.#copies.has(partition)) this.#tell(partition)
+    if (this.#replicas.has(partition)) this.#update(partition)
     else if (chain.at(-1)?.copies.includes(this.#options.node)) void this.#make(partition)
   }
 
-  /** One that has not started yet is told when it has. */
-  #tell(partition: string): void {
+  /** Sends metadata changes to a running replica. A replica that is starting is updated once it has started. */
+  #update(partition: string): void {
     const { catalog, limitsOf } = this.#options
-    const copy = this.#running.get(partition)
-    if (copy === undefined || catalog.isDeleted(partition)) return
+    const replica = this.#running.get(partition)
+    if (replica === undefined || catalog.isDeleted(partition)) return
     const { topic } = partitionOf(partition)
-    const { inlet } = copy
+    const { inlet } = replica
     const [trimmed, entry] = [catalog.localFirst(partition), catalog.topics.get(topic)!]
     const chain = catalog.chains.get(partition)!
     const newest = chain.at(-1)!.number
-    const isPruned = chain.length - copy.leases !== newest - copy.newest
-    if (newest === copy.newest && trimmed > copy.trimmed) inlet.trim(trimmed)
-    if (entry !== copy.entry) inlet.configure(topicConfigOf(topic, entry), limitsOf(topic))
-    Object.assign(copy, { trimmed, entry })
-    if (newest === copy.newest) return
-    inlet.addLeases(chain.slice(isPruned ? 0 : copy.leases), trimmed)
-    Object.assign(copy, { leases: chain.length, newest })
+    const isPruned = chain.length - replica.leases !== newest - replica.newest
+    if (newest === replica.newest && trimmed > replica.trimmed) inlet.trim(trimmed)
+    if (entry !== replica.entry) inlet.configure(topicConfigOf(topic, entry), limitsOf(topic))
+    Object.assign(replica, { trimmed, entry })
+    if (newest === replica.newest) return
+    inlet.addLeases(chain.slice(isPruned ? 0 : replica.leases), trimmed)
+    Object.assign(replica, { leases: chain.length, newest })
   }
 
-  /** Where the partition's replica is running. */
+  /** Returns undefined unless the partition's replica is running. */
   inletOf(partition: string): ReplicaInlet | undefined {
     return this.#running.get(partition)?.inlet
   }
 
-  /** The same, once a replica that is starting has started. `isMade`: where there is none, one is made. */
-  async awaitInlet(partition: string, isMade = false): Promise<ReplicaInlet | undefined> {
-    await (isMade ? this.#make(partition) : this.#copies.get(partition))
+  /** Like `inletOf`, but waits for a replica that is starting. With `mayCreate`, starts one if there is none. */
+  async awaitInlet(partition: string, mayCreate = false): Promise<ReplicaInlet | undefined> {
+    await (mayCreate ? this.#make(partition) : this.#replicas.get(partition))
     return this.inletOf(partition)
   }
 
-  /** The running replica, or a promise of it while it starts or moves. */
+  /** The running replica, or a promise of it while it is starting or moving. */
   find(partition: string): StartedReplica | undefined | Promise<StartedReplica | undefined> {
-    return this.#running.get(partition) ?? this.#copies.get(partition)?.then(() => this.#running.get(partition))
+    return this.#running.get(partition) ?? this.#replicas.get(partition)?.then(() => this.#running.get(partition))
   }
 
   hostOf(partition: string): ReplicaHost | undefined {
@@ -180,90 +175,102 @@ export class Replicas {
   }
 
   partitionsAt(host: ReplicaHost): string[] {
-    return [...this.#running].filter(([, copy]) => copy.host === host).map(([partition]) => partition)
+    return [...this.#running].filter(([, replica]) => replica.host === host).map(([partition]) => partition)
   }
 
   #make(partition: string): Promise<unknown> | undefined {
-    if (this.#isOpen && !this.#copies.has(partition))
-      this.#copies.set(partition, this.#begin(partition, this.#options.main, { resigned: 0 }))
-    return this.#copies.get(partition)
+    if (this.#isOpen && !this.#replicas.has(partition))
+      this.#replicas.set(partition, this.#begin(partition, this.#options.main, { resigned: 0 }))
+    return this.#replicas.get(partition)
   }
 
-  /** Only where there is one. */
+  /** Waits for a replica that is starting, but does not create one. */
   async existing(partition: string): Promise<ActorRef<ReplicaProtocol> | undefined> {
-    return (await this.#copies.get(partition))?.ref
+    return (await this.#replicas.get(partition))?.ref
   }
 
   async #begin(key: string, wanted: ReplicaHost, succession: Succession): Promise<RunningReplica | undefined> {
     const { main, limitsOf, catalog, hasStore } = this.#options
     const { topic, partition } = partitionOf(key)
     const host = wanted.isOver ? main : wanted
-    // Deleted during a move. The removal of its files waits for this call, so this must not wait for the removal.
+    // The topic was deleted during a move. The removal of its files waits for this call, so waiting for the removal would deadlock.
     if (catalog.isDeleted(key)) return undefined
     try {
-      // Neither an earlier topic of this name nor an earlier replica has the files any more.
+      // Wait until no earlier topic of this name and no earlier replica uses the files.
       await this.#deleted.removed(topic)
-      await this.chores.stop(key)
+      await this.maintenance.stop(key)
       if (!this.#isOpen || catalog.isDeleted(key)) return undefined
       const entry = catalog.topics.get(topic)!
       const config = topicConfigOf(topic, entry)
       const start = { key, config, partition, limits: limitsOf(topic), hasStore, ...succession }
       const { ref, inlet, read, release, ended } = await host.start(start)
-      const copy: RunningReplica = { ref, inlet, read, release, ended, host, leases: 0, newest: 0, trimmed: 0, entry }
+      const replica: RunningReplica = {
+        ref,
+        inlet,
+        read,
+        release,
+        ended,
+        host,
+        leases: 0,
+        newest: 0,
+        trimmed: 0,
+        entry,
+      }
       void ended.then(({ error }) => {
-        if (this.#running.get(key) === copy) this.#running.delete(key)
-        if (copy.move !== 'moved') this.#ended(key, host, error)
+        if (this.#running.get(key) === replica) this.#running.delete(key)
+        if (replica.move !== 'moved') this.#ended(key, host, error)
       })
-      this.#running.set(key, copy)
+      this.#running.set(key, replica)
       inlet.setNodes(this.#views)
-      this.#tell(key)
-      return copy
+      this.#update(key)
+      return replica
     } catch (error) {
       this.#ended(key, host, error)
       return undefined
     }
   }
 
-  /** Restarts the replica in the same thread, whose write-ahead log may have some of its records, or in thread 0 if that has ended. */
+  /** Restarts the replica on the same thread, whose write-ahead log may have some of its records, or on thread 0 if that thread has exited. */
   #ended(partition: string, host: ReplicaHost, error: unknown): void {
     const { machine, catalog, node, onFailed, onLost } = this.#options
-    const ended = this.#copies.get(partition)
-    // After `suspend`, the partition has no replica or another one.
+    const ended = this.#replicas.get(partition)
+    // After `suspend`, the partition has no replica or a different one.
     const isWanted = (): boolean =>
       this.#isOpen &&
       !catalog.isDeleted(partition) &&
       !this.#suspended.has(partition) &&
-      this.#copies.get(partition) === ended
+      this.#replicas.get(partition) === ended
     if (!isWanted()) return
     onLost(partition)
     if (host.isOver) onFailed(partition, null)
     else if (error !== undefined) onFailed(partition, String((error as Error).message))
-    machine.after(host.isOver ? 0 : AGAIN_MS, () => {
+    machine.after(host.isOver ? 0 : RESTART_MS, () => {
       if (!isWanted()) return
       const lease = catalog.chains.get(partition)?.at(-1)
       const resigned = lease?.holder === node ? lease.number : 0
-      this.#copies.set(partition, this.#begin(partition, host, { resigned }))
+      this.#replicas.set(partition, this.#begin(partition, host, { resigned }))
     })
   }
 
-  /** Resolves to whether the replica runs in that thread now. Calls and messages wait while it is between the two. */
+  /** Resolves to whether the replica now runs on that thread. Calls and messages wait during the move. */
   async move(partition: string, to: ReplicaHost): Promise<boolean> {
     const { machine, propose, onLost } = this.#options
-    const copy = this.#running.get(partition)
-    if (copy === undefined || copy.host === to || copy.move !== undefined) return false
-    copy.move = 'releasing'
-    const released = await copy.release()
-    copy.move = undefined
-    if (released === undefined || this.#running.get(partition) !== copy || this.#suspended.has(partition)) return false
+    const replica = this.#running.get(partition)
+    if (replica === undefined || replica.host === to || replica.move !== undefined) return false
+    replica.move = 'releasing'
+    const released = await replica.release()
+    replica.move = undefined
+    if (released === undefined || this.#running.get(partition) !== replica || this.#suspended.has(partition))
+      return false
     const { renewal, ...succession } = released
-    copy.move = 'moved'
+    replica.move = 'moved'
     this.#running.delete(partition)
     const renewed = renewal && Promise.race([propose(partition, renewal), pause(machine, RENEWAL_MS)])
-    const moved = Promise.all([drop(copy), renewed]).then(() => {
-      if (copy.host.isOver) onLost(partition)
+    const moved = Promise.all([drop(replica), renewed]).then(() => {
+      if (replica.host.isOver) onLost(partition)
       return this.#begin(partition, to, succession)
     })
-    this.#copies.set(partition, moved)
+    this.#replicas.set(partition, moved)
     return (await moved)?.host === to
   }
 
@@ -272,17 +279,17 @@ export class Replicas {
     for (const { inlet } of this.#running.values()) inlet.setNodes(views)
   }
 
-  /** Gives all leases to other nodes that can take them. Resolves to whether none is left. */
+  /** Hands all leases over to other nodes that can take them. Resolves to whether none is left. */
   async leave(): Promise<boolean> {
-    const copies = await Promise.all(this.#copies.values())
-    const left = await Promise.all(copies.map((copy) => copy?.ref.ask.leave().catch(() => true) ?? true))
+    const replicas = await Promise.all(this.#replicas.values())
+    const left = await Promise.all(replicas.map((replica) => replica?.ref.ask.leave().catch(() => true) ?? true))
     return left.every((isGone) => isGone)
   }
 
-  /** Where the replicas stand that answer in time. */
+  /** The statuses of the replicas that answer in time. */
   async statuses(): Promise<[partition: string, status: ReplicaStatus][]> {
-    const asked = [...this.#copies].map(async ([partition, copy]): Promise<[string, ReplicaStatus][]> => {
-      const status = await (await copy)?.ref.ask.with({ timeout: STATUS_MS }).status()
+    const asked = [...this.#replicas].map(async ([partition, replica]): Promise<[string, ReplicaStatus][]> => {
+      const status = await (await replica)?.ref.ask.with({ timeout: STATUS_MS }).status()
       return status === undefined ? [] : [[partition, status]]
     })
     return (await Promise.all(asked.map((status) => status.catch(() => [])))).flat()
@@ -291,12 +298,12 @@ export class Replicas {
   close(): void {
     this.#isOpen = false
     this.#deleted.close()
-    void this.chores.stop()
-    for (const copy of this.#copies.values()) void copy.then((copy) => copy?.ref.tell.end())
+    void this.maintenance.stop()
+    for (const replica of this.#replicas.values()) void replica.then((replica) => replica?.ref.tell.end())
   }
 }
 
-async function drop(copy: StartedReplica | undefined): Promise<void> {
-  void copy?.ref.tell.with({ onFull: 'wait' }).drop()
-  await copy?.ended
+async function drop(replica: StartedReplica | undefined): Promise<void> {
+  void replica?.ref.tell.with({ onFull: 'wait' }).drop()
+  await replica?.ended
 }

@@ -18,8 +18,10 @@ import { PIECE_BYTES, ReplicaReader } from '../replication/storage/replica-reade
 import { visitRecords } from '../replication/values.js'
 
 /**
- * Moves committed offsets that lie beyond the end of their partitions back to it, durably, as a log on one host does when it opens a topic.
- * Otherwise the groups would skip the records that get those offsets next. Kafka's members have to rejoin. No process has the log open. `endOf`: undefined for a deleted topic.
+ * Durably rewinds committed offsets that are past the end of their partition, as a single-host log does when it opens a topic. Otherwise
+ * the groups would skip the next records at those offsets. Kafka's members have to rejoin.
+ *
+ * No process may have the log open. `endOf` returns undefined for a deleted topic.
  */
 export function rewindCursors(
   fs: FileSystem,
@@ -59,7 +61,7 @@ function readCursors(fs: FileSystem, log: PartitionLog): CursorTable {
     try {
       table.maybeTake(decodeCursor(value, offset))
     } catch (error) {
-      // The group coordinator passes over what is no cursor too.
+      // The group coordinator also skips records that are not cursors.
       if (!isWalrusError(error)) throw error
     }
   }

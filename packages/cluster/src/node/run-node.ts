@@ -15,7 +15,7 @@ import { startWarnings } from './security/node-secret.js'
 import { NodeSecurity } from './security/node-security.js'
 import { type SecurityState, stateSender } from './security/port-security.js'
 
-/** What `walrus serve` and `Cluster.join` are told of a node, by the names that people use. */
+/** A node's settings, under the names that `walrus serve` and `Cluster.join` use. */
 export interface NodeSettings
   extends Omit<FilledNodeOptions, 'peers' | 'leaseEntriesMax' | 'leaseCheckMs' | 'onEvent' | 'signal'> {
   initialPeers: readonly Address[]
@@ -29,8 +29,8 @@ const KAFKA_SETTINGS = ['kafkaAdvertise', 'kafkaAutoCreate', 'kafkaPartitions', 
 export type RunningNode = Pick<ClusterNode, 'addresses' | 'excluded' | 'close'>
 
 /**
- * Starts a node with its log and its answers over HTTP. Resolves when it serves clients. `onPlainAllowed` is told whether its
- * links may be plain, before it resolves and whenever that may have changed.
+ * Starts a node with its logging and HTTP server, and resolves once it serves clients. `onPlainAllowed` receives whether its links may be
+ * plain, once before this resolves and again whenever that may have changed.
  */
 export async function runNode(
   { initialPeers, leaseEntries, checkMs, httpPort, ...settings }: NodeSettings,
@@ -84,17 +84,17 @@ export async function runNode(
   }
 }
 
-/** A new node beside a log or a backup may be meant to serve it. It is not refused, because the two can share a directory. */
+/** A new node next to a log or a backup may have been meant to serve it. This is only a warning, because the two can share a directory. */
 function unadoptedWarnings({ dataDir, nodeId }: Pick<NodeSettings, 'dataDir' | 'nodeId'>): string[] {
   const [log, own] = [path.join(dataDir, 'default'), path.join(dataDir, `node-${nodeId}`)]
-  // Adoption leaves a file in the folder's place.
+  // Adoption replaces the folder with a file.
   if (existsSync(own) || !existsSync(`${log}${path.sep}`)) return []
   return [
     `this node starts empty, and does not serve the log in ${log}; to serve that log, stop the node, move ${own} away, and run 'walrus cluster adopt'`,
   ]
 }
 
-/** Answers from the beginning on, also while the node still looks for its cluster. */
+/** Starts the HTTP server early, so that it answers while the node is still joining its cluster. */
 async function openHttp(host: string, port: number, security: NodeSecurity) {
   let node: ClusterNode | undefined
   let obstacle = 'this node is starting'

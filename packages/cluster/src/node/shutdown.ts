@@ -10,11 +10,11 @@ export interface ShutdownOptions extends Needs<'catalog' | 'voters' | 'peers' | 
   listener: Pick<ClientListener, 'close'>
 }
 
-/** How long a node that stops tries to give its leases away, and to answer its clients. */
+/** How long a stopping node tries to hand over its leases and answer its clients. */
 const LEAVE_MS = 5000
-const LOOK_MS = 50
+const POLL_MS = 50
 
-/** Answers what was accepted, and hands the leases over, as far as the other nodes let it. */
+/** Finishes the accepted requests and hands over the leases, as far as the other nodes allow. */
 export async function leave(options: ShutdownOptions): Promise<void> {
   const closed = options.listener.close()
   const leaving = async (): Promise<void> => {
@@ -32,34 +32,34 @@ export async function leave(options: ShutdownOptions): Promise<void> {
   await Promise.race([leaving(), pause(options.machine, LEAVE_MS)])
 }
 
-/** Resolves when the work is done, or is in vain. */
+/** Resolves once the work is done or has become impossible. */
 async function whilePossible(machine: Machine, isPossible: () => boolean, work: () => Promise<void>): Promise<void> {
   if (!isPossible()) return
   let isDone = false
-  const inVain = async (): Promise<void> => {
-    while (!isDone && isPossible()) await pause(machine, LOOK_MS)
+  const untilImpossible = async (): Promise<void> => {
+    while (!isDone && isPossible()) await pause(machine, POLL_MS)
   }
-  await Promise.race([work(), inVain()]).finally(() => {
+  await Promise.race([work(), untilImpossible()]).finally(() => {
     isDone = true
   })
 }
 
-/** Without one, clients get no answer, and no node gets a lease. */
+/** Without a majority, requests cannot finish and leases cannot be handed over. */
 function hasMajority({ catalog, peers }: ShutdownOptions): boolean {
   const ids = [...catalog.nodes.keys()]
   return ids.filter((id) => peers.isAlive(id)).length > ids.length / 2
 }
 
-/** Whether another node stays up, and this one is in the metadata: if it is not, it should not be added now. */
+/** Whether another node stays up to take over. A node that has not registered must not add itself to the metadata now. */
 function canHandOver(options: ShutdownOptions): boolean {
   const { node, catalog, peers } = options
   if (!catalog.nodes.has(node)) return false
-  const goesOn = [...catalog.nodes].some(([id, { isLeaving }]) => id !== node && !isLeaving && peers.isAlive(id))
-  return goesOn && hasMajority(options)
+  const hasSuccessor = [...catalog.nodes].some(([id, { isLeaving }]) => id !== node && !isLeaving && peers.isAlive(id))
+  return hasSuccessor && hasMajority(options)
 }
 
 async function handOver({ machine, node, catalog, stamp, voters, peers, replicas }: ShutdownOptions): Promise<void> {
   await stamp.raise({ isLeaving: true })
-  while (!(await replicas.leave())) await pause(machine, LOOK_MS)
+  while (!(await replicas.leave())) await pause(machine, POLL_MS)
   await voters.giveLead([...catalog.nodes.keys()].filter((id) => id !== node && peers.isAlive(id)))
 }

@@ -16,7 +16,6 @@ import type { ReplicaStatus } from '../replication/replica-calls.js'
 import type { Batches } from '../replication/storage/replica-log.js'
 import type { Ends } from '../replication/waiting-calls.js'
 
-/** The part of `ReadApi` that is needed. */
 interface Reads {
   endsOf(partition: string): Promise<Ends>
   at(node: number): {
@@ -25,7 +24,7 @@ interface Reads {
   }
 }
 
-/** Tells which of the cluster's topics belong to a journal or to entities, including those that an earlier version created. */
+/** Determines which topics belong to a journal or to entities, including topics that an earlier version created. */
 export class TopicOwners {
   readonly #catalog: Catalog
   readonly #reads: Reads
@@ -35,7 +34,7 @@ export class TopicOwners {
     this.#reads = reads
   }
 
-  /** As far as the metadata shows it. */
+  /** The owner according to the metadata alone. */
   known(topic: string): TopicOwner | undefined {
     return knownOwner(this.#catalog, topic)
   }
@@ -56,7 +55,7 @@ export class TopicOwners {
 
   #search(topic: string, from: number, judge: BatchJudge): Promise<boolean> {
     return this.#judgeBatches(this.#catalog.keyOf(topic, 0), from, judge).catch((cause) => {
-      // A damaged record is no evidence, and a trim may be the remedy.
+      // A corrupt record proves nothing, and a trim may be the remedy for it.
       if (isErrorOf('RangeError', cause) || systemErrorCode(cause) === 'SEGMENT_CORRUPT') return false
       throw unavailable(topic, cause)
     })
@@ -64,7 +63,7 @@ export class TopicOwners {
 
   async #judgeBatches(partition: string, start: number, judge: BatchJudge): Promise<boolean> {
     const { first, next } = await this.#reads.endsOf(partition)
-    // A leader that was trimmed by hand cannot read the first records, and a trim is the way to give them up.
+    // A leader that was trimmed manually cannot read the first records, and a trim is the way to discard them.
     const { firstHere = first } = await this.#leaderOf(partition).copyStatus(partition)
     for (let from = Math.max(first, firstHere, start), searched = 0; from < next && searched < JOURNAL_SEARCH_BYTES; ) {
       const { bytes, next: after } = await this.#read(partition, from)

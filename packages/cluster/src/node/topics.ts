@@ -62,16 +62,16 @@ function entryOf(config: TopicConfig, entry: TopicEntry | undefined): TopicEntry
   return { ...entry, partitions, copies: config.copies ?? entry?.copies ?? COPIES_WANTED, createdMs, settings }
 }
 
-/** The cluster's topics, as one node finds and makes them. */
+/** Finds, creates, alters and deletes the cluster's topics, on behalf of one node. */
 export class Topics {
   readonly #machine: Machine
   readonly #metadata: Metadata
   readonly #catalog: Catalog
   readonly #node: number
   readonly #isAlive: (node: number) => boolean
-  /** What the last caller of `require` waits for, by topic. */
+  /** The promise of the last pending `require`, by topic. */
   readonly #required = new Map<string, Promise<void>>()
-  /** The first leases of topics that are being created, so that a burst of new topics is spread too. */
+  /** The first leases of topics that are being created, so that a burst of new topics is also spread evenly. */
   readonly #creating = new Map<string, LeaseEntry[]>()
 
   constructor(options: {
@@ -88,14 +88,15 @@ export class Topics {
     this.#isAlive = options.isAlive
   }
 
-  /** Resolves when this node knows what was decided before the call. */
+  /** Resolves once this node knows every change committed before the call. */
   refresh(signal?: AbortSignal): Promise<void> {
     return this.#metadata.refresh(signal)
   }
 
   /**
-   * Resolves when the topic is there. Rejects with `UNKNOWN_TOPIC` where no node knows it: another one may just have made it. Callers resume
-   * in call order, even if this node learns of the topic between two of them. Undefined: there is nothing to wait for.
+   * Resolves if the topic exists, and otherwise rejects with `UNKNOWN_TOPIC`. It refreshes first, because another node may have just
+   * created the topic. Callers resume in call order, even if this node learns of the topic between two calls. Returns undefined if no wait
+   * is needed.
    */
   require(topic: string, signal?: AbortSignal): Promise<void> | undefined {
     const before = this.#required.get(topic)
@@ -114,7 +115,7 @@ export class Topics {
     if (!this.#catalog.topics.has(topic)) throw new WalrusError('UNKNOWN_TOPIC', `unknown topic ${topic}`)
   }
 
-  /** Makes the topic, with a first lease, unless it is there. `permit` throws to forbid that. */
+  /** Creates the topic with its first lease, unless it exists. `permit` throws to forbid the creation. */
   async ensure(topic: string, signal?: AbortSignal, permit?: () => void): Promise<void> {
     while (!this.#catalog.topics.has(topic)) {
       await this.#metadata.refresh(signal)
@@ -124,14 +125,14 @@ export class Topics {
     }
   }
 
-  /** Makes the topic of the groups' cursors, unless it is there. */
+  /** Creates the cursor topic, unless it exists. */
   async ensureCursors(): Promise<void> {
     if (!this.#catalog.topics.has(CURSOR_TOPIC)) await this.open(CURSOR_TOPIC, CURSOR_TOPIC_REQUEST)
   }
 
   /**
-   * The topic as a client wants it, which is made where there is none. Throws as `admitTopic` and `TopicStore.open` do. `found`: its
-   * owner, if the settings do not name one. `permit` sees each attempt to write, with the settings that it would replace, and throws to
+   * Creates or updates the topic to match a client's request. Throws as `checkTopicRequest` and `changedTopicConfig` do. `found` is the
+   * topic's owner, if the settings name none. `permit` is called before each write, with the settings that it would replace, and throws to
    * forbid it.
    */
   async open(
@@ -157,8 +158,10 @@ export class Topics {
     }
   }
 
-  /** Changes the topic that was created then, and adds partitions if the request has more. Throws as `alteredTopicConfig` does. */
-  // `rebase` computes the request from the config that it replaces, so that a concurrent change is kept.
+  /**
+   * Changes the topic that was created at `createdMs`, and adds partitions if the request has more. Throws as `alteredTopicConfig` does.
+   * `rebase` computes the request from the config that it replaces, so that a concurrent change is kept.
+   */
   async alter(
     topic: string,
     createdMs: number,
@@ -185,7 +188,7 @@ export class Topics {
     return Math.max(this.#machine.dateMs(), (this.#catalog.deletionsOf(topic)?.untilMs ?? -1) + 1)
   }
 
-  /** Deletes the topic that was made then, unless that is done. */
+  /** Deletes the topic that was created at `createdMs`, unless it is already deleted. */
   async delete(topic: string, createdMs: number, signal?: AbortSignal): Promise<void> {
     const { registers } = this.#metadata
     for (;;) {
@@ -193,7 +196,7 @@ export class Topics {
       const entry = this.#catalog.topics.get(topic) ?? this.#catalog.unusable.get(topic)
       if (entry?.createdMs !== createdMs) return
       const count = (this.#catalog.deleted.get(topic)?.count ?? 0) + 1
-      // An earlier version has dated a topic's files by the clock of each node.
+      // An earlier version dated a topic's files by each node's own clock.
       const deleted: DeletedEntry = { count, untilMs: Math.max(createdMs, this.#machine.dateMs()) }
       const set: [string, unknown][] = [
         [topicKey(topic), null],
@@ -204,9 +207,8 @@ export class Topics {
   }
 
   /**
-   * Has all replicas forget the records before, which were committed by the partition
-   * leader of that lease. Resolves to false if the topic is deleted, or there is a later lease:
-   * each partition leader knows of all trims before its lease, and an operator may have given the records up.
+   * Makes all replicas drop the records below `before`, which the leader of that lease has committed. Resolves to false if the topic is
+   * deleted or there is a later lease: each leader must know all trims from before its lease, and a rescue may have discarded the records.
    */
   async trim(partition: string, lease: number, before: number, signal?: AbortSignal): Promise<boolean> {
     const { registers } = this.#metadata
@@ -228,14 +230,14 @@ export class Topics {
     return true
   }
 
-  /** Creates or changes the topic, with a first lease for each new partition, unless another caller is doing so. */
+  /** Creates or changes the topic, with a first lease for each new partition. Has no effect if a concurrent change wins. */
   async #set(topic: string, entry: TopicEntry, signal: AbortSignal | undefined): Promise<void> {
     const set: [string, unknown][] = [[topicKey(topic), entry]]
     const before = this.#catalog.topics.get(topic)?.partitions ?? 0
     const isGrowing = before > 0 && entry.partitions > before
     if (isGrowing) this.#requireUpgraded(topic)
     if (before === 0) {
-      // The cluster needs its own topics, whatever names an earlier version has let others take.
+      // The cluster needs its internal topics, even if an earlier version let other topics take conflicting names.
       if (!isOwnTopic(topic)) checkNewTopicName(topic, this.#catalog.topics.keys())
       set.push([nameKey(topic), topic])
       // The topic keeps its id when more names are pruned.
@@ -257,7 +259,7 @@ export class Topics {
     const { registers } = this.#metadata
     const expected = set.map(([key]): [string, number] => [key, registers.versionOf(key)])
     if (isCompacted) expected.push([STORE_KEY, registers.versionOf(STORE_KEY)])
-    // A node that is rolled back meanwhile rewrites its entry.
+    // A node that is rolled back in the meantime rewrites its entry, which makes this change fail.
     for (const key of isGrowing ? [...this.#catalog.nodes.keys()].map(nodeKey) : [])
       expected.push([key, registers.versionOf(key)])
     try {
@@ -267,7 +269,7 @@ export class Topics {
     }
   }
 
-  /** An older node cannot start a replica of a topic whose files name another number of partitions. */
+  /** An older node cannot start a replica of a topic whose files record a different partition count. */
   #requireUpgraded(topic: string): void {
     const older = [...this.#catalog.nodes].filter(([, { canAddPartitions }]) => !canAddPartitions).map(([id]) => id)
     if (older.length === 0) return
@@ -276,7 +278,7 @@ export class Topics {
   }
 
   /**
-   * Empties the entries of a topic that is to be compacted. Its records must all be on the replicas, because the store would keep those
+   * Clears the store entries of a topic that will be compacted. All its records must be on the replicas, because the store would keep those
    * that a tombstone deletes.
    */
   #unstored(topic: string, { partitions }: TopicEntry): [string, unknown][] {
@@ -291,12 +293,12 @@ export class Topics {
     })
   }
 
-  /** Of equally loaded nodes, the one that makes the topic comes first, and the others follow in the order of their ids. */
+  /** Among equally loaded nodes, the one that creates the topic comes first, and the others follow in id order. */
   #firstLeases(topic: string, partitions: number, copiesWanted: number): LeaseEntry[] {
     const { nodes, chains } = this.#catalog
     const all = [...nodes]
     const fit = all.filter(([, { isLeaving, isDraining }]) => !isLeaving && !isDraining)
-    // Draining nodes continue while no other one can take their work.
+    // Draining nodes are used if no other node is available.
     const staying = (fit.length > 0 ? fit : all).map(([id]) => id).sort((one, other) => one - other)
     const begin = Math.max(staying.indexOf(this.#node), 0)
     const inTurn = [...staying.slice(begin), ...staying.slice(0, begin)]

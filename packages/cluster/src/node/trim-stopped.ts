@@ -17,17 +17,16 @@ import type { NodeMachine } from '../machine.js'
 import { isOwnTopic } from './topics.js'
 
 export interface StoppedTrim {
-  /** The node's folder. */
   directory: string
   topic: string
   before: 'end' | number | Date
-  /** All partitions if left out. */
+  /** Defaults to all partitions. */
   partition?: number | undefined
-  /** The folder is a single host's, whose `producers.json` says which segments the producers need. */
+  /** The folder is a single-host log, whose `producers.json` determines which segments the producers need. */
   isHost?: boolean | undefined
 }
 
-/** What a replica has after the trim. */
+/** A replica's offset range after the trim. */
 export interface TrimmedReplica {
   partition: number
   first: number
@@ -35,8 +34,8 @@ export interface TrimmedReplica {
 }
 
 /**
- * Frees space on a stopped node by removing the oldest records of its replicas of a topic. It needs no free space, appends nothing, and
- * touches no other topic. The partition still begins where the metadata says: see `replication/missing-prefix.ts`.
+ * Frees space on a stopped node by removing the oldest records from its replicas of a topic. It needs no free space, appends nothing, and
+ * touches no other topic. The partition's first offset in the metadata is unchanged; see `replication/missing-prefix.ts`.
  *
  * Throws `LOCKED` while the node runs.
  */
@@ -57,13 +56,13 @@ function trimReplicas({ fs }: Pick<NodeMachine, 'fs'>, trim: StoppedTrim): Trimm
   if (owner !== undefined) throw ownedTopicError(topic, owner, 'a trim')
   const replicas = partitionsOf(config, trim.partition).map((partition) => {
     const directory = store.partitionDirectory(topic, partition)
-    // After a crash, the last records may be in the write-ahead log alone.
+    // After a crash, the last records may exist only in the write-ahead log.
     settleTicket(fs, directory, 'strict')
     const readable = findReadable({ fs, directory, partition, watermark: undefined, isLive: false, skip: false })
     return { partition, directory, first: readable.offsetFirst, next: readable.offset, openBase: readable.baseOffset }
   })
   const ends = replicas.map(({ next }) => next)
-  // All offsets are found, and so checked, before anything is removed.
+  // Resolve and validate all offsets before removing anything.
   const offsets = replicas.map(({ partition, directory, first, next }) => {
     if (isDate(before)) return first === next ? next : offsetOfTime(fs, directory, next, before.getTime())
     const offset = before === 'end' ? next : offsetInAll(before, next, ends)

@@ -1,4 +1,4 @@
-// Who is calling, what it may do, and what each side of a connection needs to decide that. All of it can be cloned to another thread.
+// Callers, their rights, and the data that each side of a connection needs for authentication. All of it can be cloned to another thread.
 
 /** Each pattern is a name, or a prefix followed by `*`. `admin` includes `produce` and `consume`, and `operate` includes `monitor`. */
 export interface Rights {
@@ -8,7 +8,7 @@ export interface Rights {
   group: readonly string[]
   monitor: boolean
   operate: boolean
-  /** Types of entities that it may send messages to, but not delete. Left out if there are none, because an earlier release refuses it. */
+  /** The entity types that the caller may message but not delete. Omitted if empty, because an earlier release rejects the field. */
   askOnly?: readonly string[] | undefined
 }
 
@@ -31,16 +31,16 @@ export interface TokenCaller {
 export const NODE_CALLER: Caller = { kind: 'node' }
 export const PLAIN_CALLER: Caller = { kind: 'plain' }
 
-/** The name whose rights clients without credentials have. */
+/** The name whose rights apply to clients without credentials. */
 export const ANONYMOUS = 'anonymous'
 
-/** All that a thread needs to authenticate clients. It has hashes, but no secret and no token. */
+/** Everything that a thread needs to authenticate clients. It contains hashes, but no secret and no token. */
 export interface AccessState {
   /** Whether a client without credentials has all rights on topics and nodes. */
   isPlainAllowed: boolean
-  /** Whether the node has caught up with the metadata since it started. Until then `names` may have tokens that were revoked. */
+  /** Whether the node has caught up with the metadata since it started. Until then, `names` may include revoked tokens. */
   isCurrent: boolean
-  /** For each line of the secret, the key of its CA and the hash of the token that stands for it. */
+  /** For each line of the secret, the key of its CA and the hash of the token derived from it. */
   secrets: readonly TokenHash[]
   names: ReadonlyMap<string, NameAccess>
 }
@@ -52,7 +52,7 @@ export interface TokenHash {
 
 export interface NameAccess {
   rights: Rights
-  /** None: the name is for a client certificate, or is `anonymous`. */
+  /** Empty if the name is for a client certificate, or is `anonymous`. */
   tokens: readonly (TokenHash & { expiresMs: number | null })[]
 }
 
@@ -64,13 +64,13 @@ export interface ClientTls {
   servername?: string | undefined
 }
 
-/** How a client proves who it is. With none of these it connects without TLS. Files are read at each dial. */
+/** A client's credentials. If none is set, it connects without TLS. Files are read at each dial. */
 export interface Credentials {
   token?: string | undefined
   tokenFile?: string | undefined
   secret?: string | undefined
   secretFile?: string | undefined
   tls?: ClientTls | undefined
-  /** For the client of a node that is being secured: falls back to a plain connection to a node that has never spoken TLS. */
+  /** For the client of a node that is being secured: falls back to a plain connection if the other node has never used TLS. */
   allowPlain?: boolean | undefined
 }

@@ -6,10 +6,10 @@ import { type AccessState, ANONYMOUS, type Caller, PLAIN_CALLER, type TokenHash 
 import { NO_RIGHTS } from './rights.js'
 import { hashToken, isCallerName, isSameHash, parseToken, SECRET_NAME } from './token.js'
 
-/** What a connection has shown. */
+/** The credentials that a connection has presented. */
 export interface Presented {
   isTls: boolean
-  /** As it came from the socket. It counts before a certificate. */
+  /** Untrusted input. A token takes precedence over a certificate. */
   token?: unknown
   /** The CN of a client certificate that TLS has verified against `--tls-client-ca`. */
   certificateName?: string | undefined
@@ -20,18 +20,18 @@ export interface Presented {
 export interface AuthenticatorOptions {
   machine: Pick<Machine, 'after' | 'dateMs' | 'nowMs'>
   state: AccessState
-  /** Resolves when `update` has been given all that the cluster had decided before the call. May reject, or never settle. */
+  /** Resolves once `update` has received every change committed before the call. May reject, or never settle. */
   refresh: () => Promise<void>
 }
 
-/** Between the starts of two refreshes, so that wrong tokens cost the Raft leader little. */
+/** The minimum interval between refreshes, so that invalid tokens put little load on the Raft leader. */
 export const REFRESH_PAUSE_MS = 200
-/** Less than a client waits for a greeting. */
+/** Shorter than a client's timeout for the greeting. */
 export const REFRESH_MS = 2000
-/** The date may jump, so a distant expiry is not left to one timer. */
-const EXPIRY_LOOK_MS = 60_000
+/** The wall clock may jump, so a distant expiry is rechecked at this interval. */
+const EXPIRY_CHECK_MS = 60_000
 
-/** What a caller was admitted for. It has no token, only the hash. */
+/** The credentials with which a caller was admitted. Only a token's hash is kept. */
 type Claim = { by: 'nothing' } | { by: 'certificate'; name: string } | { by: 'token'; name: string; hash: TokenHash }
 
 /** `mayBeNew`: a change that this node has not seen yet could make the claim valid. */
@@ -53,7 +53,7 @@ export class Authenticator {
   readonly #watches = new Set<Watch>()
   #state: AccessState
   #hasRefreshed = false
-  /** The refresh that has not started yet. One that has started may miss a token that was created since. */
+  /** The next refresh, until it starts. A refresh in progress may miss a token that was created after it began. */
   #nextRefresh: Promise<void> | undefined
   #refreshedMs = Number.NEGATIVE_INFINITY
   #expiry: { timer: Timer; dateMs: number } | undefined
@@ -63,21 +63,21 @@ export class Authenticator {
     this.#state = options.state
   }
 
-  /** Ends the watched callers that are no longer valid, and gives the others their new rights. */
+  /** Ends the watched callers that are no longer valid, and updates the rights of the others. */
   update(state: AccessState): void {
     this.#state = state
     this.#review()
   }
 
   /**
-   * Throws or rejects with `UNAUTHENTICATED`, which is final, or with `NOT_CONNECTED` if this node cannot know yet. Returns a promise only
-   * if the metadata has to be refreshed, which takes at most `REFRESH_PAUSE_MS + REFRESH_MS`.
+   * Throws or rejects with `UNAUTHENTICATED`, which is final, or with `NOT_CONNECTED` if this node cannot decide yet. Returns a promise
+   * only if the metadata must be refreshed, which takes at most `REFRESH_PAUSE_MS + REFRESH_MS`.
    */
   authenticate(presented: Presented): Caller | Promise<Caller> {
     return this.#authenticate(claimOf(presented))
   }
 
-  /** The same for a client that has proved by SCRAM that it has the token with this hash. */
+  /** Like `authenticate`, for a client that has proved by SCRAM that it has the token with this hash. */
   authenticateProven(name: string, hash: TokenHash): Caller | Promise<Caller> {
     return this.#authenticate({ by: 'token', name, hash })
   }
@@ -92,8 +92,8 @@ export class Authenticator {
   }
 
   /**
-   * Calls `end` once, as soon as the caller is no longer valid, which may be at once. Until then a grant takes effect in `caller.rights`.
-   * Every connection that outlasts a request must be watched. Returns the function that ends the watch.
+   * Calls `end` once when the caller becomes invalid, possibly immediately. Until then, grants take effect in `caller.rights`. Every
+   * connection that outlives a request must be watched. Returns a function that stops the watch.
    */
   watch(caller: Caller, end: (error: WalrusError) => void): () => void {
     const watch = { caller, end }
@@ -133,7 +133,7 @@ export class Authenticator {
           reason: `token ${name} was made with a secret that this node does not have; ${renew(`${name} --again`)}`,
         }
       tokens = tokens.filter(isSame)
-      // The same words for an unknown name, so that they do not tell which names exist.
+      // An unknown name gets the same message, so that it does not reveal which names exist.
       if (tokens.length === 0)
         return { reason: `token ${name} is unknown or was revoked; ${renew(name)}`, mayBeNew: true }
     } else if (entry === undefined) {
@@ -165,7 +165,7 @@ export class Authenticator {
     }
     this.#watches.delete(watch)
     if (caller.kind === 'token') caller.rights = NO_RIGHTS
-    // A client without credentials may be welcome with other rights, so its error must not be final.
+    // A client without credentials may be accepted again with different rights, so its error must not be final.
     if (verdict.caller === undefined) watch.end(new WalrusError('UNAUTHENTICATED', verdict.reason))
     else watch.end(new WalrusError('NOT_CONNECTED', 'the rights of clients without a token have changed; reconnect'))
   }
@@ -174,7 +174,7 @@ export class Authenticator {
     if (dateMs >= (this.#expiry?.dateMs ?? NEVER)) return
     const { machine } = this.#options
     this.#cancelExpiry()
-    const timer = machine.after(Math.min(dateMs - machine.dateMs(), EXPIRY_LOOK_MS), () => this.#review())
+    const timer = machine.after(Math.min(dateMs - machine.dateMs(), EXPIRY_CHECK_MS), () => this.#review())
     this.#expiry = { timer, dateMs }
   }
 

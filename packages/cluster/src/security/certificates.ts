@@ -34,13 +34,13 @@ const LOOPBACK = ['localhost', '127.0.0.1', '::1']
 const HOST_NAME = /^(\*\.)?[\w-]{1,63}(\.[\w-]{1,63})*$/
 const IPV4 = /^\d+\.\d+\.\d+\.\d+$/
 
-/** In PEM. */
+/** Both are PEM. */
 export interface KeyPair {
   cert: string
   key: string
 }
 
-/** The name that a holder of a token or the secret asks for, whatever address it has dialled. */
+/** The server name that a client with a token or the secret requests, whatever address it dials. */
 export const serverNameOf = (caKey: string): string => keyIdOf(caKey) + DERIVED_DOMAIN
 
 function jwkOf(caKey: string): { kty: string; crv: string; x: string; y: string } {
@@ -58,7 +58,7 @@ function signerOf(secret: string): (body: Buffer) => Buffer {
 /** The CA as PEM, for other programs. The signature differs with each call, and all results are interchangeable. */
 export const caCertificateOf = (secret: string): string => authority(caKeyOf(secret), signerOf(secret))
 
-/** The CA as PEM, from its public key alone. Its signature is a placeholder: OpenSSL checks none on a certificate that it is told to trust. */
+/** The CA as PEM, built from its public key alone. The signature is a placeholder, because OpenSSL does not verify a trust anchor's signature. */
 export const trustAnchorOf = (caKey: string): string =>
   authority(caKey, () => der.sequence(der.integer(1), der.integer(1)))
 
@@ -66,14 +66,14 @@ function authority(caKey: string, signer: (body: Buffer) => Buffer): string {
   const publicKey = spkiOf(caPublicKeyOf(caKey))
   const serial = digestOf(publicKey)
   return certificate({ caKey, subject: caNameOf(caKey), publicKey, serial, signer }, [
-    // No CA may be below this one.
+    // Path length 0: no intermediate CAs.
     extension(OID.basicConstraints, der.sequence(der.TRUE, der.integer(0)), true),
     // keyCertSign and cRLSign
     extension(OID.keyUsage, der.bitString(Buffer.of(0x06), 1), true),
   ])
 }
 
-/** A new key, and its certificate for both ends of a connection. A host that no certificate can name is left out. */
+/** Generates a key and a certificate for use as both server and client. Hosts that are not valid certificate names are skipped. */
 export function makeNodeCertificate(secret: string, hosts: readonly string[]): KeyPair {
   const caKey = caKeyOf(secret)
   const { publicKey, privateKey } = generateKeyPairSync('ec', {
@@ -95,7 +95,7 @@ export function makeNodeCertificate(secret: string, hosts: readonly string[]): K
   return { cert, key: privateKey }
 }
 
-/** Throws unless a certificate can have all of these names. */
+/** Throws unless all these names are valid in a certificate. */
 export function checkTlsNames(names: readonly string[], field = 'tlsName'): void {
   const invalid = names.find((name) => altNameOf(name) === undefined)
   if (invalid === undefined && names.length <= TLS_NAMES_MAX) return
@@ -108,7 +108,7 @@ export function checkTlsNames(names: readonly string[], field = 'tlsName'): void
 
 function altNameOf(host: string): Buffer | undefined {
   if (/[/?#\\]/.test(host)) return undefined
-  // This also normalises addresses, and returns '' for what is invalid.
+  // This also normalises IP addresses, and returns '' for invalid input.
   const name = domainToASCII(host.includes(':') && !host.startsWith('[') ? `[${host}]` : host).replace(/\.$/, '')
   if (name.startsWith('[')) return der.implicit(7, ipv6Bytes(name.slice(1, -1)))
   if (IPV4.test(name)) return der.implicit(7, Buffer.from(name.split('.').map(Number)))
@@ -128,7 +128,7 @@ function ipv6Bytes(address: string): Buffer {
 interface Fields {
   caKey: string
   subject: string
-  /** As SubjectPublicKeyInfo. */
+  /** Encoded as SubjectPublicKeyInfo. */
   publicKey: Buffer
   serial: Buffer
   signer: (body: Buffer) => Buffer
@@ -145,7 +145,7 @@ function certificate({ caKey, subject, publicKey, serial, signer }: Fields, exte
     der.integer(1, ...serial),
     algorithm,
     distinguishedName(caNameOf(caKey)),
-    // RFC 5280 reserves this end for "no expiry".
+    // RFC 5280 reserves this end date for "no expiry".
     der.sequence(der.utcTime('700101000000Z'), der.generalizedTime('99991231235959Z')),
     distinguishedName(subject),
     publicKey,

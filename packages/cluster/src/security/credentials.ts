@@ -7,7 +7,7 @@ import type { Credentials } from './access.js'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
-/** Names an option in a message: a command passes a function that returns its flag. */
+/** Formats an option's name for a message. A command passes a function that returns the flag. */
 type OptionName = (option: string) => string
 
 type Kind = 'token' | 'secret'
@@ -16,8 +16,8 @@ type Given<Name extends Kind> = Pick<Credentials, Name | `${Name}File`>
 const asOption: OptionName = (option) => `option ${option}`
 
 /**
- * Any token or secret among the options wins over the environment, where a token wins over a secret. Pass `mayUseSecret: false` to ignore
- * `WALRUS_SECRET` and `WALRUS_SECRET_FILE`. The result is empty if nothing is set.
+ * Options take precedence over the environment, and in the environment a token takes precedence over a secret. Pass `mayUseSecret: false`
+ * to ignore `WALRUS_SECRET` and `WALRUS_SECRET_FILE`. The result is empty if nothing is set.
  */
 export function credentialsOf(
   given: Credentials,
@@ -53,7 +53,7 @@ function valueOrFile(kind: Kind, given: Credentials, env: Environment, nameOf: O
   if (value !== undefined && file !== undefined) throw conflict(valueName, fileName, fileOption)
   if (value !== undefined) return { [kind]: value.trim() }
   if (file === undefined) return undefined
-  // An error about the file would quote its path.
+  // A later error about the file would quote its path, and so leak the credential.
   if (looksSecret(file)) {
     const message = `${fileName} takes the path of a file, not its contents; save the ${kind} in a file, or set ${variable}`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: fileOption })

@@ -1,4 +1,4 @@
-// Writes the few ASN.1 types that a certificate needs, in DER. Nothing here parses: that is OpenSSL's job.
+// Encodes the few ASN.1 types that a certificate needs, in DER. Parsing is left to OpenSSL.
 
 import { assert } from '@walrus-log/core'
 

@@ -2,5 +2,5 @@
 
 export const flagOf = (field: string): string => `--${field.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
 
-/** For code that cannot know whether the user has typed the flag or the library's option: `--tls-key (tlsKey)`. */
+/** For code that cannot know whether the user passed the flag or the library's option: `--tls-key (tlsKey)`. */
 export const bothNames = (field: string): string => `${flagOf(field)} (${field})`

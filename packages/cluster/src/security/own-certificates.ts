@@ -1,4 +1,4 @@
-// The operator's own certificate and client CA: checked at the start, and reloaded when their files change. Node links never use them.
+// The operator's own certificate and client CA, checked at startup and reloaded when their files change. Node links never use them.
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { type FileSystem, type Timer, WalrusError } from '@walrus-log/core'
@@ -12,18 +12,18 @@ import { readSmallFile, shownPath } from './small-file.js'
 export const COMPARE_MS = 10_000
 const PEM_BYTES_MAX = 512 * 1024
 const DAY_MS = 86_400_000
-/** A short-lived certificate is due in the last fifth of its life instead, by when automatic renewal has normally replaced it. */
+/** A short-lived certificate triggers the warning in the last fifth of its lifetime instead, when automatic renewal has normally replaced it. */
 const WARNING_MS = 14 * DAY_MS
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(-----END CERTIFICATE-----)?/g
 
-/** Paths. */
+/** File paths. */
 export interface CertificateFiles {
   tlsCert?: string | undefined
   tlsKey?: string | undefined
   tlsClientCa?: string | undefined
 }
 
-/** Of the certificate in a file that expires first. Negative once it has expired. */
+/** The time until the first certificate in a file expires. Negative once it has expired. */
 export interface Expiry {
   file: 'cert' | 'client-ca'
   seconds: number
@@ -43,7 +43,7 @@ const refusalOf =
   (reason) =>
     new WalrusError('INVALID_ARGUMENT', `${bothNames(field)} ${shownPath(path)} ${reason}`, { field })
 
-/** Throws `INVALID_ARGUMENT` unless a server can use the files. Undefined: no file is named. */
+/** Throws `INVALID_ARGUMENT` unless a server can use the files. Returns undefined if no file is configured. */
 export function readOwnCertificates(fs: FileSystem, files: CertificateFiles): OwnCertificates | undefined {
   const own = read(fs, files)
   return check(own, files).length === 0 ? undefined : own
@@ -81,7 +81,7 @@ function check(
   return validities
 }
 
-/** Throws `INVALID_ARGUMENT` unless a client can use its option `tls`. A failed handshake would blame the node. */
+/** Throws `INVALID_ARGUMENT` unless a client's `tls` option is usable. Otherwise the failed handshake would be blamed on the node. */
 export function checkClientTls({ ca, cert, key }: ClientTls = {}): void {
   const refuse =
     (field: string): Refuse =>
@@ -115,7 +115,7 @@ function attempt<T>(action: () => T, errorOf: (reason: string) => WalrusError): 
   }
 }
 
-/** Node would skip a damaged CA without a word. */
+/** Parses each certificate, because Node would silently skip a corrupt CA. */
 function certificatesOf(pem: string, refuse: Refuse): X509Certificate[] {
   const blocks = pem.match(CERTIFICATE)
   if (blocks === null) throw refuse('holds no certificate; give one in PEM')
@@ -135,15 +135,15 @@ const firstToExpire = (certificates: X509Certificate[], file: Expiry['file'], pa
 export interface OwnCertificateOptions {
   machine: Pick<Machine, 'fs' | 'after' | 'dateMs'>
   files: CertificateFiles
-  /** The files have changed, and are usable. */
+  /** Called when the files have changed and are usable. */
   onChange(own: OwnCertificates): void
-  /** Changed files are unusable (once for each fault), or a certificate is about to expire (once a day). */
+  /** Called if changed files are unusable (once per fault), or a certificate is about to expire (once a day). */
   onWarning(message: string): void
 }
 
-/** Watches the files in one thread, which passes `current` on to the others. */
+/** Watches the files on one thread, which passes `current` to the others. */
 export class OwnCertificateFiles {
-  /** Undefined: no file is named. */
+  /** Undefined if no file is configured. */
   current: OwnCertificates | undefined
   readonly #options: OwnCertificateOptions
   #validities: Validity[]

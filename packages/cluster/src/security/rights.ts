@@ -1,4 +1,4 @@
-// What a token's rights permit, and the refusal that names a missing one. Pure.
+// Checks a token's rights, and builds the errors that name a missing one. Pure.
 
 import { checkName, isWalrusError, shown, type TopicOwner, WalrusError } from '@walrus-log/core'
 import { partitionOf } from '../metadata/catalog.js'
@@ -10,7 +10,7 @@ export const NO_RIGHTS: Rights = { produce: [], consume: [], admin: [], group: [
 /** The rights that are lists of patterns. */
 export const PATTERN_RIGHTS = ['produce', 'consume', 'admin', 'group'] as const
 
-/** `describe` is not granted by itself: any right on a topic includes it. */
+/** `describe` is not granted separately: any right on a topic includes it. */
 export type TopicRight = 'describe' | 'produce' | 'consume' | 'admin'
 
 /** `backup` is `operate` together with `consume` on all topics, so that no backup silently lacks a topic. */
@@ -18,7 +18,7 @@ export type ClusterRight = 'monitor' | 'operate' | 'backup'
 
 /** The group of the text protocol's `GET`, in each topic. No client can join it. */
 export const GET_GROUP = '__get'
-/** The group that assigns the partitions of a kind of entities. */
+/** The group that assigns the partitions of an entity type. */
 const ENTITIES_GROUP = 'entities'
 const ENTITY_SUFFIXES = { events: '', states: '.states', answers: '.answers', inbox: '.inbox' } as const
 
@@ -46,7 +46,7 @@ export function hasTopicRight(rights: Rights, right: TopicRight, topic: string):
   )
 }
 
-/** The type of entities that has this topic, if the rights have it in `askOnly`. */
+/** The entity type that owns this topic, if that type is in `askOnly`. */
 export function askOnlyType({ askOnly }: Rights, topic: string, owner: 'inbox' | 'answers'): string | undefined {
   return askOnly?.find((type) => type + ENTITY_SUFFIXES[owner] === topic)
 }
@@ -54,7 +54,7 @@ export function askOnlyType({ askOnly }: Rights, topic: string, owner: 'inbox' |
 export const deletionForbidden = (caller: TokenCaller, type: string): WalrusError =>
   forbidden(caller, `may send messages to the entities ${type}, but not delete them`, `--ask ${type}`)
 
-/** A sender to entities opens all four topics of their kind, and creates them if it starts first. It uses only two of them. */
+/** A sender opens all four topics of an entity type, and creates them if it starts first. It uses only two of them. */
 function mayOpenForAsking(rights: Rights, topic: string, owner: TopicOwner | null | undefined): boolean {
   const kind = entityKindOf(topic, owner)
   if (kind === undefined) return false
@@ -62,7 +62,7 @@ function mayOpenForAsking(rights: Rights, topic: string, owner: TopicOwner | nul
   return hasTopicRight(rights, 'produce', `${kind}.inbox`) && hasTopicRight(rights, 'consume', `${kind}.answers`)
 }
 
-/** Undefined: a topic with that name and owner belongs to no kind of entities. */
+/** Returns undefined if a topic with that name and owner belongs to no entity type. */
 function entityKindOf(topic: string, owner: TopicOwner | null | undefined): string | undefined {
   if (owner == null || !Object.hasOwn(ENTITY_SUFFIXES, owner)) return undefined
   const suffix = ENTITY_SUFFIXES[owner as keyof typeof ENTITY_SUFFIXES]
@@ -76,7 +76,7 @@ export function hasClusterRight(rights: Rights, right: ClusterRight): boolean {
   return rights.operate || rights[right]
 }
 
-/** The `require` functions throw `FORBIDDEN`. Only a token's rights are limited. `owner`: the one that the caller opens the topic for. */
+/** The `require` functions throw `FORBIDDEN`, and restrict only tokens. `owner` is the owner for which the caller opens the topic. */
 export function requireTopicRight(
   caller: Caller,
   right: TopicRight,
@@ -87,7 +87,7 @@ export function requireTopicRight(
   if (caller.kind !== 'token' || hasTopicRight(caller.rights, right, topic)) return
   if (isOwnTopic(topic))
     throw new WalrusError('FORBIDDEN', `${topic} is the cluster's own topic, and no token may do this; use another one`)
-  // No right can be granted on such a name, and it must not reach a command that people paste into a shell.
+  // No right can be granted on an invalid name, and it must not appear in a command that people paste into a shell.
   checkName('topic', topic)
   const kind = entityKindOf(topic, owner)
   const lack =
@@ -99,13 +99,13 @@ export function requireTopicRight(
       `--entities ${kind} to run these entities, or instead with --ask ${kind} to send to them`,
     )
   if (right === 'describe') {
-    // Opening does not tell what the client will do, and a right that it does not need cannot be taken back.
+    // Opening a topic does not show which right the client needs, and an unneeded grant cannot be undone, so offer both.
     throw forbidden(caller, lack, `--consume ${topic} to read, or instead with --produce ${topic} to write`)
   }
   throw forbidden(caller, lack, `--${right} ${topic}`)
 }
 
-/** What opening a topic would do. `owner`: the one that a new topic would have. */
+/** The effect that opening a topic would have. `owner` is the owner of the new topic. */
 export type OpeningEffect = { does: 'create'; owner?: TopicOwner | null | undefined } | { does: 'change' }
 
 export function requireEffectRight(caller: Caller, topic: string, effect: OpeningEffect): void {
@@ -138,7 +138,7 @@ function forbidden({ name }: TokenCaller, lack: string, flags: string): WalrusEr
   return new WalrusError('FORBIDDEN', `${who} ${lack}; grant it with: walrus token grant ${name} ${flags}`)
 }
 
-/** The rights to send to the kinds of entities in `ask` and `askOnly`, and to run those in `entities`. */
+/** The rights to send to the entity types in `ask` and `askOnly`, and to run those in `entities`. */
 export function entityRights(
   kinds: Pick<Rights, 'askOnly'> & { ask?: readonly string[]; entities?: readonly string[] },
 ): Rights {
@@ -155,7 +155,7 @@ export function entityRights(
   })
 }
 
-/** All that either permits, with each pattern once. */
+/** The union of both sets of rights, without duplicate patterns. */
 export function mergeRights(one: Rights, other: Rights): Rights {
   const merged = { ...NO_RIGHTS, monitor: one.monitor || other.monitor, operate: one.operate || other.operate }
   for (const right of PATTERN_RIGHTS) merged[right] = [...new Set([...one[right], ...other[right]])]
@@ -163,11 +163,11 @@ export function mergeRights(one: Rights, other: Rights): Rights {
   return askOnly.length === 0 ? merged : { ...merged, askOnly }
 }
 
-/** Of all patterns of one name together. Every node keeps them in memory, and compares them with each call. */
+/** Limits on all patterns of one name. Every node keeps them in memory, and matches each call against them. */
 export const PATTERNS_MAX = 256
 export const PATTERN_BYTES_MAX = 8 * 1024
 
-/** Throws `INVALID_ARGUMENT` unless each pattern is a name, the beginning of one followed by `*`, or `*`, and they are within the limits. */
+/** Throws `INVALID_ARGUMENT` unless each pattern is a name, a prefix followed by `*`, or `*`, and the patterns are within the limits. */
 export function checkRights(rights: Rights): void {
   const { askOnly = [] } = rights
   const all = [...PATTERN_RIGHTS.flatMap((right) => rights[right]), ...askOnly]

@@ -1,4 +1,4 @@
-// Writes secret files for `walrus secret`. It uses node:fs, because `FileSystem` knows neither modes nor owners.
+// Writes secret files for `walrus secret`. It uses node:fs, because `FileSystem` supports neither modes nor owners.
 
 import fs from 'node:fs'
 import { dirname } from 'node:path'
@@ -13,7 +13,7 @@ const refusal = (path: string, reason: string): WalrusError =>
     field: 'secretFile',
   })
 
-/** Only its owner can read the file, and none is ever overwritten. Returns the secret's key id. */
+/** Creates a file that only its owner can read, and never overwrites one. Returns the secret's key id. */
 export function createSecretFile(path: string): string {
   const secret = makeSecret()
   try {
@@ -28,7 +28,7 @@ export function createSecretFile(path: string): string {
   return keyIdOf(caKeyOf(secret))
 }
 
-/** Puts a new secret first, where new tokens use it. A running node reads the old file or the new one, never a part. Returns the key id. */
+/** Prepends a new secret, so that new tokens use it. The file is replaced atomically. Returns the key id. */
 export function addSecret(path: string): string {
   const secrets = readSecrets(disk, path)
   if (secrets.length >= SECRETS_MAX) throw refusal(path, `it has ${SECRETS_MAX} lines already; remove the old ones`)
@@ -49,7 +49,7 @@ export function addSecret(path: string): string {
   return keyIdOf(caKeyOf(secret))
 }
 
-/** `like`: the file that this one replaces. A node that could read that one must be able to read this one, also if root writes it. */
+/** `like` is the file being replaced. Its owner and mode are copied, so that the node can read the new file even if root writes it. */
 function writeNew(path: string, secrets: readonly string[], like?: fs.Stats): void {
   const file = fs.openSync(path, 'wx', 0o600)
   try {

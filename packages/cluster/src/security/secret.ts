@@ -1,4 +1,4 @@
-// A cluster's secret, and the keys that are derived from it. A file or value has one secret per line: several during a change of the secret.
+// A cluster's secret, and the keys derived from it. A file or value has one secret per line, with several lines during a rotation.
 
 import { createECDH, createHash, hkdfSync, randomBytes } from 'node:crypto'
 import { type FileSystem, WalrusError } from '@walrus-log/core'
@@ -6,7 +6,7 @@ import { readSmallFile, shownPath } from './small-file.js'
 
 export const SECRETS_MAX = 8
 const SECRET_FILE_BYTES_MAX = 4096
-/** The CA's public key is no secret, so a short secret could be guessed offline. */
+/** The CA's key is public, so a short secret could be guessed offline. */
 const SECRET = /^[!-~]{32,256}$/
 /** The order of the curve P-256. */
 const CURVE_ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n
@@ -14,10 +14,10 @@ const REMEMBERED_MAX = 64
 
 export type RandomBytes = (count: number) => Buffer
 
-/** The prefix lets people and secret scanners recognise it. A secret from another generator needs none. */
+/** The prefix lets people and secret scanners recognise a secret. Secrets generated elsewhere do not need it. */
 export const makeSecret = (random: RandomBytes = randomBytes): string => `wsk1.${random(32).toString('base64url')}`
 
-/** The distinct lines, at least one. `source` says where the text came from. Errors never quote the text. */
+/** Returns the distinct lines, of which there must be at least one. `source` names the text's origin in errors, which never quote the text. */
 export function parseSecrets(text: string, source = 'the secret', field = 'secret'): string[] {
   const refusal = (reason: string, advice = "make a secret with 'walrus secret create PATH'"): WalrusError =>
     new WalrusError('INVALID_ARGUMENT', `${source} ${reason}; ${advice}`, { field })
@@ -41,7 +41,7 @@ export function readSecrets(fs: FileSystem, path: string): string[] {
   return parseSecrets(text, `the secret file ${shownPath(path)}`, 'secretFile')
 }
 
-/** HKDF-SHA-256. The salt and the purposes are format: nodes of all releases must derive the same keys. */
+/** HKDF-SHA-256. The salt and the purposes must never change, because nodes of all releases must derive the same keys. */
 export const derive = (secret: string, purpose: 'ca key' | 'token', bytes: number): Buffer =>
   Buffer.from(hkdfSync('sha256', secret, 'walrus secret 1', purpose, bytes))
 
@@ -70,5 +70,5 @@ export const caKeyOf: (secret: string) => string = remembered((secret) => {
   return pair.getPublicKey('base64url', 'compressed')
 })
 
-/** A short public name of a CA, and so of a secret. Safe to print. */
+/** A short public id of a CA, and therefore of a secret. Safe to print. */
 export const keyIdOf = (caKey: string): string => createHash('sha256').update(caKey).digest('hex').slice(0, 16)

@@ -3,14 +3,14 @@
 import { type FileSystem, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { bothNames } from './option-names.js'
 
-/** A secret, token or key that was passed where a path belongs. */
+/** Matches a secret, token or key that was passed instead of a path. */
 const CREDENTIAL = /w[st]k1\.|-----BEGIN|^[\w+/-]{43}=$|^[\w-]{32,}$/
 
-/** The path as an error may show it. */
+/** The path in a form that is safe to show in an error. */
 export const shownPath = (path: string): string =>
   CREDENTIAL.test(path) ? '(path not shown, because it looks like a credential)' : path
 
-/** Throws `INVALID_ARGUMENT` for the option `field`. The error has no cause, which would repeat the path. */
+/** Throws `INVALID_ARGUMENT` for the option `field`. The error has no cause, because that would repeat the path. */
 export function readSmallFile(fs: FileSystem, path: string, bytesMax: number, field: string): string {
   const refusal = (reason: string): WalrusError =>
     new WalrusError('INVALID_ARGUMENT', `cannot read ${bothNames(field)} ${shownPath(path)}: ${reason}`, { field })

@@ -1,4 +1,4 @@
-// What `walrus cluster status` and `walrus cluster secure` report about security.
+// The security information that `walrus cluster status` and `walrus cluster secure` report.
 
 /**
  * `none`: no member has a secret. `migrating`: some or all have one, and 'walrus cluster secure' has not been run, or was undone.
@@ -6,18 +6,18 @@
  */
 export type ClusterMode = 'none' | 'migrating' | 'secure'
 
-/** Whether a node has no secret, has one and still accepts plain connections, or accepts only TLS and the clients of `anonymous`. */
+/** `none`: no secret. `allow-plain`: has a secret, but accepts plain connections. `tls-only`: accepts only TLS and `anonymous` clients. */
 export type NodeMode = 'none' | 'allow-plain' | 'tls-only'
 
 export interface NodeSecurityStatus {
   mode: NodeMode
-  /** Whether its `node.json` says that the cluster is secure. */
+  /** Whether the node's `node.json` records that the cluster is secure. */
   isSecured: boolean
-  /** One for each line of its secret, in the file's order. They are public. */
+  /** One public id for each line of the node's secret, in file order. */
   keyIds: string[]
-  /** It listens beyond loopback, and gives all rights to connections without credentials. */
+  /** The node listens on a non-loopback address, and grants all rights to connections without credentials. */
   isExposed: boolean
-  /** How many client connections without TLS it has, by the client's host. At most `PLAIN_HOSTS_MAX` hosts. */
+  /** The number of plain client connections by host, for at most `PLAIN_HOSTS_MAX` hosts. */
   plainClients: Record<string, number>
   /** When the certificate of `--tls-cert` expires. */
   certificateExpiresMs?: number
@@ -26,6 +26,6 @@ export interface NodeSecurityStatus {
 export const PLAIN_HOSTS_MAX = 100
 
 export interface Secured {
-  /** Members that have not confirmed the change. Each follows as soon as it reaches a node that has the secret. */
+  /** Members that have not confirmed the change. Each applies it as soon as it reaches a node that has the secret. */
   unconfirmed: number[]
 }

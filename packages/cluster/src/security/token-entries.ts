@@ -1,4 +1,4 @@
-// The registers `token/NAME`: what they hold, and how creating, granting and revoking change them. Pure.
+// The `token/NAME` registers, and how creating, granting and revoking change them. Pure.
 
 import { WalrusError } from '@walrus-log/core'
 import type { Registers } from '../metadata/registers.js'
@@ -19,11 +19,11 @@ import {
 
 export const TOKEN_PREFIX = 'token/'
 export const tokenKey = (name: string): string => TOKEN_PREFIX + name
-/** Set to null when a token is created, so that its version shows for good that the hash has been used. */
+/** Set to null when a token is created, so that its version permanently records that the hash has been used. */
 export const usedHashKey = (sha256: string): string => `used-hash/${sha256}`
 
 export const NAMES_MAX = 1000
-/** Of one name. A change-over needs two. */
+/** Per name. A rotation needs two. */
 export const TOKENS_MAX = 4
 
 /** What a cluster needs to recognise a token. */
@@ -46,11 +46,11 @@ export interface TokenEntry {
 
 export interface NewToken {
   rights: Rights
-  /** null: the name is for a client certificate, and gets no token. */
+  /** null if the name is for a client certificate, and gets no token. */
   keys: TokenKeys | null
-  /** Counted from the node's date. null: it never expires. */
+  /** Measured from the node's clock. null if the token never expires. */
   lifetimeMs: number | null
-  /** Adds the token, and the rights, to a name that exists. */
+  /** Adds the token and the rights to an existing name. */
   isAgain: boolean
 }
 
@@ -62,7 +62,7 @@ export interface TokenListing {
   tokens: { keyId: string; createdMs: number; expiresMs: number | null }[]
 }
 
-/** Takes some milliseconds, so commands call this and nodes do not. */
+/** Takes a few milliseconds, so commands call this instead of nodes. */
 export function tokenKeysOf(token: string): TokenKeys {
   const { name, caKey } = checkToken(token)
   return {
@@ -80,7 +80,7 @@ export function tokenEntries(registers: Registers): [name: string, entry: TokenE
     .map((key) => [key.slice(TOKEN_PREFIX.length), registers.get(key)!.value as TokenEntry])
 }
 
-/** `registers` is undefined while the node has no metadata yet. `secrets` are the lines of its secret, and may be none. */
+/** `registers` is undefined while the node has no metadata. `secrets` has the lines of its secret, and may be empty. */
 export function accessStateOf(
   registers: Registers | undefined,
   secrets: readonly string[],
@@ -98,9 +98,9 @@ export function listingOf(name: string, { rights, createdMs, tokens }: TokenEntr
   return { name, rights, createdMs, tokens: listed }
 }
 
-/** `hasToken`: a token is made for the name, so it cannot contain dots. */
+/** `hasToken`: a token will be created for the name, so it must not contain dots. */
 export function checkTokenName(name: string, hasToken = false): void {
-  // The text is not shown: it may be a token that was passed in place of its name.
+  // The name is not quoted, because it may be a token that was passed by mistake.
   if (!(hasToken ? isTokenName(name) : isCallerName(name)))
     throw invalid(
       "a token's name has 1 to 64 letters, digits, '_' or '-', and begins with a letter or digit; use one. A name created with --certificate may also contain dots",
@@ -108,7 +108,7 @@ export function checkTokenName(name: string, hasToken = false): void {
   if (name === SECRET_NAME) throw invalid(`the name ${SECRET_NAME} is reserved for the cluster's secret; use another`)
 }
 
-/** The entry with that token. An entry that has it already is returned as it is, so the call can be repeated. */
+/** Returns the entry with that token added. An entry that already has it is returned unchanged, so the call is idempotent. */
 export function withToken(name: string, entry: TokenEntry | undefined, token: NewToken, nowMs: number): TokenEntry {
   const { keys, lifetimeMs, isAgain } = token
   checkTokenName(name, keys !== null)
@@ -135,7 +135,7 @@ function isRepeated({ rights, tokens }: TokenEntry, { keys, rights: wanted }: Ne
 }
 
 export function withRights(entry: TokenEntry | undefined, added: Rights, nowMs: number): TokenEntry {
-  // Before the merge too, which takes time for each pattern.
+  // Check before merging too, because the merge takes time for each pattern.
   checkRights(added)
   const rights = mergeRights(entry?.rights ?? NO_RIGHTS, added)
   checkRights(rights)

@@ -6,7 +6,7 @@ import { bothNames } from './option-names.js'
 import { caKeyOf, derive, type RandomBytes } from './secret.js'
 import { readSmallFile, shownPath } from './small-file.js'
 
-/** The name in the token that a holder of the secret presents. */
+/** The name in the token that a client derives from the secret. */
 export const SECRET_NAME = 'secret'
 export const TOKEN_LENGTH_MAX = 158
 const NAME = /^[A-Za-z0-9][\w-]{0,63}$/
@@ -22,7 +22,7 @@ export interface ParsedToken {
   caKey: string
 }
 
-/** In base64, as RFC 5802 defines them. */
+/** The keys that RFC 5802 defines, in base64. */
 export interface ScramKeys {
   salt: string
   iterations: number
@@ -30,10 +30,10 @@ export interface ScramKeys {
   serverKey: string
 }
 
-/** Only the syntax: reserved names pass. */
+/** Checks only the syntax, so reserved names pass. */
 export const isTokenName = (name: unknown): name is string => typeof name === 'string' && NAME.test(name)
 
-/** A name that can have rights. That of a client certificate may contain dots, which in a token separate the parts. */
+/** Whether the name can have rights. A client certificate's name may contain dots; a token's may not, because dots separate its parts. */
 export const isCallerName = (name: unknown): name is string =>
   typeof name === 'string' && CERTIFICATE_NAME.test(name) && !looksSecret(name)
 
@@ -43,17 +43,17 @@ export function makeToken(name: string, caKey: string, random: RandomBytes = ran
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'name' })
 }
 
-/** Opens no node link, and does not reveal the secret. */
+/** This token cannot open a node link, and does not reveal the secret. */
 export const secretTokenOf = (secret: string): string =>
   makeToken(SECRET_NAME, caKeyOf(secret), (count) => derive(secret, 'token', count))
 
-/** Takes anything that a peer may send. Undefined: not a token. */
+/** Accepts untrusted input. Returns undefined if it is not a token. */
 export function parseToken(text: unknown): ParsedToken | undefined {
   const match = typeof text === 'string' && text.length <= TOKEN_LENGTH_MAX ? TOKEN.exec(text) : null
   return match !== null && isTokenName(match[1]) ? { name: match[1], caKey: match[2] } : undefined
 }
 
-/** A token that a user has supplied, without the white space around it. Errors never quote the text. */
+/** Trims and validates a token that a user has supplied. Errors never quote the text. */
 export function checkToken(text: string, source = 'the token', field = 'token'): ParsedToken & { token: string } {
   const token = text.trim()
   const parsed = parseToken(token)
@@ -81,20 +81,20 @@ function isOnCurve(caKey: string): boolean {
 /** SHA-256 of the whole text, in hex. */
 export const hashToken = (token: string): string => createHash('sha256').update(token).digest('hex')
 
-/** Takes the same time wherever the two differ. */
+/** Compares in constant time. */
 export function isSameHash(one: string, other: string): boolean {
   const [left, right] = [Buffer.from(one), Buffer.from(other)]
   return left.length === right.length && timingSafeEqual(left, right)
 }
 
 /**
- * SCRAM names one salt before the client proves anything, so all tokens of a name share it. A name that does not exist has one too, and
- * looks the same. The tokens are random, and need no salt against guessing.
+ * SCRAM sends one salt before the client proves anything, so all tokens of a name share it. A nonexistent name gets a salt too, and looks
+ * the same. The tokens are random, so they need no salt against guessing.
  */
 export const scramSaltOf = (name: string): Buffer =>
   createHash('sha256').update(`walrus scram ${name}`).digest().subarray(0, 16)
 
-/** The password is the whole token. Takes some milliseconds, so commands call this and nodes do not. */
+/** The password is the whole token. Takes a few milliseconds, so commands call this instead of nodes. */
 export function scramKeysOf(token: string, hash: 'sha256' | 'sha512', salt: Buffer): ScramKeys {
   const salted = pbkdf2Sync(token, salt, SCRAM_ITERATIONS, hash === 'sha256' ? 32 : 64, hash)
   const keyOf = (name: string): Buffer => createHmac(hash, salted).update(name).digest()

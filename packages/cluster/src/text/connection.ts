@@ -21,14 +21,14 @@ import { AUTH_ADVICE } from './auth-advice.js'
 import type { TextHandler, TopicState } from './handler.js'
 import { parseRequest, type Request } from './request.js'
 
-/** What a client may have in flight: requests that were taken and whose answers it has not been sent. */
+/** Limits on one client's requests in flight: those that were accepted but not yet answered. */
 export interface ConnectionLimits {
   requestsMax: number
-  /** Of requests and answers. An answer that is not known yet counts as a long one, unless it can only be `OK`. */
+  /** Counts requests and answers. A pending answer is charged at the maximum size, unless it can only be `OK`. */
   bytesMax: number
 }
 
-/** What all connections have in flight of entries that are not stored yet. */
+/** The bytes of entries that are not stored yet, across all connections. */
 export interface WaitingEntries {
   bytes: number
   bytesMax: number
@@ -36,7 +36,7 @@ export interface WaitingEntries {
 
 export interface ConnectionOptions {
   machine: Machine
-  door: TextHandler
+  handler: TextHandler
   authenticator: Authenticator | undefined
   limits: ConnectionLimits
   waiting: WaitingEntries
@@ -45,15 +45,15 @@ export interface ConnectionOptions {
 interface Answer {
   /** Undefined until the handler has answered. */
   frame: Buffer | undefined
-  /** What it counts for in `#heldBytes`. */
+  /** This answer's contribution to `#heldBytes`. */
   heldBytes: number
 }
 
-/** A body that was refused for its length is passed over up to here. Behind a longer one the connection ends. */
+/** An oversized body is skipped if it is at most this long. A longer one ends the connection. */
 const SKIP_BYTES_MAX = 16 * 1024 * 1024
-/** So long a client has to hang up, or to take its last answers from a handler that closes. */
+/** How long a client has to disconnect, or to read its last answers when the listener closes. */
 const FAREWELL_MS = 1000
-/** A client that sends nothing more may have hung up: it is taken for gone when it was not sent an answer for so long. */
+/** A client that has half-closed its connection is presumed gone after this long without an answer to send it. */
 const HALF_OPEN_MS = 10_000
 
 const OK = frameOf('OK')
@@ -69,108 +69,108 @@ const AUTH_FIRST = frameOf(
 const errorFrame = (message: string): Buffer => frameOf(`ERR ${message.replace(/[\r\n]+/g, ' ')}`)
 
 /**
- * Requests of the same operation run concurrently. A different operation waits for the earlier requests, so that it sees their
- * effects. Answers leave in request order.
+ * Requests of the same operation run concurrently. A different operation waits for the earlier requests, so that it sees their effects.
+ * Answers are sent in request order.
  *
- * Invariants: `#answers` belong to the accepted and unanswered requests, in order; `#heldBytes` is the sum of their bytes. The socket
- * is read only while there is room for more requests, so a slow client slows only itself.
+ * Invariants: `#answers` belong to the accepted and unanswered requests, in order; `#heldBytes` is the sum of their bytes. The socket is
+ * read only while there is room for more requests, so a slow client slows only itself.
  */
 export class TextServerConnection {
   readonly #machine: Machine
   readonly #incoming: Incoming
   readonly #socket: Socket
   readonly #authenticator: Authenticator | undefined
-  readonly #door: TextHandler
+  readonly #handler: TextHandler
   readonly #limits: ConnectionLimits
   readonly #waiting: WaitingEntries
   readonly #frames = new FrameReader(REQUEST_BYTES_MAX)
   /** Aborted when the client stops waiting for answers. */
   readonly #gone = new AbortController()
   readonly #answers: Answer[] = []
-  /** Undefined until the first request has shown who it is. */
+  /** Undefined until the first request has been authenticated. */
   #caller: Caller | undefined
   #isAuthenticating = false
   #heldBytes = 0
-  /** How many requests the handler has, all of them of this operation. */
+  /** The number of requests running in the handler, all of which are `#operation`. */
   #askedCount = 0
   #operation: Request['operation'] | undefined
-  /** A request that waits for those of another operation. None is taken behind it. */
+  /** A request that waits for those of another operation. No further request is accepted until it starts. */
   #next: { request: Request; answer: Answer } | undefined
-  /** False from when the connection is to end behind the answers in flight. */
-  #isTaking = true
+  /** False once the connection must close after the answers in flight. */
+  #isAccepting = true
   #isInputAtEnd = false
   #isFlushDue = false
-  /** The client has not taken what was sent. */
+  /** Set while the socket's write buffer is full. */
   #isBlocked = false
   #isClosing = false
   #farewell: Timer | undefined
-  #patience: Timer | undefined
+  #halfOpenTimer: Timer | undefined
 
-  constructor(incoming: Incoming, { machine, door, authenticator, limits, waiting }: ConnectionOptions) {
+  constructor(incoming: Incoming, { machine, handler, authenticator, limits, waiting }: ConnectionOptions) {
     const { socket } = incoming
     this.#machine = machine
     this.#incoming = incoming
     this.#socket = socket
     this.#authenticator = authenticator
-    this.#door = door
+    this.#handler = handler
     this.#limits = limits
     this.#waiting = waiting
     if (authenticator === undefined) this.#caller = PLAIN_CALLER
     else if (!acceptsWithoutToken(authenticator, incoming.peer)) this.#frames.bytesMax = GREETING_BYTES_MAX
-    // Each request in flight may listen.
+    // Every request in flight may add a listener.
     setMaxListeners(0, this.#gone.signal)
     socket.on('data', (chunk: Buffer) => {
-      if (!this.#isTaking) return
+      if (!this.#isAccepting) return
       this.#frames.add(chunk)
       this.#proceed()
     })
     socket.on('end', () => {
       this.#isInputAtEnd = true
-      this.#beginPatience()
+      this.#restartHalfOpenTimer()
       this.#proceed()
     })
     socket.on('drain', () => {
       this.#isBlocked = false
       this.#flush()
     })
-    // 'close' comes behind it.
+    // A 'close' event follows.
     socket.on('error', () => {})
     socket.on('close', () => this.#abandon())
   }
 
-  /** No further request is taken, carried out or answered. */
+  /** Stops accepting, running and answering requests. */
   #abandon(): void {
-    this.#patience?.cancel()
-    this.#isTaking = false
+    this.#halfOpenTimer?.cancel()
+    this.#isAccepting = false
     this.#answers.length = 0
     this.#next = undefined
     this.#gone.abort()
   }
 
-  #beginPatience(): void {
-    this.#patience?.cancel()
-    this.#patience = this.#machine.after(HALF_OPEN_MS, () => this.#socket.destroy())
+  #restartHalfOpenTimer(): void {
+    this.#halfOpenTimer?.cancel()
+    this.#halfOpenTimer = this.#machine.after(HALF_OPEN_MS, () => this.#socket.destroy())
   }
 
-  /** Answers what was taken, and ends. */
+  /** Answers the accepted requests, then closes the connection. */
   close(): void {
-    this.#isTaking = false
+    this.#isAccepting = false
     this.#isClosing = true
     this.#flush()
   }
 
-  /** Takes requests while there is room, and ends the connection where there is nothing left to do. */
+  /** Accepts requests while there is room, and closes the connection once there is nothing left to do. */
   #proceed(): void {
-    while (this.#isTaking && this.#hasRoom) {
+    while (this.#isAccepting && this.#hasRoom) {
       const body = this.#frames.next()
-      if (body !== undefined) this.#take(body)
-      else if (this.#isInputAtEnd) this.#isTaking = false
+      if (body !== undefined) this.#accept(body)
+      else if (this.#isInputAtEnd) this.#isAccepting = false
       else {
         this.#socket.resume()
         return
       }
     }
-    if (this.#isTaking) this.#socket.pause()
+    if (this.#isAccepting) this.#socket.pause()
     else if (this.#answers.length === 0) this.#end()
   }
 
@@ -182,7 +182,7 @@ export class TextServerConnection {
     )
   }
 
-  /** A first request other than `AUTH` is carried out if the client needs no token. */
+  /** A first request other than `AUTH` is executed if the client needs no token. */
   #authenticate(first: Buffer | 'refused'): void {
     const incoming = this.#incoming
     if (first === 'refused' && this.#frames.bytesMax === GREETING_BYTES_MAX) {
@@ -197,13 +197,13 @@ export class TextServerConnection {
         this.#caller = caller
         this.#isAuthenticating = false
         this.#frames.bytesMax = REQUEST_BYTES_MAX
-        if (!this.#isTaking) return
-        if (token === undefined) this.#take(first)
+        if (!this.#isAccepting) return
+        if (token === undefined) this.#accept(first)
         else this.#settle(this.#expect(0), OK)
         this.#proceed()
       },
       onRefused: (error) => {
-        // The client would take an error for the answer to a `PUT` that may be stored.
+        // The client would mistake an error for the answer to a `PUT` that may have been stored.
         const isSafe = this.#answers.length === 0
         const advice = token === undefined && error.code === 'UNAUTHENTICATED' ? AUTH_ADVICE : ''
         this.#abandon()
@@ -212,11 +212,11 @@ export class TextServerConnection {
     })
   }
 
-  #take(body: Buffer | 'refused'): void {
+  #accept(body: Buffer | 'refused'): void {
     if (this.#caller === undefined) return this.#authenticate(body)
     if (body === 'refused') {
       this.#settle(this.#expect(0), frameOf('ERR invalid frame length'))
-      if (this.#frames.skipBytes > SKIP_BYTES_MAX) this.#isTaking = false
+      if (this.#frames.skipBytes > SKIP_BYTES_MAX) this.#isAccepting = false
       return
     }
     const request = parseRequest(body)
@@ -244,7 +244,7 @@ export class TextServerConnection {
   }
 
   #ask(request: Request, answer: Answer): void {
-    const door = this.#door
+    const handler = this.#handler
     const { signal } = this.#gone
     const settle = (frame: Buffer) => {
       this.#settle(answer, frame, this.#answers.length === 1)
@@ -266,23 +266,23 @@ export class TextServerConnection {
         this.#put(request, signal).then(() => settle(OK), fail)
         break
       case 'GET':
-        door
+        handler
           .get(request.topic, signal)
           .then((payload) => settle(payload ? frameOf('OK ', asUtf8(payload)) : EMPTY), fail)
         break
       case 'FETCH':
-        door
+        handler
           .fetch(request.topic, request.segment, request.offset, signal)
           .then((entry) => settle(entry ? frameOf(`OK ${entry.next} `, asUtf8(entry.payload)) : EMPTY), fail)
         break
       case 'REGISTER':
-        door.register(request.topic, this.#caller).then(() => settle(OK), fail)
+        handler.register(request.topic, this.#caller).then(() => settle(OK), fail)
         break
       case 'STATE':
-        door.state(request.topic).then((state) => settle(frameOf(stateText(state))), fail)
+        handler.state(request.topic).then((state) => settle(frameOf(stateText(state))), fail)
         break
       case 'METRICS':
-        door.metrics().then((metrics) => settle(frameOf(JSON.stringify(metrics, null, 2))), fail)
+        handler.metrics().then((metrics) => settle(frameOf(JSON.stringify(metrics, null, 2))), fail)
     }
   }
 
@@ -294,7 +294,7 @@ export class TextServerConnection {
     }
     waiting.bytes += payload.length
     try {
-      await this.#door.put(topic, payload, signal)
+      await this.#handler.put(topic, payload, signal)
     } finally {
       waiting.bytes -= payload.length
     }
@@ -309,14 +309,14 @@ export class TextServerConnection {
     this.#proceed()
   }
 
-  /** `isAlone`: no other answer could leave with it. */
+  /** `isAlone`: no other answer could share the write. */
   #settle(answer: Answer, frame: Buffer, isAlone = false): void {
     answer.frame = frame
     this.#heldBytes += frame.length - answer.heldBytes
     answer.heldBytes = frame.length
     if (answer !== this.#answers[0] || this.#isFlushDue) return
     if (isAlone) return this.#flush()
-    // Behind all that this turn of the event loop still brings, so that its answers leave with one write.
+    // Flush at the end of this turn of the event loop, so that all its answers share one write.
     this.#isFlushDue = true
     this.#machine.soon(() => this.#flush())
   }
@@ -325,7 +325,7 @@ export class TextServerConnection {
     const code = isWalrusError(error) ? error.code : undefined
     if (code === 'FORBIDDEN') this.#incoming.count('forbidden', nameOfCaller(this.#caller))
     if (request.operation === 'PUT' && (code === undefined || code === 'UNKNOWN_OUTCOME')) {
-      this.#giveUp(answer)
+      this.#closeInsteadOf(answer)
     } else if (code === 'UNKNOWN_TOPIC' && request.operation !== 'METRICS') {
       this.#settle(answer, frameOf(`ERR unknown topic ${request.topic}`))
     } else {
@@ -333,20 +333,20 @@ export class TextServerConnection {
     }
   }
 
-  /** The connection ends in place of this answer, and of all behind it: a client knows by that, that it knows nothing. */
-  #giveUp(answer: Answer): void {
+  /** Closes the connection instead of sending this answer and all later ones, which tells the client that their outcome is unknown. */
+  #closeInsteadOf(answer: Answer): void {
     const index = this.#answers.indexOf(answer)
     if (index === -1) return
     this.#answers.length = index
     this.#next = undefined
-    this.#isTaking = false
+    this.#isAccepting = false
     this.#proceed()
   }
 
   #flush(): void {
     this.#isFlushDue = false
-    // What is in flight at the end has its bound, and need not wait.
-    if (this.#isBlocked && this.#isTaking) return
+    // When closing, ignore backpressure, because the remaining answers are bounded.
+    if (this.#isBlocked && this.#isAccepting) return
     const frames: Buffer[] = []
     for (const { frame } of this.#answers) {
       if (frame === undefined) break
@@ -355,8 +355,8 @@ export class TextServerConnection {
     }
     if (frames.length > 0) {
       this.#answers.splice(0, frames.length)
-      if (this.#patience !== undefined) this.#beginPatience()
-      // One piece for one write: there are clients that read an answer's length, and its text, by one call each.
+      if (this.#halfOpenTimer !== undefined) this.#restartHalfOpenTimer()
+      // Write a single buffer, because some clients expect one read to return an answer's whole length, and one its whole text.
       this.#isBlocked = !this.#socket.write(frames.length === 1 ? frames[0] : Buffer.concat(frames))
     }
     this.#proceed()
@@ -367,7 +367,7 @@ export class TextServerConnection {
     if (socket.destroyed) return
     if (!socket.writableEnded) {
       this.#gone.abort()
-      // What still comes is read and dropped. Were it left, the system would reset the connection, and answers could be lost.
+      // Discard further input. Unread bytes would make the kernel reset the connection, and answers could be lost.
       socket.resume()
       socket.end(() => this.#limitFarewell())
     }
@@ -383,7 +383,7 @@ function asUtf8(payload: Uint8Array): Uint8Array {
   return isUtf8(payload) ? payload : Buffer.from(Buffer.from(payload).toString())
 }
 
-/** Clients were promised this order. */
+/** The protocol guarantees this key order. */
 function stateText(state: TopicState): string {
   const { current_segment, leader_node, last_sealed_entry_offset, sealed_segments, segment_leaders } = state
   return JSON.stringify({ current_segment, leader_node, last_sealed_entry_offset, sealed_segments, segment_leaders })

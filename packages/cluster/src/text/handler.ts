@@ -1,4 +1,4 @@
-// The operations of the text protocol, as a listener needs them from a node, whichever node leads the topic.
+// The text protocol's operations that a listener needs from its node. They work whichever node leads the topic.
 
 import type { Caller } from '../security/access.js'
 
@@ -7,20 +7,20 @@ import type { Caller } from '../security/access.js'
  * as do calls of `get`. `signal` is shared by a connection's requests, and aborts when their answers are no longer awaited.
  */
 export interface TextHandler {
-  /** Resolves when the topic exists; also where it existed. Creating it takes a further right of `caller`. */
+  /** Resolves once the topic exists, even if it already did. Creating it needs an additional right of `caller`. */
   register(topic: string, caller?: Caller): Promise<void>
   /**
-   * Resolves when the entry is on the disks of a majority. `payload` is UTF-8 that was checked, and stays as it is.
+   * Resolves once the entry is on the disks of a majority. `payload` is validated UTF-8, and is stored unchanged.
    *
-   * A `WalrusError` says that nothing was appended, except for the code `UNKNOWN_OUTCOME`. That and any other error close the
-   * connection instead of being answered: a client that is told `ERR` sends the entry again.
+   * A `WalrusError` means that nothing was appended, unless its code is `UNKNOWN_OUTCOME`. That code and any other error close the
+   * connection without an answer, because a client that receives `ERR` resends the entry.
    */
   put(topic: string, payload: Uint8Array, signal: AbortSignal): Promise<void>
-  /** The next entry of the cursor that all clients share; undefined: there is nothing newer. */
+  /** The next entry at the cursor that all clients share, or undefined at the end of the topic. */
   get(topic: string, signal: AbortSignal): Promise<Uint8Array | undefined>
   /**
-   * The entry `offset` entries behind the beginning of a segment, which may lie in a later segment; undefined: there is none
-   * yet. No cursor moves. `next` is the offset to ask for after this one, in the same segment's count.
+   * The entry that is `offset` entries after the start of a segment, which may be in a later segment, or undefined if it does not exist
+   * yet. No cursor moves. `next` is the offset to request next, relative to the same segment.
    */
   fetch(topic: string, segment: number, offset: number, signal: AbortSignal): Promise<FetchedEntry | undefined>
   state(topic: string): Promise<TopicState>
@@ -32,19 +32,19 @@ export interface FetchedEntry {
   payload: Uint8Array
 }
 
-/** The answer to `STATE`, by the names of the protocol. Segments count from 1. */
+/** The answer to `STATE`, with the protocol's field names. Segments are numbered from 1. */
 export interface TopicState {
   current_segment: number
   leader_node: number
-  /** Entries in all sealed segments. */
+  /** The total number of entries in sealed segments. */
   last_sealed_entry_offset: number
-  /** Entries by sealed segment. */
+  /** The entry count of each sealed segment. */
   sealed_segments: Record<number, number>
-  /** Nodes by segment, the open one too. */
+  /** The leader of each segment, including the open one. */
   segment_leaders: Record<number, number>
 }
 
-/** The answer to `METRICS`, by the names of the protocol. */
+/** The answer to `METRICS`, with the protocol's field names. */
 export interface NodeMetrics {
   id: number
   state: 'Leader' | 'Follower' | 'Candidate' | 'Learner' | 'Shutdown'
@@ -53,6 +53,6 @@ export interface NodeMetrics {
   last_log_index: number
   last_applied: { index: number }
   membership_config: { membership: { configs: number[][]; nodes: Record<number, { addr: string }> } }
-  /** How far each member is, the leader included. */
+  /** The Raft log index that each member has reached, including the leader. */
   replication: Record<number, { index: number }>
 }

@@ -1,4 +1,4 @@
-// The listener on a node's client port: accepts connections up to a limit, and tells the text protocol from the binary one.
+// The listener on a node's client port. It accepts connections up to a limit, and distinguishes the text and binary protocols.
 
 import type { Socket } from 'node:net'
 import type { NodeMachine } from '../machine.js'
@@ -15,17 +15,17 @@ export interface ListenerOptions
     Pick<AdmissionOptions, 'tls' | 'onFull' | 'onRefusal'> {
   machine: NodeMachine
   host: string
-  /** 0 takes any that is free. */
+  /** 0 selects any free port. */
   port: number
-  /** Without one, only the other protocol is served. */
+  /** If omitted, only the `other` protocol is served. */
   door?: TextHandler
-  /** Left out: the node has no secret. */
+  /** Omitted if the node has no secret. */
   authenticator?: Authenticator | undefined
-  /** Another protocol on the same port: a connection that begins with these four bytes speaks it. `accept` admits or refuses it. */
+  /** A second protocol on the same port, selected by these four opening bytes. `accept` admits or refuses the connection. */
   other?: { opening: Buffer; accept: (socket: Socket, incoming: Incoming) => void }
-  /** A further one gets the slot of one that has not authenticated. A connection left without a slot is told so, and closed. */
+  /** At the limit, a new connection evicts an unauthenticated one. A connection that gets no slot receives an error and is closed. */
   connectionsMax?: number
-  /** What all connections together may have in flight of requests to store something. */
+  /** Limit on buffered write bytes across all connections. */
   waitingBytesMax?: number
 }
 
@@ -33,7 +33,7 @@ export interface ClientListener {
   host: string
   port: number
   report(): AdmissionReport
-  /** Takes no further connection or request, answers those in flight, and resolves when all connections have ended. */
+  /** Stops accepting connections and requests, answers those in flight, and resolves once all connections have closed. */
   close(): Promise<void>
 }
 
@@ -41,26 +41,26 @@ export const CONNECTIONS_MAX = 1000
 
 /** Serves the text protocol (docs/reference/text-protocol.md). Resolves when clients can connect. */
 export async function startListener(options: ListenerOptions): Promise<ClientListener> {
-  const { machine, host, port, door, other, authenticator, tls, onFull, onRefusal } = options
+  const { machine, host, port, door: handler, other, authenticator, tls, onFull, onRefusal } = options
   const { connectionsMax = CONNECTIONS_MAX, waitingBytesMax = 256 * 1024 * 1024 } = options
   const { requestsMax = 4096, bytesMax = 4 * 1024 * 1024 } = options
   const waiting = { bytes: 0, bytesMax: waitingBytesMax }
   const connections = new Set<TextServerConnection>()
-  /** Those that speak the other protocol. */
+  /** The sockets of the `other` protocol. */
   const others = new Set<Socket>()
   const serve = (incoming: Incoming): void => {
     const { socket } = incoming
-    // Without a secret there is nothing to prove, so a client that speaks keeps its slot.
+    // Without a secret there is nothing to authenticate, so any client that sends data keeps its slot.
     if (authenticator === undefined) incoming.admit()
     if (other?.opening.equals(incoming.head)) {
       socket.read(other.opening.length)
       others.add(socket)
       socket.on('end', () => socket.end()).on('close', () => others.delete(socket))
       other.accept(socket, incoming)
-    } else if (door === undefined) socket.destroy()
+    } else if (handler === undefined) socket.destroy()
     else {
       const limits = { requestsMax, bytesMax }
-      const connection = new TextServerConnection(incoming, { machine, door, authenticator, limits, waiting })
+      const connection = new TextServerConnection(incoming, { machine, handler, authenticator, limits, waiting })
       connections.add(connection)
       socket.on('close', () => connections.delete(connection))
     }
@@ -72,7 +72,7 @@ export async function startListener(options: ListenerOptions): Promise<ClientLis
     tls,
     onFull,
     onRefusal,
-    maySilentStay: () => door !== undefined && acceptsWithoutToken(authenticator, undefined),
+    maySilentStay: () => handler !== undefined && acceptsWithoutToken(authenticator, undefined),
     fullFarewell: frameOf(
       `ERR RESOURCE_EXHAUSTED: this node has reached its limit of ${connectionsMax} connections; close some, or try another node`,
     ),

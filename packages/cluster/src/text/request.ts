@@ -13,7 +13,7 @@ export interface AuthRequest {
 
 const SPACE = 0x20
 
-/** What a request asks for, or why it is refused. The first two single spaces separate; the payload has all others. */
+/** Returns the request, or the reason why it is invalid. The first two spaces are separators; all others belong to the payload. */
 export function parseRequest(body: Buffer): Request | AuthRequest | string {
   if (!isUtf8(body)) return 'invalid utf-8'
   const end = endOfText(body)
@@ -47,10 +47,7 @@ function endOfWord(body: Buffer, start: number, end: number): number {
   return at
 }
 
-/**
- * Where the text ends without its trailing white space. That is Unicode's White_Space, as clients of the protocol know it;
- * `trimEnd` drops U+FEFF too, and leaves U+0085.
- */
+/** The end of the text without trailing Unicode White_Space. `trimEnd` differs from the protocol: it drops U+FEFF and keeps U+0085. */
 function endOfText(body: Buffer): number {
   let end = body.length
   for (;;) {

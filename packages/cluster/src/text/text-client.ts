@@ -17,7 +17,7 @@ export interface Address {
 }
 
 interface Waiting {
-  right: RegExp
+  expected: RegExp
   resolve(answer: string): void
   reject(failure: WalrusError): void
 }
@@ -38,17 +38,17 @@ export class TextClient {
   readonly #socket: Socket
   readonly #name: string
   readonly #frames = new FrameReader(ANSWER_BYTES_MAX)
-  /** In the order of requests, which is that of answers. */
+  /** In request order, which is also the order of the answers. */
   readonly #waiting: Waiting[] = []
-  /** Why there is no answer any more. */
+  /** Set once the connection has failed. */
   #failure: WalrusError | undefined
 
-  /** Rejects with `NOT_CONNECTED`, or with credentials also with `UNAUTHENTICATED` or `UNTRUSTED_NODE`. */
+  /** Rejects with `NOT_CONNECTED`. With credentials, it may also reject with `UNAUTHENTICATED` or `UNTRUSTED_NODE`. */
   static async connect(address: Address, credentials: Credentials = {}): Promise<TextClient> {
     const { token, tokenFile, secret, secretFile, tls } = credentials
     if ((token ?? tokenFile ?? secret ?? secretFile ?? tls) === undefined)
       return new TextClient(await connectPlainly(address), nameOf(address))
-    // A command without credentials starts sooner without these.
+    // Loaded lazily, so that a command without credentials starts faster.
     const [{ thisMachine }, { Dialler }, { proofsOfClient }] = await Promise.all([
       import('../machine.js'),
       import('../net/dialler.js'),
@@ -65,7 +65,7 @@ export class TextClient {
     }
   }
 
-  /** Resolves to the node's reason if it refuses the token. Unless it accepts it, the connection is closed. */
+  /** Resolves to the node's reason if it refuses the token. The connection is closed unless the token is accepted. */
   async #authenticate(token: string, address: Address): Promise<string | undefined> {
     const limit = setTimeout(() => this.close(), CONNECT_MS)
     const answer = await this.request(`AUTH ${token}`, /^OK$/).catch((error: WalrusError) => error)
@@ -83,13 +83,13 @@ export class TextClient {
     this.#name = name
     socket.setNoDelay(true).setKeepAlive(true, CONNECT_MS)
     socket.on('data', (chunk: Buffer) => this.#read(chunk))
-    // 'close' comes behind it.
+    // A 'close' event follows.
     socket.on('error', () => {})
     socket.on('close', () => this.#fail('UNKNOWN_OUTCOME', UNANSWERED))
   }
 
-  /** Resolves to the answer as it came, also where that is `ERR …`. Rejects where it is neither that nor `right`. */
-  async request(request: string | Uint8Array, right = ANY): Promise<string> {
+  /** Resolves to the raw answer, even if it is `ERR …`. Rejects if it is neither an error nor a match for `expected`. */
+  async request(request: string | Uint8Array, expected = ANY): Promise<string> {
     const body = Buffer.from(request as Uint8Array)
     if (body.length > REQUEST_BYTES_MAX) {
       throw new WalrusError(
@@ -99,7 +99,7 @@ export class TextClient {
     }
     if (this.#failure !== undefined) throw this.#failure
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ right, resolve, reject })
+      this.#waiting.push({ expected, resolve, reject })
       this.#socket.write(frameOf('', body))
     })
   }
@@ -113,13 +113,13 @@ export class TextClient {
     for (;;) {
       const body = this.#frames.next()
       if (body === undefined) return
-      // The port for other nodes has frames of the same form, with bytes in them that are no text.
+      // The Raft port uses the same framing, but its frames are not text.
       const text = body === 'refused' || !isUtf8(body) ? '' : body.toString()
       const answer = text.startsWith(REFUSED) ? text.replace(AUTH_ADVICE, '') : text
-      const right = this.#waiting[0]?.right ?? ANY
-      if (!right.test(answer) && !answer.startsWith('ERR ')) return this.#fail('NOT_CONNECTED', FOREIGN)
+      const expected = this.#waiting[0]?.expected ?? ANY
+      if (!expected.test(answer) && !answer.startsWith('ERR ')) return this.#fail('NOT_CONNECTED', FOREIGN)
       this.#waiting.shift()?.resolve(answer)
-      // The node closes the connection after this, and has carried out no later request.
+      // The node closes the connection after this, and has executed no later request.
       if (answer.startsWith(REFUSED))
         return this.#fail('UNAUTHENTICATED', `has refused this client: ${answer.slice(REFUSED.length)}`)
     }

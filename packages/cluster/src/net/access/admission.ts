@@ -1,4 +1,4 @@
-// What every listener does with a connection until it is authenticated: tells TLS from plain, and bounds what the connection may cost.
+// Manages every listener's connections until they are authenticated: detects TLS, and limits the resources that each may use.
 
 import type { Socket } from 'node:net'
 import type { Timer } from '@walrus-log/core'
@@ -8,15 +8,15 @@ import { mayBeTls, type TlsPeer, type TlsServerSettings } from '../../tls.js'
 import { FairQueue } from './fair-queue.js'
 import { noRefusals, type RefusalCounts, type RefusalNotice, type RefusalReason, Refusals } from './refusals.js'
 
-/** Time limit for authentication. The wait for a turn to handshake does not count. */
+/** Time limit for authentication. Time in the handshake queue does not count. */
 export const AUTHENTICATE_MS = 10_000
-/** Limit on the frame or the headers by which a connection authenticates. Its protocol enforces it. */
+/** Size limit for the frame or headers that authenticate a connection. Each protocol enforces it. */
 export const GREETING_BYTES_MAX = 4096
-/** A post-quantum key share and a chain of client certificates fit several times. */
+/** Several times the size of a post-quantum key share plus a client certificate chain. */
 export const HANDSHAKE_BYTES_MAX = 32 * 1024
 /**
- * A handshake takes about 2 ms of the thread that also serves records. At half this rate, the programs that fill a port do not all get in
- * before their calls time out. As many may start at once after a quiet second.
+ * A handshake costs about 2 ms on the thread that also serves records. At half this rate, a full port's clients cannot all connect before
+ * their calls time out. This is also the burst size after an idle second.
  */
 export const HANDSHAKES_PER_SECOND = 100
 const HANDSHAKE_MS = 1000 / HANDSHAKES_PER_SECOND
@@ -24,52 +24,52 @@ const HANDSHAKE_MS = 1000 / HANDSHAKES_PER_SECOND
 const READ_BYTES_MAX = 256 * 1024
 /** TLS and HTTP consume bytes without an event, so the socket's counter is checked at this interval. */
 const CHECK_MS = 250
-/** Enough to tell the protocols apart. Each begins with a longer message from the side that dials. */
+/** Enough to distinguish the protocols. In each of them, the client's first message is longer than this. */
 const HEAD_BYTES = 4
-/** How long a refused connection has to read why, and how many may be doing so. */
+/** How long a refused connection stays open to read the reason, and how many such connections there may be. */
 const FAREWELL_MS = 1000
 const FAREWELLS_MAX = 100
 
 export interface AdmissionOptions {
   machine: Pick<NodeMachine, 'nowMs' | 'after' | 'soon' | 'tls'>
   connectionsMax: number
-  /** Serves a connection whose first bytes have arrived, and calls `admit` or `refuse` on it. The socket flows when this returns. */
+  /** Serves a connection whose first bytes have arrived, and calls `admit` or `refuse` on it. The socket is resumed when this returns. */
   serve: (incoming: Incoming) => void
-  /** The current settings. Without any, every connection is served as plain. */
+  /** Returns the current TLS settings. Without settings, every connection is served as plain. */
   tls?: (() => TlsServerSettings | undefined) | undefined
-  /** Whether a connection may stay silent for any time, as the text protocol allows where it needs no `AUTH`. */
+  /** Whether a connection may stay silent indefinitely, as the text protocol allows if `AUTH` is not required. */
   maySilentStay?: () => boolean
-  /** What a plain connection is told when there is no room for it. */
+  /** Sent to a plain connection that is refused because the port is full. */
   fullFarewell?: Uint8Array
-  /** There are as many connections as there may be, or fewer again. */
+  /** Called when the connection limit is reached, and when there is room again. */
   onFull?: ((isFull: boolean) => void) | undefined
-  /** At most once a minute for each reason, address and name. */
+  /** Called at most once a minute for each reason, address and name. */
   onRefusal?: ((notice: RefusalNotice) => void) | undefined
 }
 
-/** A connection, as its protocol gets it. */
+/** A connection as it is handed to its protocol. */
 export interface Incoming {
-  /** Carries the protocol. No byte has been taken from it. */
+  /** The TLS or plain socket, with all its bytes still unread. */
   readonly socket: Socket
-  /** Undefined: the connection is plain. */
+  /** Undefined for a plain connection. */
   readonly peer: TlsPeer | undefined
   readonly address: string
   /** The first four bytes that `socket` will deliver. */
   readonly head: Buffer
-  /** It is authenticated: its bounds are lifted, and it keeps its slot. */
+  /** Marks the connection as authenticated, which lifts its limits and protects it from eviction. */
   admit(): void
-  /** Counts a refusal, sends `farewell` and closes. Also for a connection that was admitted. `name` is that of its token. */
+  /** Counts a refusal, sends `farewell` and closes the connection, even if it was admitted. `name` is the token's name. */
   refuse(reason: RefusalReason, farewell?: Uint8Array, name?: string): void
-  /** Counts a refusal that leaves the closing, if any, to the protocol. */
+  /** Counts a refusal without closing the connection. */
   count(reason: RefusalReason, name?: string): void
 }
 
 /** Can be cloned to another thread. */
 export interface AdmissionReport {
-  /** Admitted connections, with and without TLS. */
+  /** The numbers of admitted connections, with and without TLS. */
   secure: number
   plain: number
-  /** The plain ones by remote address, for at most `PLAIN_HOSTS_MAX` addresses. */
+  /** Plain connections by remote address, for at most `PLAIN_HOSTS_MAX` addresses. */
   plainHosts: Record<string, number>
   refusals: RefusalCounts
 }
@@ -80,12 +80,12 @@ interface Connection {
   socket: Socket
   peer: TlsPeer | undefined
   stage: 'silent' | 'queued' | 'handshake' | 'unauthenticated' | 'admitted' | 'leaving' | 'closed'
-  /** What has been read from `socket`, and will be put back. */
+  /** Bytes that were read from `socket` and will be pushed back. */
   early: Buffer
-  /** Stops reading into `early`, and puts it back. */
+  /** Stops reading into `early`, and pushes its bytes back onto the socket. */
   release: () => void
   untilMs: number
-  /** So that a handshake which this side has cut short is not counted as failed. */
+  /** A handshake that this side aborts is not counted as failed. */
   isEndedHere: boolean
   timer: Timer | undefined
 }
@@ -93,10 +93,11 @@ interface Connection {
 const NO_BYTES = Buffer.alloc(0)
 
 /**
- * One for each port. At the limit, the address with the most unauthenticated connections loses its oldest one, which may be the newcomer.
+ * Each port has one instance. At the connection limit, the address with the most unauthenticated connections loses its oldest, which may be
+ * the one that just arrived.
  *
- * Invariants: `#queued` ⊆ `#unauthenticated` ⊆ `#connections`, and `#connections.size <= connectionsMax` between two events. `#leaving`
- * shares nothing with them.
+ * Invariants: `#queued` ⊆ `#unauthenticated` ⊆ `#connections`, and `#connections.size <= connectionsMax` between events. `#leaving` is
+ * disjoint from all three.
  */
 export class Admission {
   readonly #options: AdmissionOptions
@@ -105,7 +106,7 @@ export class Admission {
   readonly #unauthenticated = new FairQueue<Connection>()
   readonly #queued = new FairQueue<Connection>()
   readonly #leaving = new Set<Connection>()
-  /** The time up to which the handshakes so far have used the allowance. */
+  /** The time up to which past handshakes have used up the rate limit. */
   #usedUntilMs = Number.NEGATIVE_INFINITY
   #nextTurn: Timer | undefined
   #isFull = false
@@ -115,7 +116,6 @@ export class Admission {
     this.#refusals = new Refusals(options.machine, options.onRefusal)
   }
 
-  /** Takes a socket that a server has accepted. */
   accept(tcp: Socket): void {
     const connection: Connection = {
       tcp,
@@ -149,7 +149,7 @@ export class Admission {
     return report
   }
 
-  /** Ends all connections but the admitted ones, which their protocols end. */
+  /** Closes all connections except the admitted ones, which their protocols close. */
   close(): void {
     this.#nextTurn?.cancel()
     for (const connection of [...this.#connections, ...this.#leaving]) {
@@ -158,7 +158,7 @@ export class Admission {
     }
   }
 
-  /** Calls `onHead` for each chunk from the one that completes the head. Reading goes on, so that a client that gives up is noticed. */
+  /** Calls `onHead` for the chunk that completes the head, and for each later chunk. Reading continues so that a disconnect is noticed. */
   #readEarly(connection: Connection, onHead: () => void): void {
     const { socket } = connection
     const onData = (chunk: Buffer): void => {
@@ -268,7 +268,7 @@ export class Admission {
     const { tls, fullFarewell } = this.#options
     if (connection.stage !== 'silent' || fullFarewell === undefined) return this.#refuse(connection, 'full')
     if (tls?.() === undefined) return this.#refuse(connection, 'full', fullFarewell)
-    // A TLS client would take plain text for a node without a secret, so the farewell waits for the first bytes.
+    // A TLS client would conclude from a plain reply that the node has no secret, so wait for the first bytes before replying.
     this.#refusals.add('full', connection.address)
     this.#leave(connection)
   }
@@ -293,7 +293,7 @@ export class Admission {
     if (farewell === undefined) return this.#destroy(connection)
     const { socket } = connection
     connection.release()
-    // What still comes is read and dropped. Were it left, the system would reset the connection, and the farewell could be lost.
+    // Discard further input. Unread bytes would make the kernel reset the connection, and the farewell could be lost.
     let droppedBytes = 0
     socket.removeAllListeners('data').on('data', (chunk: Buffer) => {
       droppedBytes += chunk.length
@@ -322,7 +322,7 @@ export class Admission {
   #reportFull(): void {
     const { connectionsMax, onFull } = this.#options
     const { size } = this.#connections
-    // A few that come and go are no news.
+    // Hysteresis, so that a few connections opening and closing at the limit are not reported.
     if (this.#isFull ? size > connectionsMax * 0.9 : size < connectionsMax) return
     this.#isFull = !this.#isFull
     onFull?.(this.#isFull)
@@ -331,7 +331,6 @@ export class Admission {
 
 export const noConnections = (): AdmissionReport => ({ secure: 0, plain: 0, plainHosts: {}, refusals: noRefusals() })
 
-/** The sum for several ports. */
 export function sumOfReports(reports: readonly AdmissionReport[]): AdmissionReport {
   const sum = noConnections()
   for (const { secure, plain, plainHosts, refusals } of reports) {

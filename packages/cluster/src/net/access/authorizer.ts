@@ -1,5 +1,5 @@
-// Judges a caller's calls, text requests and HTTP requests by `RIGHTS_TABLE`. It runs on the thread that received the request, before
-// anything is looked up, queued or forwarded: node links carry no identity, and a refusal must not tell which topics exist.
+// Checks calls, text requests and HTTP requests against `RIGHTS_TABLE`. The check runs on the receiving thread, before anything is looked
+// up, queued or forwarded: node links carry no caller identity, and a refusal must not reveal which topics exist.
 
 import { CURSOR_TOPIC, SCHEDULE_TOPIC, WalrusError } from '@walrus-log/core'
 import type { Caller } from '../../security/access.js'
@@ -20,7 +20,7 @@ type AnyLine = Line<readonly unknown[], unknown> & { takesCaller?: true }
 
 const LINES = new Map(Object.entries(RIGHTS_TABLE) as [string, AnyLine][])
 
-/** Runs a call of the binary protocol. Throws `FORBIDDEN` if the caller lacks a right, and else as `runNodeCall` does. */
+/** Runs a call of the binary protocol. Throws `FORBIDDEN` if the caller lacks a right, and otherwise behaves like `runNodeCall`. */
 export function runCall(
   caller: Caller,
   methods: Partial<NodeMethods>,
@@ -38,7 +38,7 @@ export function runCall(
   return Promise.resolve(answer).then((all) => filter(all, caller.rights, args))
 }
 
-/** Throws `FORBIDDEN` if the caller lacks a right for a request of the text protocol, or for a page. */
+/** Throws `FORBIDDEN` if the caller lacks the right for a text protocol request or an HTTP page. */
 export function authorize(caller: Caller, request: { operation: TextOperation | '/metrics'; topic?: string }): void {
   const { operation, topic = '' } = request
   const line = LINES.get(operation)!
@@ -60,7 +60,7 @@ function requireOnTopic(
     else checkCommits(caller, onCursors.commit(args))
     return
   }
-  // A backup reads it. No token may write it.
+  // Backups read this topic. No token may write to it.
   if (topic === SCHEDULE_TOPIC && /^(whereIs|ends|read|histories)$/.test(name)) {
     requireClusterRight(caller, 'backup')
     return
@@ -81,5 +81,5 @@ function requireNeed(caller: Caller, need: Need, name: string): void {
   if (need === 'group') requireAnyGroup(caller)
   else if (need !== 'secret') requireClusterRight(caller, need)
   else if (caller.kind !== 'secret')
-    throw new WalrusError('FORBIDDEN', `'${name}' needs the cluster's secret, and no token will do; pass --secret-file`)
+    throw new WalrusError('FORBIDDEN', `'${name}' needs the cluster's secret, not a token; pass --secret-file`)
 }

@@ -1,4 +1,4 @@
-// Authenticates a client's connection, whichever protocol it speaks, and ends it when its credentials stop being valid.
+// Authenticates a client connection of any protocol, and closes it when its credentials become invalid.
 
 import { CURSOR_TOPIC, isPromise, WalrusError } from '@walrus-log/core'
 import { type Caller, PLAIN_CALLER } from '../../security/access.js'
@@ -12,15 +12,13 @@ import type { RefusalReason } from './refusals.js'
 export interface ClientEvents {
   /** Called before `authenticateClient` returns, unless the metadata has to be refreshed first. */
   onAccepted(caller: Caller): void
-  /**
-   * The connection is about to be closed, maybe long after it was accepted. Returns what the client is told. Only `UNAUTHENTICATED` is final.
-   */
+  /** Returns the bytes to send before the connection closes, possibly long after it was accepted. Only `UNAUTHENTICATED` is final. */
   onRefused(error: WalrusError): Uint8Array | undefined
 }
 
 export const TOKEN_WITHOUT_TLS = 'a token is accepted only over TLS; revoke this one, which others may have read'
 
-/** A node's certificate proves nothing at a client's port. */
+/** A node's certificate grants no rights at a client port. */
 export const presentedBy = (peer: TlsPeer | undefined, token?: unknown): Presented => ({
   isTls: peer !== undefined,
   token,
@@ -28,7 +26,7 @@ export const presentedBy = (peer: TlsPeer | undefined, token?: unknown): Present
   certificateFault: peer?.kind === 'rejected' ? peer.fault : undefined,
 })
 
-/** For the log. */
+/** The token or certificate name to log. */
 export function nameOfPresented({ token, certificateName }: Presented): string | undefined {
   return token === undefined ? certificateName && JSON.stringify(certificateName).slice(1, -1) : parseToken(token)?.name
 }
@@ -39,7 +37,7 @@ export const nameOfCaller = (caller: Caller | undefined): string | undefined =>
 export const reasonOfRefusal = ({ isTls }: Presented, { code }: WalrusError): RefusalReason =>
   code !== 'UNAUTHENTICATED' ? 'unavailable' : isTls ? 'unauthenticated' : 'plain'
 
-/** Admits or refuses the connection. Without an authenticator the node has no secret. */
+/** Admits or refuses the connection. `authenticator` is undefined if the node has no secret. */
 export function authenticateClient(
   authenticator: Authenticator | undefined,
   incoming: Omit<Incoming, 'head' | 'address'>,
@@ -54,7 +52,7 @@ export function authenticateClient(
     if (!socket.writable) return
     const unwatch = authenticator?.watch(caller, (error) => refuse(error, 'revoked'))
     if (unwatch !== undefined) socket.once('close', unwatch)
-    // The watch has ended it already if the token was revoked since the verdict.
+    // The watch has already closed the socket if the token was revoked since it was checked.
     if (!socket.writable) return
     incoming.admit()
     onAccepted(caller)
@@ -67,12 +65,12 @@ export function authenticateClient(
   } catch (error) {
     return refuse(error as WalrusError)
   }
-  // `onAccepted` reads the rest of the greeting, which may be anything.
+  // `onAccepted` may throw, because it reads the rest of the greeting, which is untrusted.
   if (isPromise(caller)) caller.then(accept, refuse).catch(() => socket.destroy())
   else accept(caller)
 }
 
-/** Whether such a client may get in without a token. While the node cannot know that yet, it may. */
+/** Whether this client may connect without a token. Returns true while the node cannot decide yet. */
 export function acceptsWithoutToken(authenticator: Authenticator | undefined, peer: TlsPeer | undefined): boolean {
   try {
     const caller = authenticator?.authenticate(presentedBy(peer))
@@ -83,7 +81,7 @@ export function acceptsWithoutToken(authenticator: Authenticator | undefined, pe
   }
 }
 
-/** Whether a route or a receipt may tell the caller of this partition. */
+/** Whether a route or a receipt may reveal this partition to the caller. */
 export function mayKnowPartition(caller: Caller, partition: string): boolean {
   if (caller.kind !== 'token') return true
   const topic = topicOfPartition(partition)

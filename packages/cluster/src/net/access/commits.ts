@@ -1,4 +1,4 @@
-// Judges the batches that a token appends to `__cursors`. All groups share that partition, so the right is checked for each record.
+// Checks the batches that a token appends to `__cursors`. All groups share that partition, so rights are checked per record.
 
 import {
   batchLength,
@@ -18,12 +18,12 @@ import { submittedBatches } from '../../replication/checked-batches.js'
 import type { TokenCaller } from '../../security/access.js'
 import { GET_GROUP, requireAnyGroup, requireGroupRight, requireTopicRight } from '../../security/rights.js'
 
-/** No record has this offset, so only a cursor without a copied version is decoded to it. */
+/** No record has this offset, so a cursor decodes to this version only if it carries no copied version. */
 const NO_OFFSET = -1
-/** Leaves the coordinator room to count on from any number that is committed. */
+/** Leaves the coordinator room to increment any committed number. */
 const NUMBER_MAX = 2 ** 52
 
-/** Throws `FORBIDDEN` unless all records are plain commits, for groups and topics that the caller may consume with. */
+/** Throws `FORBIDDEN` unless all records are ordinary commits for groups and topics that the caller has rights to. */
 export function checkCommits(caller: TokenCaller, batches: Uint8Array): void {
   requireAnyGroup(caller)
   const region = submittedBatches(batches)
@@ -34,7 +34,7 @@ export function checkCommits(caller: TokenCaller, batches: Uint8Array): void {
       throw notCommits('its producer has a name')
     if (isBatchThinned(region, at)) throw notCommits('a batch skips offsets')
     for (const { key, headers, value } of decodeRecords(region, at)) {
-      // A key is a receipt of `GET`.
+      // Only the receipts of `GET` have keys.
       if (key !== null || headers !== null) throw notCommits('a record has a key or headers')
       const cursor = commitOf(value)
       requireTopicRight(caller, 'consume', cursor.topic)

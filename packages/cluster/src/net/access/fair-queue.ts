@@ -1,6 +1,6 @@
-/** A queue for each address, so that one address with many items does not delay or displace the items of the others. */
+/** Keeps one queue per address, so that an address with many items cannot delay or displace those of other addresses. */
 export class FairQueue<Item extends { readonly address: string }> {
-  /** In the order of their turns. None is empty, and each has its oldest item first. */
+  /** In round-robin order. No queue is empty, and each has its oldest item first. */
   readonly #queues = new Map<string, Set<Item>>()
 
   get isEmpty(): boolean {
@@ -16,7 +16,7 @@ export class FairQueue<Item extends { readonly address: string }> {
     if (queue?.delete(item) && queue.size === 0) this.#queues.delete(item.address)
   }
 
-  /** Removes the oldest item of the address whose turn it is. */
+  /** Removes the oldest item of the next address in round-robin order. */
   shift(): Item | undefined {
     for (const [address, queue] of this.#queues) {
       const [item] = queue
@@ -28,7 +28,7 @@ export class FairQueue<Item extends { readonly address: string }> {
     return undefined
   }
 
-  /** The oldest item of the address that has most. */
+  /** The oldest item of the longest queue. */
   oldestOfLongest(): Item | undefined {
     let longest: Set<Item> | undefined
     for (const queue of this.#queues.values()) if (queue.size > (longest?.size ?? 0)) longest = queue

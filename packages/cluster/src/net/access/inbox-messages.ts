@@ -1,12 +1,11 @@
-// Judges the batches that a token with `--ask-only` appends to an inbox of entities. A deletion is a message like the others, so the
-// method of each record is checked.
+// Checks the method of each record that an `--ask-only` token appends to an entity inbox, because a deletion is an ordinary message.
 
 import { batchLength, decodeRecords, isBatchThinned, WalrusError } from '@walrus-log/core'
 import { submittedBatches } from '../../replication/checked-batches.js'
 import type { TokenCaller } from '../../security/access.js'
 import { deletionForbidden } from '../../security/rights.js'
 
-/** Methods of the framework, such as `walrus:delete`. No handler has such a name. */
+/** The prefix of built-in methods, such as `walrus:delete`. No handler may use it. */
 const RESERVED_PREFIX = 'walrus:'
 // MessagePack's type bytes.
 const ARRAY_OF_THREE = 0x93
@@ -29,7 +28,7 @@ export function checkMessages(caller: TokenCaller, type: string, batches: Uint8A
   }
 }
 
-/** A message is `[method, args, mark]`. Only the form that senders write is accepted, so that no decoder can read another method. */
+/** A message is `[method, args, mark]`. Only the encoding that senders use is accepted, so that no decoder can see a different method. */
 function methodOf(value: Buffer): string | undefined {
   if (value.length < 4 || value[0] !== ARRAY_OF_THREE) return undefined
   const kind = value[1]

@@ -2,7 +2,7 @@
 
 import type { Machine } from '../../machine.js'
 
-/** The labels of `walrus_refusals_total`, with what the log says for each. */
+/** The labels of `walrus_refusals_total`, each with its log text. */
 export const REFUSAL_REASONS = {
   full: 'the port has reached its limit of connections',
   timeout: 'it did not authenticate in time',
@@ -18,16 +18,16 @@ export const REFUSAL_REASONS = {
 export type RefusalReason = keyof typeof REFUSAL_REASONS
 export type RefusalCounts = Record<RefusalReason, number>
 
-/** One line for the log. It never has a token. */
+/** The data for one log line. It never includes the token itself. */
 export interface RefusalNotice {
   reason: RefusalReason
   address: string
-  /** The name of the token, where one was presented. */
+  /** The token's name, if a token was presented. */
   name?: string | undefined
 }
 
 const NOTICE_MS = 60_000
-/** Within `NOTICE_MS`. Further refusals are only counted. */
+/** Per `NOTICE_MS`. Further refusals are counted but not logged. */
 const NOTICES_MAX = 100
 
 export const noRefusals = (): RefusalCounts =>
@@ -40,7 +40,7 @@ export class Refusals {
   readonly counts = noRefusals()
   readonly #machine: Pick<Machine, 'nowMs'>
   readonly #onNotice: ((notice: RefusalNotice) => void) | undefined
-  /** When each notice was given, the oldest first. */
+  /** When each notice was logged, oldest first. */
   readonly #noticedMs = new Map<string, number>()
 
   constructor(machine: Pick<Machine, 'nowMs'>, onNotice?: (notice: RefusalNotice) => void) {

@@ -1,4 +1,4 @@
-// The right that each call, text request and HTTP page needs. A call without a line does not compile. `authorizer.ts` applies the table.
+// The right that each call, text request and HTTP page needs. A missing entry is a compile error. `authorizer.ts` applies the table.
 
 import { CURSOR_TOPIC, type TopicOwner } from '@walrus-log/core'
 import type { Rights } from '../../security/access.js'
@@ -14,24 +14,24 @@ import type { CallWithCaller, NodeCalls } from '../calls/node-calls.js'
 export type TextOperation = 'REGISTER' | 'PUT' | 'GET' | 'FETCH' | 'STATE' | 'METRICS'
 
 /**
- * What a call needs that names no topic. `any`: any client that is authenticated. `group`: the right to some group. `secret`: the
- * secret. `node`: a node link, which no client has.
+ * The requirement for a call that names no topic. `any`: any authenticated client. `group`: the right to at least one group. `secret`: the
+ * cluster's secret. `node`: a link between nodes.
  */
 export type Need = ClusterRight | 'any' | 'group' | 'secret' | 'node'
 
 interface TopicLine<Args> {
   needs: TopicRight
   topic: (args: Args) => string
-  /** Lets a refusal name the right for a whole kind of entities. */
+  /** Lets a refusal name the right for a whole entity type. */
   owner?: (args: Args) => TopicOwner | null | undefined
   group?: (args: Args) => string
-  /** What it needs on `__cursors` instead; no token may, if this is left out. `commit` finds the batches for `checkCommits`. */
+  /** The requirement for `__cursors`. If omitted, all tokens are refused. `commit` extracts the batches for `checkCommits`. */
   onCursors?: Need | { commit: (args: Args) => Uint8Array }
 }
 
 interface OtherLine<Args, Answer> {
   needs: Need
-  /** Removes from the answer what concerns topics without a right. */
+  /** Removes the topics that the caller may not see from the answer. */
   filter?: (answer: Answer, rights: Rights, args: Args) => Answer
 }
 
@@ -61,21 +61,21 @@ export const RIGHTS_TABLE: Table = {
       }),
   },
 
-  // Any token may find the coordinator: `groups` needs that, and a consumer's refusal should come from `attend`, which knows the group.
+  // Any token may find the coordinator: `groups` needs that, and a consumer should be refused by `attend`, which knows the group.
   whereIs: { needs: 'describe', topic, onCursors: 'any' },
   ends: { needs: 'describe', topic: partition, onCursors: 'any' },
   sizeOf: { needs: 'describe', topic: partition },
   scheduledCount: { needs: 'describe', topic },
   histories: { needs: 'describe', topic },
   STATE: { needs: 'describe', topic },
-  // Also `produce` to create the topic, and `admin` to change a setting: see `requireEffectRight`.
+  // Creating the topic also needs `produce`, and changing a setting needs `admin`. See `requireEffectRight`.
   openTopic: { needs: 'describe', topic, owner: ([, request]) => request.owner, onCursors: 'any', takesCaller: true },
   openExistingTopic: { needs: 'describe', topic, takesCaller: true },
   REGISTER: { needs: 'describe', topic },
 
   append: { needs: 'produce', topic: partition, onCursors: { commit: ([, { batch }]) => batch } },
   appendAll: { needs: 'produce', topic: partition, onCursors: { commit: ([, , batches]) => batches } },
-  // Each of its parts is judged as an `appendAll`.
+  // Each part is checked as an `appendAll`.
   appendMany: { needs: 'any' },
   openProducer: { needs: 'produce', topic: partition },
   resumeProducer: { needs: 'produce', topic: partition },
@@ -88,10 +88,10 @@ export const RIGHTS_TABLE: Table = {
   scheduledRecords: { needs: 'consume', topic: ([query]) => query.topic },
   FETCH: { needs: 'consume', topic },
   GET: { needs: 'consume', topic, group: () => GET_GROUP },
-  // The coordinator also refuses both for a member of another token.
+  // The coordinator also refuses these two calls if the member belongs to another token.
   attend: { needs: 'consume', topic: ([member]) => member.topic, group: ([member]) => member.group, takesCaller: true },
   leave: { needs: 'any', takesCaller: true },
-  // As for a consumer, which can commit any offset too.
+  // Needs only a consumer's rights, because a consumer can also commit any offset.
   changeGroup: { needs: 'consume', topic: ([change]) => change.topic, group: ([change]) => change.group },
   shortenCursors: { needs: 'group' },
 

@@ -4,17 +4,17 @@ import { type AnswerMessage, answerCall, isUint8Array, WalrusError } from '@walr
 import type { Machine } from '../../machine.js'
 import type { NodeCalls } from './node-calls.js'
 
-/** Of one call. */
+/** Per call. */
 export const PARTS_MAX = 1024
 
 export type AppendManyArguments = Parameters<NodeCalls['appendMany']>
 
-/** Throws unless the arguments fit one another, so that a malformed call appends nothing. */
+/** Throws if the arguments are inconsistent, so that a malformed call appends nothing. */
 export function checkAppendMany(args: readonly unknown[]): AppendManyArguments {
   if (isAppendMany(args)) return args as AppendManyArguments
   throw new WalrusError(
     'INVALID_ARGUMENT',
-    `invalid arguments for 'appendMany' (1 to ${PARTS_MAX} partitions, a list of booleans and a length for each, and batches of the total length are expected); see docs/internals/protocol.md`,
+    `invalid arguments for 'appendMany' (they must be 1 to ${PARTS_MAX} partitions, a list of booleans and a length for each, and batches of the total length); see docs/internals/protocol.md`,
   )
 }
 
@@ -38,11 +38,11 @@ const isBoolean = (value: unknown): boolean => typeof value === 'boolean'
 export interface AppendManyOptions {
   machine: Pick<Machine, 'soon'>
   appendAll: (partition: string, firsts: boolean[], batches: Uint8Array) => unknown
-  /** Sends the results of some parts. Each has the number of its part as its id. */
+  /** Sends the results of some parts. Each result's id is the index of its part. */
   send: (answers: AnswerMessage[], isLast: boolean) => void
 }
 
-/** The results of one turn of the event loop share a message. */
+/** Results that complete in the same turn of the event loop are sent in one message. */
 export function runAppendMany(
   [partitions, firsts, lengths, batches]: AppendManyArguments,
   options: AppendManyOptions,
@@ -60,7 +60,7 @@ export function runAppendMany(
     else if (done.length === 1) options.machine.soon(sendDone)
   }
   for (let part = 0, at = 0; part < partitions.length; at += lengths[part++]) {
-    // A copy, because a replica may free its batches, and a slow one would keep the whole frame alive.
+    // Copy, because a replica may free its batches, and a slow replica would keep the whole frame alive.
     const own = Buffer.from(batches.subarray(at, at + lengths[part]))
     answerCall(options, ['call', part, 'appendAll', [partitions[part], firsts[part], own]], onAnswer)
   }

@@ -11,14 +11,14 @@ import type { NodeCalls } from './node-calls.js'
 const ASK_MS = 10_000
 const GREETING_MS = 3000
 
-/** Calls that change a node's part in the cluster. Each continues even if its caller stops waiting. */
+/** Calls that change a node's membership. They continue even if the caller stops waiting. */
 const CHANGES: { [Name in keyof NodeCalls]?: string } = {
   drain: 'drained',
   undoDrain: 'told to stay',
   remove: 'removed',
 }
 
-/** Any node, at its client port, in the protocol that nodes speak. Each call has a connection of its own, and all go to one cluster. */
+/** Calls a node at its client port with the binary protocol. Each call opens its own connection, and all must reach the same cluster. */
 export function clusterAt(
   address: Address,
   machine: NodeMachine = thisMachine,
@@ -32,8 +32,8 @@ export function clusterAt(
 }
 
 /**
- * For a client of the text protocol, which has no greeting, before each of its connections. Rejects with `NOT_CONNECTED` if a node of another
- * cluster answers at the address. Any other failure is left to that connection to report.
+ * Rejects with `NOT_CONNECTED` if a node of another cluster answers at the address. The text protocol has no greeting, so its clients call
+ * this before each connection. Other failures are left for that connection to report.
  */
 export async function requireSameCluster(
   address: Address,
@@ -48,7 +48,7 @@ export async function requireSameCluster(
   if (mismatch !== undefined) throw new WalrusError('NOT_CONNECTED', mismatch)
 }
 
-/** For a command or a client: it only asks, and at the nodes' client ports. With `security` in place of credentials, it may ask at raft ports. */
+/** Outgoing links to client ports, for a command or a client. With `security` instead of `credentials`, they can call Raft ports. */
 export function askingLinks(
   machine: NodeMachine,
   identity: ClusterIdentity,

@@ -32,128 +32,128 @@ import type { NewToken, TokenListing } from '../../security/token-entries.js'
 import type { Address, Hello, Places } from '../wire/messages.js'
 import { pendingQuery, scheduleRequest } from './schedule-request.js'
 
-// A new call needs a line in `NodeCalls`, in `FORMS` and in `RIGHTS_TABLE`, a method that answers it, and a caller.
+// A new call needs an entry in `NodeCalls`, `ARGUMENT_SCHEMAS` and `RIGHTS_TABLE`, a handler, and a caller.
 
-/** What nodes ask one another, and `walrus cluster` asks any of them. */
+/** The calls that a node answers for other nodes, clients and commands. The method names are part of the wire format. */
 export interface NodeCalls {
-  // Of an operator.
+  // From an operator.
   status(): ClusterStatus
-  /** How many nodes have to join before others can have all of that node's replicas. */
+  /** Returns how many nodes must join before all of this node's replicas can be moved. */
   drain(node: number): number
   undoDrain(node: number): null
   remove(node: number): null
-  /** `isForwarded`: by a node that takes this one for the planner. */
+  /** `isForwarded`: the caller is a node that believes this node is the planner. */
   balance(isForwarded: boolean): BalanceStatus
   setBalancing(isEnabled: boolean): null
-  /** `loseFrom`: the operator agrees to lose the records from there on; null: nothing is done, but said what would be. */
+  /** `loseFrom`: the operator accepts the loss of the records from this offset on. Pass null for a dry run. */
   rescue(topic: string, partition: number, loseFrom: number | null): Rescue
-  /** Makes this cluster the only one that writes to its object store. `acceptsLoss`: records whose objects are gone may be trimmed. */
+  /** Makes this cluster the only writer of its object store. `acceptsLoss`: records whose objects are missing may be trimmed. */
   takeOverStore(acceptsLoss: boolean): Takeover
   /** This node's data threads. */
   threads(): ThreadStatus[]
 
-  // Of an operator who has the secret. Each is safe to repeat, and is answered when the nodes that are up know the change.
+  // From an operator who has the secret. Each call is idempotent, and returns once all live nodes know the change.
   createToken(name: string, token: NewToken): null
   listTokens(): TokenListing[]
-  /** Adds to the name's rights. Only `anonymous` need not exist. */
+  /** Adds rights to a name. The name must exist, unless it is `anonymous`. */
   grantRights(name: string, rights: Rights): null
-  /** `isOlderOnly`: the name keeps its rights and its newest token. */
+  /** `isOlderOnly`: keep the name's rights and its newest token. */
   revokeToken(name: string, isOlderOnly: boolean): null
   secure(isSecure: boolean): Secured
 
-  // Of a node, to any other.
+  // From a node to any other node.
   security(): NodeSecurityStatus
-  /** Answered when all of this node's threads know the tokens as they were at the time of the call. */
+  /** Returns once all of this node's threads know every token change made before the call. */
   refreshTokens(): null
 
-  // To any port, also a data thread's. The connection itself answers these.
+  // To any port, including a data thread's. The connection itself answers these calls.
   probe(): null
   /**
-   * Of a client: one `appendAll` for each partition, whose batches take `lengths[n]` bytes. Each result is an answer with `n` as its id.
-   * Results that are ready before the last one come in `parts` messages, and the call's answer has the rest.
+   * From a client: one `appendAll` per partition, where the batches of part `n` occupy `lengths[n]` bytes. Each result is an answer with id
+   * `n`. Early results are sent in `parts` messages, and the call's answer contains the rest.
    */
   appendMany(partitions: string[], firsts: boolean[][], lengths: number[], batches: Uint8Array): AnswerMessage[]
 
-  // Of a node that joins, or has moved.
+  // From a node that is joining or has a new address.
   places(known: Places): Places
   join(joining: Hello & Address): Joined
 
-  // Of the peer that leads those of the metadata.
-  /** A change of the registers. */
+  // To the Raft leader.
+  /** Proposes a change to the registers. */
   propose(data: Uint8Array): Proposed
-  /** null: this peer does not lead now. */
+  /** Returns null if this peer is not the leader. */
   readIndex(): number | null
   changeMembers(change: MembersChange): Proposed
 
-  // Of a partition's leader.
+  // To a partition leader.
   copyStatus(partition: string): ReplicaStatus
-  /** What Kafka's clients are told of the partition's end. null: this node has no Kafka port, or cannot tell now. */
+  /** The offsets to report to Kafka clients. Returns null if this node has no Kafka port, or does not know them yet. */
   kafkaOffsets(topic: string, partition: number): { first: number; recordsEnd: number; end: number } | null
 
-  // Of any replica.
-  /** null: this node has none. */
+  // To any replica.
+  /** Returns null if this node has no replica of the partition. */
   copyHere(partition: string): ReplicaStatus | null
-  /** null: the replica has nothing there. */
+  /** Returns null if the replica has no records at that offset. */
   read(partition: string, from: number, bytesMax?: number): Batches | null
 
-  // Of a client, to any node.
-  /** As this node knows them. Answered at once, also without a majority. */
+  // From a client to any node.
+  /** This node's view of the members. Answered immediately, even without a majority. */
   nodes(): KnownNode[]
   topicConfigs(): TopicConfig[]
-  /** Makes the topic where there is none. */
+  /** Creates the topic if it does not exist. */
   openTopic(name: string, request: TopicRequest): TopicConfig
-  /** The same, but rejects with `UNKNOWN_TOPIC` instead of creating the topic. */
+  /** Like `openTopic`, but rejects with `UNKNOWN_TOPIC` instead of creating the topic. */
   openExistingTopic(name: string, request: TopicRequest): TopicConfig
-  /** Changes the topic that was created at `createdMs`, and may add partitions. Safe to repeat. */
+  /** Changes the topic that was created at `createdMs`, and may add partitions. Idempotent. */
   alterTopic(name: string, request: TopicRequest, createdMs: number): TopicConfig
-  /** Rejects with `UNKNOWN_TOPIC`, also if the topic of that name was not made at `createdMs`. */
+  /** Rejects with `UNKNOWN_TOPIC` if the topic does not exist, or was not created at `createdMs`. */
   whereIs(topic: string, createdMs?: number): Whereabouts
-  /** For a client that knows the topics. null: this node does not know the partition, or it is deleted; `whereIs` says which. */
+  /** For a client that already knows the topics. An entry is null if the partition is unknown or deleted; `whereIs` distinguishes the two. */
   leaders(partitions: string[]): (Leadership | null)[]
-  /** Does nothing if the topic of that name was not made at `createdMs`. */
+  /** Does nothing if the topic was not created at `createdMs`. */
   deleteTopic(topic: string, createdMs: number): null
 
-  // Of a client, to a partition's leader: others reject with `ASK_TIMEOUT`.
-  /** Answered with the batch's offset when that is committed. */
+  // From a client to a partition leader. Other nodes reject with `ASK_TIMEOUT`.
+  /** Returns the batch's offset once the batch is committed. */
   append(partition: string, batch: ClientBatch): number
-  /** The same for batches that lie one behind the other, each with its `isFirst`. Answered when all are committed, or refused. */
+  /** Appends concatenated batches, each with its `isFirst` flag. Returns once every batch is committed or refused. */
   appendAll(partition: string, firsts: boolean[], batches: Uint8Array): Outcome[]
-  /** Answered when the metadata says that the committed records before are forgotten. */
+  /** Trims the committed records below `before`. Returns once the metadata records the trim. */
   trim(partition: string, before: number): Ends
-  /** The same. Only its owner may trim the topic of a journal or of entities. */
+  /** Like `trim`, but names the caller's role. Only the owner may trim a journal or entity topic. */
   trimAs(partition: string, before: number, by: Trimmer): Ends
-  /** Of the first committed record of that time or later; the end if there is none. */
+  /** The offset of the first committed record at or after that time, or the end if there is none. */
   offsetOfTime(partition: string, timestampMs: number): number
   sizeOf(partition: string): PartitionSize
-  /** Opens a producer's name with that epoch, or a newer one than any before. */
+  /** Opens a named producer with an epoch that is at least `epochMin`, and higher than any earlier one. */
   openProducer(partition: string, producer: number, epochMin: number): OpenedProducer
-  /** The same for a producer that has its epoch already. The answer has a higher one if it was fenced here. Safe to repeat. */
+  /** Like `openProducer`, for a producer that already has an epoch. Returns a higher epoch if the producer was fenced. Idempotent. */
   resumeProducer(partition: string, producer: number, epoch: number): OpenedProducer
-  /** With `beyond`: once there is a record at that offset, or after a while. */
+  /** With `beyond`, waits until there is a record at that offset, or until the poll times out. */
   ends(partition: string, beyond: number | null): Ends
   /** `ends` and `read` in one call, for a reader at the end of the partition. */
   follow(partition: string, from: number, bytesMax: number): Followed
 
-  // Of a backup.
-  /** To any node: delays appends, `GET`s and trims for so long; 0 ends the hold with that id. See `WriteHold`. */
+  // From a backup.
+  /** To any node: delays appends, `GET`s and trims for `ms`. Pass 0 to release the hold with that id. See `WriteHold`. */
   holdWrites(id: number, ms: number): null
-  /** To a partition's leader: its producers' table before that offset, as the bytes of a `.producers` file. null: that is trimmed. */
+  /** To a partition leader: the producer table as of that offset, encoded as a `.producers` file. Returns null if the offset was trimmed. */
   producersAt(partition: string, offset: number): Uint8Array | null
-  /** To a partition's leader: the offset below which compaction may have removed tombstones. */
+  /** To a partition leader: the offset below which compaction may have removed tombstones. */
   purged(partition: string): number
 
-  // Of a client, to the leader of the cursors' partition: others reject with `ASK_TIMEOUT`.
-  /** Answered when the member has other shares than it names, or after a second. null: it is not in its group yet. */
+  // From a client to the leader of the cursor partition. Other nodes reject with `ASK_TIMEOUT`.
+  /** A member's heartbeat. Returns when its assignment differs from the one it sent, or after a second. null: it has not joined its group yet. */
   attend(member: DistantMember): Attendance | null
   leave(member: number): null
   groups(topic: string | null): GroupCursors[]
-  /** Resets or deletes cursors, or pauses or resumes; safe to repeat. false: nothing was done, because a new coordinator still waits for earlier members. */
+  /** Resets or deletes cursors, or pauses or resumes a group. Idempotent. Returns false while a new coordinator waits for earlier members. */
   changeGroup(change: GroupChange): boolean
 
-  // Of a client to any node, which asks the leader of `SCHEDULE_TOPIC` with the calls that end in `Here`. All are safe to repeat.
+  // From a client to any node, which forwards to the leader of `SCHEDULE_TOPIC` with the calls that end in `Here`. All are idempotent.
   schedule(request: ScheduleRequest): ScheduleReply
   scheduleHere(request: ScheduleRequest): ScheduleReply
-  /** null: nothing was ever scheduled in the cluster. */
+  /** Returns null if nothing was ever scheduled in the cluster. */
   scheduledCount(topic: string, createdMs: number): number | null
   /** To any node: the history of each of the topic's partitions, as of the call. */
   histories(topic: string, createdMs: number): History[]
@@ -162,64 +162,64 @@ export interface NodeCalls {
   scheduledRecordsHere(query: PendingQuery): PendingReply
 
   shortenCursors(): number
-  /** Of a node, for its clients' `GET`s. */
+  /** From a node, on behalf of its clients' `GET`s. */
   take(partition: string, request: TakeRequest): Taken
-  /** Of a rescue: groups get the partition's records from `to` on, if they have had any behind it. */
+  /** From a rescue: rewinds every group whose cursor in the partition is past `to`. */
   rewindGroups(topic: string, partition: number, to: number): null
 }
 
 export interface Followed extends Ends {
-  /** All batches from the requested offset up to `next`. Left out if they exceed `bytesMax` or 64 KiB, or if the node is busy. */
+  /** All batches from the requested offset up to `next`. Omitted if they exceed `bytesMax` or 64 KiB, or if the node is busy. */
   batches?: Batches
 }
 
 export type Trimmer = 'owner' | 'user'
 
 export interface ClientBatch {
-  /** Closed, and stamped with zeros. */
+  /** A closed batch whose stamp is still zero. */
   batch: Uint8Array
-  /** All earlier batches of the producer were answered, or given up. */
+  /** All earlier batches of the producer were answered or have failed for good. */
   isFirst?: boolean
 }
 
-/** `epoch` is newer than any before it in the partition, where `lastSequence` is the last one that was accepted; -1: none was. */
+/** `epoch` is higher than any earlier one in the partition. `lastSequence` is the last accepted sequence, or -1 if there is none. */
 export interface OpenedProducer {
   epoch: number
   lastSequence: number
 }
 
-/** Who has a topic's partitions. */
+/** The leaders and followers of a topic's partitions. */
 export interface Whereabouts {
-  /** Stands for the topic's name in the keys of its partitions. */
+  /** Replaces the topic's name in the keys of its partitions. */
   id: string
   createdMs: number
   holders: number[]
-  /** By partition: other nodes that may be asked for its records. */
+  /** By partition: the other nodes that can serve reads. */
   followers: number[][]
 }
 
-/** Who has one partition. */
+/** The leader and followers of one partition. */
 export interface Leadership {
   holder: number
   followers: number[]
-  /** The lease's number, which only rises. */
+  /** The lease number, which only increases. */
   lease: number
 }
 
-/** The most partitions that one call of `leaders` may name. */
+/** The maximum number of partitions in one call of `leaders`. */
 export const LEADERS_MAX = 4096
 
-/** A node, and where clients reach it. */
+/** A node and its client address. */
 export interface KnownNode extends Address {
   id: number
-  /** Whether the node that was asked hears it. */
+  /** Whether the answering node has heard from this node recently. */
   isAlive: boolean
 }
 
-/** Calls whose rights depend on the node's state. Their methods are given the caller, unless that is a node, and finish the check. */
+/** Calls whose rights depend on the node's state. Their handlers receive the caller, unless it is a node, and complete the check. */
 export type CallWithCaller = 'openTopic' | 'openExistingTopic' | 'attend' | 'leave'
 
-/** The same where they are answered. */
+/** The handlers of `NodeCalls`. */
 export type NodeMethods = {
   [Name in Exclude<keyof NodeCalls, 'probe' | 'appendMany'>]: (
     ...args: Name extends CallWithCaller
@@ -228,14 +228,14 @@ export type NodeMethods = {
   ) => ReturnType<NodeCalls[Name]> | Promise<ReturnType<NodeCalls[Name]>>
 }
 
-/** `catching up`: it does not have all that was committed while it was away, or no vote yet. */
+/** `catching up`: the node lacks data that was committed while it was down, or is not a voter yet. */
 export type NodeState = 'up' | 'catching up' | 'gone' | 'leaving' | 'draining'
 
-/** What `walrus cluster status` prints. */
+/** The output of `walrus cluster status`. */
 export interface ClusterStatus {
-  /** Whether more than half of the nodes that vote answer the one that was asked: else nothing can be decided. */
+  /** Whether the answering node can reach a majority of the voters. Without one, the metadata cannot change. */
   hasMajority: boolean
-  /** Left out by an earlier version. */
+  /** Omitted by earlier versions. */
   security?: ClusterMode
   nodes: {
     id: number
@@ -244,64 +244,64 @@ export interface ClusterStatus {
     isLeader: boolean
     isVoter: boolean
     zone?: string
-    /** Left out if the node does not answer, or runs an earlier version. */
+    /** Omitted if the node does not answer, or runs an earlier version. */
     threads?: ThreadStatus[]
-    /** The same. */
+    /** Omitted in the same cases as `threads`. */
     security?: NodeSecurityStatus
   }[]
-  /** `copiesWanted`: given enough nodes. */
+  /** `copiesWanted`: the replica count to reach once there are enough nodes. */
   topics: { name: string; copiesWanted: number; partitions: PartitionStatus[] }[]
 }
 
 export interface ThreadStatus {
   /** 0 is the node's main thread. */
   thread: number
-  /** The share of its time that it was busy lately, from 0 to 1. */
+  /** The fraction of recent time that the thread was busy, from 0 to 1. */
   load: number
-  /** Its replicas, as `topic/partition`. */
+  /** The thread's replicas, as `topic/partition`. */
   partitions: string[]
 }
 
 export interface PartitionStatus {
   partition: number
   holder: number
-  /** The number of the newest one. */
+  /** The number of the newest lease. */
   lease: number
-  /** The same, for clients that know it by this name. */
+  /** An alias of `lease`, for clients that use this name. */
   epoch: number
   copies: readonly number[]
-  /** First offset that exists, and the one behind the last committed record; null: its partition leader does not answer. */
+  /** The first offset, and the offset after the last committed record. Both are null if the partition leader does not answer. */
   first: number | null
   next: number | null
   /** Nodes whose replicas have not caught up. */
   behind: readonly number[]
-  /** How many records each node lacks that has a replica, or is about to get one; a node is left out if that is unknown. */
+  /** The lag in records of each current or future replica, by node. A node is omitted if its lag is unknown. */
   lags: Readonly<Record<number, number>>
 }
 
 export interface Takeover {
   url: string
-  /** False: records would be lost, and nothing was changed. */
+  /** False if records would be lost. In that case nothing was changed. */
   isDone: boolean
-  /** The offsets whose objects are gone; `next` is exclusive. */
+  /** The offset ranges whose objects are missing. `next` is exclusive. */
   lost: { topic: string; partition: number; first: number; next: number }[]
 }
 
-/** A partition continues with one replica, because too few others are left. What that replica lacks is lost. */
+/** A partition continues from a single replica, because too few are left for a majority. Records that this replica lacks are lost. */
 export interface Rescue {
-  /** Who has the replica: the longest one of those that answer. */
+  /** The node with the longest replica among those that answered. */
   node: number
-  /** Where it ends, and the next lease begins. */
+  /** The end of that replica, where the next lease begins. */
   end: number
-  /** Records below it were acknowledged, as those who answer know. There may be more. */
+  /** The answering nodes know that all records below this offset were acknowledged. Later ones may have been too. */
   acknowledged: number
-  /** Nodes that do not answer, and may have more. */
+  /** Nodes that did not answer, and may have more records. */
   silent: readonly number[]
   /** Nodes whose replicas cannot be used. */
   damaged: readonly number[]
   /** The log was trimmed after its live state was copied to its end, and the replica may have neither the originals nor the copies. */
   mayLoseOlder?: true
-  /** Nodes whose earlier version is a reason for that. */
+  /** Nodes that contribute to `mayLoseOlder` because they run an earlier version. */
   outdated?: readonly number[]
 }
 
@@ -310,19 +310,19 @@ export interface Joined {
   places: Places
 }
 
-/** A node asks for the next entries of a topic. It repeats the request, by the same number, until it is answered. */
+/** A node's request for the next entries of a topic. The node retries with the same number until it gets an answer. */
 export interface TakeRequest {
   node: number
   generation: number
-  /** Counts the requests of this incarnation of the node for the topic. */
+  /** A sequence number, per topic and node incarnation. */
   request: number
-  /** The maximum number. */
+  /** The maximum number of entries. */
   count: number
-  /** Of the cursors' partition. */
+  /** The lease of the cursor partition. */
   lease: number
 }
 
-/** Entries that are delivered to this caller only. If these are too few, there may be more. null: there is nothing newer. */
+/** Entries that are delivered to this caller only. A short list does not imply the end of the topic; null does. */
 export type Taken = Uint8Array[] | null
 
 const count = z.int().nonnegative()
@@ -350,7 +350,7 @@ const groupChange = z
   })
   .refine(
     ({ cursors, pause }) => (cursors.length === 0) === (pause !== undefined),
-    'either cursors or a pause are expected',
+    'must have either cursors or a pause',
   )
 
 const memberName = z.string().max(MEMBER_NAME_MAX).optional()
@@ -399,8 +399,8 @@ const newToken = z.object({
   isAgain: z.boolean(),
 })
 
-/** The arguments that each call has: they come from a socket. */
-const FORMS: { [Name in keyof NodeMethods]: z.ZodType } = {
+/** The schema of each call's arguments, which are untrusted. */
+const ARGUMENT_SCHEMAS: { [Name in keyof NodeMethods]: z.ZodType } = {
   status: z.tuple([]),
   threads: z.tuple([]),
   drain: z.tuple([node]),
@@ -442,7 +442,7 @@ const FORMS: { [Name in keyof NodeMethods]: z.ZodType } = {
     z.string(),
     z.object({ batch: z.custom<Uint8Array>(isUint8Array), isFirst: z.boolean().optional() }),
   ]),
-  appendAll: z.custom(isAppendAll, 'a partition, a boolean for each batch, and the batches are expected'),
+  appendAll: z.custom(isAppendAll, 'must be a partition, a boolean for each batch, and the batches'),
   openProducer: z.tuple([z.string(), count, count]),
   resumeProducer: z.tuple([z.string(), count, count]),
   ends: z.tuple([z.string(), z.union([count, z.null()])]),
@@ -469,31 +469,31 @@ const FORMS: { [Name in keyof NodeMethods]: z.ZodType } = {
   rewindGroups: z.tuple([z.string(), count, count]),
 }
 
-/** By hand, because it is the most frequent call. */
+/** Avoids zod, because this is the most frequent call. */
 function isAppendAll(args: unknown): boolean {
   if (!Array.isArray(args) || args.length !== 3 || typeof args[0] !== 'string' || !isUint8Array(args[2])) return false
   return Array.isArray(args[1]) && args[1].every((first) => typeof first === 'boolean')
 }
 
-/** Runs the method that another node names. Throws where there is none, or the arguments are not those that it has. */
+/** Runs a call from another node. Throws if the method is unknown or the arguments are invalid. */
 export function runNodeCall(methods: Partial<NodeMethods>, name: string, args: readonly unknown[]): unknown {
   return methodOf(methods, name, args)(...args)
 }
 
-/** The method of that name, once it is certain that these are its arguments. */
+/** Validates the arguments and returns the method. */
 export function methodOf(
   methods: Partial<NodeMethods>,
   name: string,
   args: readonly unknown[],
 ): (...args: readonly unknown[]) => unknown {
-  if (!Object.hasOwn(FORMS, name) || !Object.hasOwn(methods, name)) {
+  if (!Object.hasOwn(ARGUMENT_SCHEMAS, name) || !Object.hasOwn(methods, name)) {
     throw new WalrusError(
       'UNKNOWN_MESSAGE',
       `this node does not know the call '${name}'; retry when all nodes run the newer version of walrus`,
     )
   }
   const known = name as keyof NodeMethods
-  const error = known === 'appendAll' && isAppendAll(args) ? undefined : FORMS[known].safeParse(args).error
+  const error = known === 'appendAll' && isAppendAll(args) ? undefined : ARGUMENT_SCHEMAS[known].safeParse(args).error
   if (error) {
     const [{ path, message }] = error.issues
     throw new WalrusError(

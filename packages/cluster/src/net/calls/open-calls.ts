@@ -6,26 +6,26 @@ import type { Receipt } from '../wire/messages.js'
 import type { NodeCalls } from './node-calls.js'
 import { RunningLimit } from './running-limit.js'
 
-/** A younger call does not wait for the line, however busy that is with others. */
+/** A call younger than this is not considered slow, however busy the connection is. */
 const SLOW_MS = 2 * REPORT_MS
 
 export interface CallOptions {
-  /** How long the call may be without progress. */
+  /** How long the call may go without progress. */
   timeoutMs: number
-  /** The call or its answer may be large. Without an answer, the connection is taken for dead. */
+  /** The call or its answer may be large. If it times out, the connection is presumed dead. */
   isLoad?: boolean
-  /** Called a few times a second while the call waits for a slow line that is moving. With a partition, only that one has made progress. */
+  /** Called a few times a second while a slow call makes progress. If a partition is passed, only that partition has progressed. */
   onProgress?: ((partition?: string) => void) | undefined
-  /** Gets the results of an `appendMany` that come ahead of its answer. */
+  /** Receives the results of an `appendMany` that arrive before its answer. */
   onParts?: ((answers: AnswerMessage[]) => void) | undefined
 }
 
 interface OpenCall {
   id: number
   readonly askedMs: number
-  /** Where its frame ends in what the link has sent. */
+  /** The position in the link's output at which the call's frame ends. */
   endBytes: number
-  /** When the other side was last known to be unable to answer it. */
+  /** When the other side last reported that it was still receiving or replicating this call. */
   busyMs: number
   readonly limit: RunningLimit
   readonly onProgress: CallOptions['onProgress']
@@ -33,8 +33,8 @@ interface OpenCall {
 }
 
 /**
- * The calls of one connection that have no answer yet, with their time limits. A call makes progress while its frame is being received, while
- * its batches are being replicated, and while its answer may be among the bytes that are arriving. Other traffic keeps no call alive.
+ * The unanswered calls of one connection, with their time limits. A call makes progress while its frame is being received, while its
+ * batches are being replicated, and while its answer may be among the arriving bytes. Other traffic does not keep a call alive.
  */
 export class OpenCalls {
   readonly #machine: Pick<Machine, 'nowMs' | 'after'>
@@ -46,7 +46,7 @@ export class OpenCalls {
     this.#open.set(open.id, open)
     open.endBytes = this.#link.sentBytes
   })
-  /** When the latest of the calls that were answered was made. */
+  /** The start time of the newest call that has been answered. */
   #answeredAskedMs = Number.NEGATIVE_INFINITY
 
   constructor(machine: Pick<Machine, 'nowMs' | 'after'>, link: Link) {
@@ -88,7 +88,7 @@ export class OpenCalls {
     this.#open.get(id)?.onParts?.(answers)
   }
 
-  /** The other side says how far it has come. */
+  /** Handles a progress report from the other side. */
   receipt({ bytes, calls, partition }: Receipt): void {
     const nowMs = this.#machine.nowMs()
     const replicating = new Set(Array.isArray(calls) ? calls : [])
@@ -99,7 +99,7 @@ export class OpenCalls {
     }
   }
 
-  /** Frames are arriving slowly. Answers keep their order, so the line is not what holds up a call that a much later one has overtaken. */
+  /** Frames are arriving slowly. Answers arrive in order, so if a much later call was answered first, the network is not the cause of the delay. */
   receiving(): void {
     const nowMs = this.#machine.nowMs()
     for (const open of this.#open.values()) if (this.#answeredAskedMs <= open.busyMs + REPORT_MS) progress(open, nowMs)

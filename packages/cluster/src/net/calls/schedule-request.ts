@@ -1,4 +1,4 @@
-// The form of a request to the scheduler, which comes from a socket.
+// The schemas of requests to the scheduler, which are untrusted.
 
 import {
   isUint8Array,
@@ -34,7 +34,7 @@ export const scheduleRequest = z.object({
   items: z
     .array(item)
     .max(SCHEDULE_ITEMS_MAX)
-    .refine((items) => bytesOf(items) <= SCHEDULED_BYTES_MAX, `at most ${SCHEDULED_BYTES_MAX} bytes are expected`)
+    .refine((items) => bytesOf(items) <= SCHEDULED_BYTES_MAX, `must total at most ${SCHEDULED_BYTES_MAX} bytes`)
     .refine(
       (items) => items.every(({ key, value }) => key !== null || value !== null),
       'a record without a value needs a key',

@@ -1,4 +1,4 @@
-// One call on a connection of its own, for a caller that knows an address but not which node is there.
+// Makes one call on its own connection, for a caller that knows an address but not which node is there.
 
 import { WalrusError } from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
@@ -11,10 +11,10 @@ import { RunningLimit } from './running-limit.js'
 export interface SingleCall {
   machine: Pick<Machine, 'nowMs' | 'after' | 'soon'>
   address: Address
-  /** For the greeting. */
+  /** Time limit for the greeting. */
   timeoutMs: number
   dial: (events: Pick<LinkEvents, 'onHello' | 'onRefused' | 'onClosed'>) => Link
-  /** Why the node that has greeted is not to be asked, if it is not. */
+  /** Returns a refusal if the call must not be sent to the node that greeted. */
   check: (hello: Hello, link: Link) => { code: 'NOT_CONNECTED' | 'INVALID_ARGUMENT'; refusal: Refusal } | undefined
   ask: (link: Link) => Promise<unknown>
 }
@@ -57,7 +57,7 @@ async function attempt({ machine, address, timeoutMs, dial, check, ask }: Single
           else isUnauthenticated = true
         },
         onClosed: (ending, denial) => {
-          // A call that was sent may have run, even if its token was revoked since. It fails as one whose connection was lost.
+          // A call that was sent may have run, even if its token has since been revoked. It fails as if the connection was lost.
           if (isSent) return
           if (denial !== undefined) reject(denial)
           else if (isUnauthenticated) resolve(ANOTHER_TOKEN)

@@ -1,5 +1,5 @@
-// Framing of the binary protocol. A frame is a length, the CRC-32 of what follows, and a message in msgpack or in a short form. Replicated
-// batches come last and are left out of the CRC, because the follower verifies their own checksums.
+// Framing of the binary protocol. A frame is a length, the CRC-32 of the rest, and a message in msgpack or in a short form. Replicated
+// batches come last and are excluded from the CRC, because the follower verifies their own checksums.
 
 import type { Writable } from 'node:stream'
 import { crc32 } from 'node:zlib'
@@ -10,20 +10,20 @@ import type { NodeMessage } from './messages.js'
 import { fromShort, SHORT, shortHeadEnd, shortHeadOf } from './short-messages.js'
 import { notAMessage, TOO_LARGE_TO_UNPACK, UNPACKED_BYTES_MAX, unpackedBytes } from './unpacked-size.js'
 
-/** As large as a batch may be, with what is around it. */
+/** Fits the largest batch plus the message around it. */
 export const FRAME_BYTES_MAX = 80 * 1024 * 1024
 const HEADER_BYTES = 8
 assert(CLUSTER_BATCH_BYTES_MAX + 1024 * 1024 <= FRAME_BYTES_MAX, 'a batch fits a frame, with any message around it')
 
-/** What a node's client port is told first by who speaks as nodes do. As the length of a request it is too long. */
+/** The first bytes that a client of the binary protocol sends to a client port. Read as a length, they exceed the text protocol's limit. */
 export const OPENING = Buffer.from('WLN1')
 
-/** Clients in other languages write large numbers as integers of 64 bits. */
+/** Clients in other languages encode large numbers as 64-bit integers. */
 const packr = new Packr({ useRecords: false, moreTypes: false, int64AsType: 'number' })
 
-/** Bytes from here on are not copied into their frame; for fewer, a second piece to write costs more than the copy. */
+/** A payload of at least this size is not copied into its frame. For a smaller one, a second write costs more than the copy. */
 const LOAD_BYTES_MIN = 16 * 1024
-/** In msgpack, bytes stand behind a tag and their length: of one byte where there are none, and of four behind this tag. */
+/** In msgpack, a byte string follows a tag and its length. The length takes one byte for an empty string, and four after the tag 0xc6. */
 const NO_BYTES = { value: new Uint8Array(0), packedBytes: 2 }
 const MANY_BYTES = { tag: 0xc6, headBytes: 5 }
 
@@ -37,8 +37,8 @@ export function encodeMessage(message: unknown): Buffer {
 }
 
 /**
- * Writes a message's frame, and returns its length. Many bytes that stand last in the message are written from where they are: they have to
- * stay unchanged, and may be given to `freeBytes` at once. `onSent` is told the length when the system has all of it.
+ * Writes a message's frame and returns its length. A large byte string at the end of the message is written without a copy: it must not be
+ * modified, but may be passed to `freeBytes` immediately. `onSent` receives the length once the kernel has the whole frame.
  */
 export function writeMessage(socket: Writable, message: unknown, onSent?: (bytes: number) => void): number {
   const split = splitLoad(message)
@@ -47,13 +47,13 @@ export function writeMessage(socket: Writable, message: unknown, onSent?: (bytes
     socket.write(frame, onSent && (() => onSent(frame.length)))
     return frame.length
   }
-  const head = headOf(split, fedBytesOf(message) > 0)
+  const head = headOf(split, replicatedBytesOf(message) > 0)
   const bytes = head.length + split.load.length
   writeInPlace(socket, head, split.load, onSent && (() => onSent(bytes)))
   return bytes
 }
 
-/** The same for a node that reads short forms. */
+/** Like `writeMessage`, but uses the short form if the message has one. The receiver must support short forms. */
 export function writeShortly(socket: Writable, message: NodeMessage): number {
   const head = message.to === 'copy' ? shortHeadOf(message) : undefined
   if (head === undefined) return writeMessage(socket, message)
@@ -61,7 +61,7 @@ export function writeShortly(socket: Writable, message: NodeMessage): number {
   return writeShort(socket, head, batches)
 }
 
-/** Writes the frame of a short form, as `writeMessage` does. */
+/** Like `writeMessage`, for a message that is already in short form. */
 export function writeShort(
   socket: Writable,
   head: Uint8Array,
@@ -94,7 +94,7 @@ function writeInPlace(socket: Writable, head: Buffer, load: Uint8Array, onSent?:
   socket.uncork()
 }
 
-/** A message's last value, and the message with no bytes in its place. */
+/** A message's trailing byte string, and the message with an empty one in its place. */
 interface Split {
   rest: unknown
   load: Uint8Array
@@ -112,30 +112,30 @@ function splitLoad(value: unknown): Split | undefined {
   return split && { rest: { ...value, [key!]: split.rest }, load: split.load }
 }
 
-/** The frame up to where the load begins. */
-function headOf({ rest, load }: Split, isFed: boolean): Buffer {
+/** The frame up to the start of the payload. */
+function headOf({ rest, load }: Split, isReplicated: boolean): Buffer {
   const body = packr.pack(rest).subarray(0, -NO_BYTES.packedBytes)
   const head = Buffer.allocUnsafe(HEADER_BYTES + body.length + MANY_BYTES.headBytes)
   head.set(body, HEADER_BYTES)
   head.writeUInt32BE(load.length, head.writeUInt8(MANY_BYTES.tag, HEADER_BYTES + body.length))
   head.writeUInt32LE(head.length - 4 + load.length, 0)
   const checksum = crc32(head.subarray(HEADER_BYTES))
-  head.writeUInt32LE(isFed ? checksum : crc32(load, checksum), 4)
+  head.writeUInt32LE(isReplicated ? checksum : crc32(load, checksum), 4)
   return head
 }
 
-/** How many of a message's last bytes are the batches of a feed. */
-function fedBytesOf(message: unknown): number {
+/** The length of the replicated batches at the end of a message, or 0 if it has none. */
+function replicatedBytesOf(message: unknown): number {
   const { to, message: feed } = (message ?? {}) as { to?: unknown; message?: { batches?: unknown } }
   return to === 'copy' && isUint8Array(feed?.batches) ? feed.batches.length : 0
 }
 
 function checksumOf(packed: Buffer, message: unknown): number {
-  const fedBytes = fedBytesOf(message)
-  return crc32(fedBytes === 0 ? packed : packed.subarray(0, packed.length - fedBytes))
+  const replicatedBytes = replicatedBytesOf(message)
+  return crc32(replicatedBytes === 0 ? packed : packed.subarray(0, packed.length - replicatedBytes))
 }
 
-/** How a message to a replica begins, behind the tag and size of its map. Others are not unpacked before they are checked. */
+/** The start of a message to a replica, after its map header. Only these messages are unpacked before their checksum is verified. */
 const TO_COPY = { at: 7, bytes: Buffer.concat([packr.pack('to'), packr.pack('copy')]) }
 
 function isToCopy(body: Buffer): boolean {
@@ -143,7 +143,7 @@ function isToCopy(body: Buffer): boolean {
   return true
 }
 
-/** Throws where the other side does not speak this protocol, or something was damaged on its way. */
+/** Throws if the other side does not speak this protocol, or the frame is corrupt. */
 export function decodeMessage(body: Buffer | 'refused'): unknown {
   if (body !== 'refused' && body[4] === SHORT) {
     const end = shortHeadEnd(body, 4)
@@ -157,15 +157,15 @@ export function decodeMessage(body: Buffer | 'refused'): unknown {
   throw notAMessage()
 }
 
-/** What `decodeMessage` would allocate; see `unpackedBytes`. */
+/** Estimates how much `decodeMessage` would allocate. See `unpackedBytes`. */
 export function decodedBytes(body: Buffer | 'refused'): number {
   if (body === 'refused') throw notAMessage()
   return body[4] === SHORT ? 0 : unpackedBytes(body, 4)
 }
 
-/** Cuts a socket's chunks into frames, and frees each chunk that has nothing but a part of a long frame. */
+/** Splits a socket's chunks into frames, and frees each chunk that contains only part of a long frame. */
 export class LongFrames extends FrameReader {
-  #whole: Buffer | undefined
+  #lastChunk: Buffer | undefined
 
   /** The first frame is a greeting, and may have a lower limit. */
   constructor(firstBytesMax = FRAME_BYTES_MAX) {
@@ -174,29 +174,30 @@ export class LongFrames extends FrameReader {
 
   override add(chunk: Buffer): void {
     super.add(chunk)
-    this.#whole = chunk
+    this.#lastChunk = chunk
   }
 
   override next(): Buffer | 'refused' | undefined {
     const body = super.next()
     if (Buffer.isBuffer(body)) this.bytesMax = FRAME_BYTES_MAX
-    const whole = this.#whole
-    this.#whole = undefined
-    if (whole === undefined || !this.isChunkUsed || (Buffer.isBuffer(body) && body.buffer === whole.buffer)) return body
+    const lastChunk = this.#lastChunk
+    this.#lastChunk = undefined
+    if (lastChunk === undefined || !this.isChunkUsed || (Buffer.isBuffer(body) && body.buffer === lastChunk.buffer))
+      return body
     super.add(NO_CHUNK)
-    freeOwnBytes(whole)
+    freeOwnBytes(lastChunk)
     return body
   }
 }
 
 const NO_CHUNK = Buffer.alloc(0)
 
-/** Puts what a socket gives together to messages. */
+/** Assembles a socket's chunks into messages. */
 export class MessageReader {
   readonly #frames: LongFrames
   readonly #isNode: boolean
 
-  /** A node measures each message before it unpacks it. A client takes answers of any size that fits a frame. */
+  /** A node checks each message's unpacked size first. A client accepts any answer that fits a frame. */
   constructor(isNode = true, firstBytesMax = FRAME_BYTES_MAX) {
     this.#frames = new LongFrames(firstBytesMax)
     this.#isNode = isNode
@@ -206,7 +207,7 @@ export class MessageReader {
     return this.#frames.isInsideFrame
   }
 
-  /** The messages that are whole by now. Throws as `decodeMessage` does. */
+  /** Returns the messages that are now complete. Throws as `decodeMessage` does. */
   add(chunk: Buffer): unknown[] {
     const messages: unknown[] = []
     this.#frames.add(chunk)

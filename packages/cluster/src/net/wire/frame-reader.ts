@@ -2,11 +2,11 @@
 
 const LENGTH_BYTES = 4
 
-/** The longest request. A greater length begins no request, which leaves room for another protocol on the same port. */
+/** The longest request. Greater lengths are invalid, so they can identify another protocol on the same port. */
 export const REQUEST_BYTES_MAX = 65_536
 
 const EMPTY = Buffer.alloc(0)
-/** A body that is put together ends at a multiple of this, so that batches which stand last in it are used where they are. */
+/** A reassembled body ends at a multiple of this, so that its trailing batches are aligned and need no copy. */
 const END_ALIGNMENT = 8
 
 export function frameOf(text: string, payload: Uint8Array = EMPTY): Buffer {
@@ -18,16 +18,13 @@ export function frameOf(text: string, payload: Uint8Array = EMPTY): Buffer {
   return frame
 }
 
-/**
- * Cuts what a socket delivers into the bodies of frames. A body that came in one chunk is a view of it; one that came in
- * several is put together, once.
- */
+/** Splits a socket's chunks into frame bodies. A body within one chunk is a view of that chunk. A body that spans several is copied once. */
 export class FrameReader {
-  /** May be changed between two frames. */
+  /** May be changed between frames. */
   bytesMax: number
   #chunk: Buffer = EMPTY
   #position = 0
-  /** The length of the frame that is being read, given how many of its bytes are known. */
+  /** The length of the current frame, accumulated from its first `#lengthBytes` bytes. */
   #length = 0
   #lengthBytes = 0
   #body: Buffer | undefined
@@ -38,28 +35,28 @@ export class FrameReader {
     this.bytesMax = bytesMax
   }
 
-  /** Only after `next` has returned undefined. */
+  /** Call only after `next` has returned undefined. */
   add(chunk: Buffer): void {
     this.#chunk = chunk
     this.#position = 0
   }
 
-  /** Bytes of a refused body that are still to come. `next` passes over them. */
+  /** The bytes of a refused body that have yet to arrive. `next` skips them. */
   get skipBytes(): number {
     return this.#skipBytes
   }
 
-  /** Whether a frame has begun, and is not whole yet. */
+  /** Whether a frame has been partly received. */
   get isInsideFrame(): boolean {
     return this.#lengthBytes > 0
   }
 
-  /** Whether all of the last chunk was dealt with. */
+  /** Whether the last chunk has been fully consumed. */
   protected get isChunkUsed(): boolean {
     return this.#position === this.#chunk.length
   }
 
-  /** The next body; 'refused' where its length is 0 or too great; undefined where more bytes are needed. */
+  /** Returns the next body, 'refused' if its length is 0 or too large, or undefined if more bytes are needed. */
   next(): Buffer | 'refused' | undefined {
     const chunk = this.#chunk
     const skipped = Math.min(this.#skipBytes, chunk.length - this.#position)

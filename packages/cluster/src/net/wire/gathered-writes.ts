@@ -1,4 +1,4 @@
-// Lets the small messages that one turn of the event loop sends on a connection share a system call.
+// Combines the small messages that a connection sends in one turn of the event loop into one system call.
 
 import type { Writable } from 'node:stream'
 import type { Machine } from '../../machine.js'
@@ -6,9 +6,9 @@ import type { Machine } from '../../machine.js'
 /** Beyond this, waiting saves little, and the receiver could already be working. */
 const GATHERED_BYTES_MAX = 64 * 1024
 
-/** Gathering costs a callback for each turn. After this many turns in a row without a second message, a connection takes a break from it. */
+/** Gathering costs one callback per turn. A connection suspends it after this many consecutive turns with only one message. */
 const LONE_TURNS_MAX = 16
-/** The messages that leave at once during that break. */
+/** How many messages are sent immediately before gathering resumes. */
 const BREAK_MESSAGES = 128
 
 type Scheduler = Pick<Machine, 'soon'>
@@ -16,7 +16,7 @@ type Scheduler = Pick<Machine, 'soon'>
 /** The connections that are gathering, by thread. They share one callback at the end of the turn. */
 const gathering = new WeakMap<Scheduler, Set<GatheredWrites>>()
 
-/** A turn's first message leaves at once, so a single waiting client loses no time. The others leave together when the turn ends. */
+/** A turn's first message is sent immediately, so a single waiting client is not delayed. The rest are sent together when the turn ends. */
 export class GatheredWrites {
   readonly #machine: Scheduler
   readonly #socket: Writable

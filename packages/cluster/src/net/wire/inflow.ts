@@ -3,19 +3,19 @@ import type { Machine } from '../../machine.js'
 /** A connection that has been inside a frame for this long is slow, and its progress is reported at this interval. */
 export const REPORT_MS = 250
 
-/** Counts the bytes that a connection receives, and notices when the line is what its frames wait for. */
+/** Counts the bytes that a connection receives, and detects when the network is delaying its frames. */
 export class Inflow {
-  /** Received so far, from the greeting on. */
+  /** Bytes received so far, including the greeting. */
   bytes = 0
   readonly #machine: Pick<Machine, 'nowMs'>
-  /** Undefined while the last chunk ended with a whole frame. */
+  /** Undefined if the last chunk ended at a frame boundary. */
   #reportAtMs: number | undefined
 
   constructor(machine: Pick<Machine, 'nowMs'>) {
     this.#machine = machine
   }
 
-  /** Counts a chunk. Returns whether a report of progress is due. */
+  /** Counts a chunk, and returns whether a progress report is due. */
   add(bytes: number, endsInsideFrame: boolean): boolean {
     this.bytes += bytes
     if (!endsInsideFrame) {

@@ -2,28 +2,28 @@ import type { AnswerMessage, CallMessage } from '@walrus-log/core'
 import type { Message as RaftMessage } from '../../raft/raft.js'
 import type { ReplicaMessage } from '../../replication/messages.js'
 
-/** The versions of this protocol that one side speaks. Two sides talk if they have one in common. */
+/** The range of protocol versions that one side supports. Two sides can talk if their ranges overlap. */
 export interface Versions {
-  /** The newest one. */
+  /** The newest version. */
   version: number
-  /** The oldest one; left out: the newest one alone. */
+  /** The oldest version. Defaults to `version`. */
   versionMin?: number
 }
 
-/** Who is at the other end of a connection; the first message each way. */
+/** The first message in each direction, which identifies the sender. */
 export interface Hello extends Versions {
   node: number
-  /** Counts the node's starts. */
+  /** Incremented at each start of the node. */
   generation: number
-  /** The random name of its disk: an empty directory under an old node's id is not that node. */
+  /** A random id of the node's disk, so that an empty directory with an old node's id is not mistaken for that node. */
   disk: string
-  /** Of the cluster; empty: it belongs to none yet. */
+  /** The cluster id, or empty if the sender has not joined one yet. */
   cluster: string
-  /** Where other nodes reach it. */
+  /** The address at which other nodes reach the sender. */
   at?: Address
-  /** The sender reads `Receipt`s. */
+  /** The sender understands `Receipt`s. */
   wantsReceipts?: boolean
-  /** The sender reads `RouteMessage`s. */
+  /** The sender understands `RouteMessage`s. */
   wantsRoutes?: boolean
   /** The sender is a node's data thread, whose messages do not show that the node's main thread is alive. */
   isDataThread?: boolean
@@ -31,15 +31,15 @@ export interface Hello extends Versions {
   key?: string
   /** A client's token. Sent only over TLS, to a node that has been verified. */
   token?: string
-  /** The last `cluster secure`, or its undoing, that the sending node knows of. */
+  /** The last `cluster secure` or `cluster secure --undo` that the sender knows of. */
   security?: { isSecure: boolean; version: number }
   /** The id of the sending node's object store. */
   store?: string
-  /** Random, for each start of a node. It tells two copies of a directory apart. */
+  /** A random id for each start of a node, which distinguishes two copies of a directory. */
   start?: string
-  /** What the node's disk had when it started: see `node/disk-stamp.ts`. */
+  /** The stamp on the node's disk when it started. See `node/membership/disk-stamp.ts`. */
   stamp?: number
-  /** The sender reads pruned metadata. */
+  /** The sender can read pruned metadata. */
   canPrune?: boolean
   /** The member that the sender expects at the address that it has dialled. */
   callee?: number
@@ -52,21 +52,21 @@ export interface Route {
   key: string
 }
 
-/** Sent back on a connection that has addressed a partition whose replica is at another port. null: use the main port. */
+/** The reply to a message for a partition whose replica is at another port. A null route means the main port. */
 export interface RouteMessage {
   to: 'route'
   partition: string
   route: Route | null
 }
 
-/** Tells the other end of a connection that what it waits for is slow, and is making progress. */
+/** Tells the other end of a connection that a slow operation is still making progress. */
 export interface Receipt {
   to: 'receipt'
-  /** How many bytes have arrived on this connection, from the greeting on. */
+  /** The bytes received on this connection so far, including the greeting. */
   bytes?: number
-  /** The ids of appends whose partition is being replicated over a slow line. */
+  /** The ids of appends whose partition is being replicated over a slow connection. */
   calls?: number[]
-  /** That partition. */
+  /** The partition that `calls` are waiting for. */
   partition?: string
 }
 
@@ -75,36 +75,35 @@ export interface Address {
   port: number
 }
 
-/** Why a node is not talked to: the last message of a connection. */
+/** The reason for rejecting the other side. It is the last message of a connection. */
 export interface Refusal {
   reason: string
-  /** The node is no longer a member of this cluster, whichever node it asks, and must stop. */
+  /** The refused node is no longer a member of this cluster, and must stop. */
   isFinal: boolean
-  /** The other side's credentials are missing or not accepted, so trying again with the same ones is useless. */
+  /** The other side's credentials are missing or invalid, so retrying with the same ones is useless. */
   code?: 'UNAUTHENTICATED'
 }
 
-/** A `Refusal` on the wire. */
 export interface RefusalMessage {
   refused: string
   isFinal?: boolean
   code?: Refusal['code']
 }
 
-/** Where nodes are, as one of them knows. The entry of a later incarnation counts. */
+/** The nodes' addresses, as known to one node. The entry with the higher generation wins. */
 export type Places = Record<number, { generation: number; host: string; port: number }>
 
-/** Goes up with each change that a node of the version before must not pass over. See "Changing the protocol" in CONTRIBUTING.md. */
+/** Incremented for each change that a node of the previous version cannot safely ignore. See "Changing the protocol" in CONTRIBUTING.md. */
 export const PROTOCOL_VERSION = 5
 
-/** What this build speaks. The oldest version is at most the newest one of the last release. */
+/** The versions that this build supports. They must include the newest version of the last release. */
 export const VERSIONS: Versions = { version: PROTOCOL_VERSION, versionMin: 4 }
 
-/** What nodes say to one another. Any of it may be lost; a call is repeated by who needs the answer. */
+/** The messages between nodes. Any of them may be lost; a caller that needs an answer retries. */
 export type NodeMessage =
   /**
-   * The sender is there, and hears these nodes; left out: it has just started. It is not well while its threads or disks hang: others are
-   * to take its leases. `isCopied`: another process has greeted the sender with the receiver's id.
+   * A heartbeat. `hears` lists the nodes that the sender hears, and is omitted just after a start. `isWell` is false while the sender's
+   * threads or disks hang, so that others take over its leases. `isCopied`: another process has greeted the sender with the receiver's id.
    */
   | { to: 'beat'; places: Places; isWell: boolean; hears?: readonly number[]; isCopied?: boolean }
   | { to: 'raft'; message: RaftMessage }
@@ -112,6 +111,6 @@ export type NodeMessage =
   /** One of `NodeCalls`. */
   | { to: 'answerer'; call: CallMessage }
   | { to: 'asker'; answer: AnswerMessage }
-  /** Some results of the `appendMany` with that id, ahead of its answer. */
+  /** Early results of the `appendMany` with that id. */
   | { to: 'parts'; id: number; answers: AnswerMessage[] }
   | RouteMessage

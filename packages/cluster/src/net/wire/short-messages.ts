@@ -2,20 +2,20 @@ import type { Fed, Feed } from '../../replication/messages.js'
 import type { Batches } from '../../replication/storage/replica-reader.js'
 import type { NodeMessage } from './messages.js'
 
-// The two messages that replicas exchange for each batch have a short form, because msgpack takes longer for their fields than the system
-// takes to send them. So has the answer to a client's `read`, because a CRC of its batches would cost a sixth of the reading. It is made of
-// words of 8 bytes, little-endian:
+// The two messages that replicas exchange for each batch have a short form, because msgpack takes longer to encode them than the kernel
+// takes to send them. So does the answer to a client's `read`, because a CRC of its batches would add a sixth to the cost of reading. A
+// short form consists of little-endian 8-byte words:
 //
 //   word 0    `SHORT`, the kind, and in bytes 2 and 3 the length of the partition's name
 //   then      the message's numbers, as floats
-//   then      the name in UTF-8, filled up with zeros
-//   then      the batches, which so are aligned where the frame is
+//   then      the name in UTF-8, padded with zeros
+//   then      the batches, which are therefore aligned if the frame is
 
 type ToReplica = Extract<NodeMessage, { to: 'copy' }>
 
-/** A peer that greets with this version, or a later one, reads the short form. */
+/** The first protocol version that supports short forms. */
 export const SHORT_VERSION = 5
-/** No message in msgpack begins with it. */
+/** No msgpack message begins with this byte. */
 export const SHORT = 0xc1
 const FEED = 1
 const FED = 2
@@ -34,7 +34,7 @@ const bytes = Buffer.from(words.buffer)
 
 const wholeWords = (count: number): number => Math.ceil(count / WORD_BYTES) * WORD_BYTES
 
-/** The short form without the batches, in memory that the next call here overwrites. Undefined: the message has none. */
+/** Encodes the short form without its batches, into memory that the next call overwrites. Returns undefined if the message has no short form. */
 export function shortHeadOf({ partition, message }: ToReplica): Uint8Array | undefined {
   let kind: keyof typeof NAME_AT
   if (message.type === 'feed' && message.batches !== undefined && message.producers === undefined) {
@@ -64,7 +64,7 @@ export function shortHeadOf({ partition, message }: ToReplica): Uint8Array | und
   return headWith(kind, partition)
 }
 
-/** The same for the answer to the call `read` of that number. The receiver checks the batches. */
+/** Like `shortHeadOf`, for the answer to the `read` with that id. The receiver verifies the batches. */
 export function shortHeadOfRead(id: number, { first, next }: Batches): Uint8Array {
   words[1] = id
   words[2] = first
@@ -85,14 +85,14 @@ function headWith(kind: keyof typeof NAME_AT, partition: string): Uint8Array | u
   return new Uint8Array(words.buffer, 0, end)
 }
 
-/** Where the batches begin in what may be a short form from `at` on; behind the end where it is none. */
+/** The position of the batches in the short form that starts at `at`. It is beyond the frame's end if the form is invalid. */
 export function shortHeadEnd(frame: Buffer, at: number): number {
   const kind = frame[at + 1]
   if (kind !== FEED && kind !== FED && kind !== READ) return Number.POSITIVE_INFINITY
   return at + wholeWords(NAME_AT[kind] + frame[at + 2] + (frame[at + 3] << 8))
 }
 
-/** Of a short form whose head was checked. A field that is added to one of the two messages fails to compile here. */
+/** Decodes a short form whose head was verified. Adding a field to `Feed` or `Fed` causes a compile error here. */
 export function fromShort(frame: Buffer, at: number, headEnd: number): NodeMessage {
   const kind = frame[at + 1] as keyof typeof NAME_AT
   const nameAt = at + NAME_AT[kind]
@@ -101,32 +101,35 @@ export function fromShort(frame: Buffer, at: number, headEnd: number): NodeMessa
   if (kind === FED) {
     const fed: Required<Omit<Fed, 'isGap' | 'newer' | 'first'>> = {
       type: 'fed',
-      epoch: whole(1),
-      session: whole(2),
-      next: whole(3),
-      synced: whole(4),
-      committed: whole(5),
+      epoch: integerAt(1),
+      session: integerAt(2),
+      next: integerAt(3),
+      synced: integerAt(4),
+      committed: integerAt(5),
     }
     return { to: 'copy', partition, message: fed }
   }
   const batches = new Uint8Array(frame.buffer, frame.byteOffset + headEnd, frame.length - headEnd)
   if (kind === READ)
-    return { to: 'asker', answer: ['answer', whole(1), { first: whole(2), next: whole(3), bytes: batches }] }
+    return {
+      to: 'asker',
+      answer: ['answer', integerAt(1), { first: integerAt(2), next: integerAt(3), bytes: batches }],
+    }
   const feed: Required<Omit<Feed, 'producers'>> = {
     type: 'feed',
-    epoch: whole(1),
-    lease: whole(2),
-    session: whole(3),
-    first: whole(4),
-    trimmed: whole(5),
-    purged: whole(6),
-    next: whole(7),
-    committed: whole(8),
-    from: whole(9),
+    epoch: integerAt(1),
+    lease: integerAt(2),
+    session: integerAt(3),
+    first: integerAt(4),
+    trimmed: integerAt(5),
+    purged: integerAt(6),
+    next: integerAt(7),
+    committed: integerAt(8),
+    from: integerAt(9),
     batches,
   }
   return { to: 'copy', partition, message: feed }
 }
 
-/** Rounding gives V8 its small integers back. */
-const whole = (word: number): number => Math.trunc(words[word])
+/** Truncating lets V8 represent the value as a small integer again. */
+const integerAt = (word: number): number => Math.trunc(words[word])

@@ -1,9 +1,9 @@
 // One byte of msgpack can become an object of some sixty bytes, so a node measures a message before it unpacks it.
 
-/** What a message to a node may take when it is unpacked, apart from the content of its byte strings, which stays where it is. */
+/** The memory limit for an unpacked message to a node. The contents of byte strings do not count, because they are not copied. */
 export const UNPACKED_BYTES_MAX = 32 * 1024 * 1024
 
-/** What a number, a boolean or nil counts for, and what any other value or an entry of a map does. A string's content counts too. */
+/** The estimated cost of a number, a boolean or nil, and of any other value or map entry. A string's content is added to this. */
 const PLAIN_BYTES = 8
 const OBJECT_BYTES = 64
 /** Unpacking is recursive. */
@@ -11,17 +11,17 @@ const DEPTH_MAX = 64
 
 /** The bytes that follow the tags 0xca to 0xd3: floats, unsigned and signed integers. */
 const NUMBER_BYTES = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8]
-/** The only extensions. msgpackr's others build objects that their size does not show. */
+/** The only extensions allowed. msgpackr's others can build objects far larger than their encoding. */
 const EXTENSION = { undefined: 0x00, timestamp: 0xff }
 
 /**
- * Estimates the memory that the message from `from` on takes when it is unpacked, without allocating any of it. Stops with a result above
- * `UNPACKED_BYTES_MAX` as soon as the message is known to be too large or too deep. Throws if it is not one whole message.
+ * Estimates the unpacked size of the message that starts at `from`, without allocating it. Returns a value above `UNPACKED_BYTES_MAX` as
+ * soon as the message is known to be too large or too deep. Throws unless the bytes are exactly one message.
  */
 export function unpackedBytes(frame: Buffer, from: number): number {
   let at = from
   let bytes = 0
-  /** Values that the innermost container still lacks, and the same for those around it. */
+  /** The values remaining in the innermost container. `outer` has the counts for the enclosing ones. */
   let left = 1
   const outer: number[] = []
   const length = (width: number): number => {
@@ -68,5 +68,4 @@ export function unpackedBytes(frame: Buffer, from: number): number {
 
 export const notAMessage = (): Error => new Error('the data received is not a message from a node')
 
-/** Why a message is not unpacked. */
 export const TOO_LARGE_TO_UNPACK = `a message may take ${UNPACKED_BYTES_MAX} bytes when it is unpacked and be ${DEPTH_MAX} levels deep, and only its batches may be larger; send records as batches, in a byte string`

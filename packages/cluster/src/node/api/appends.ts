@@ -3,27 +3,24 @@
 import { OpenRequests, WalrusError } from '@walrus-log/core'
 import type { Outcome, Refusal, Settled } from '../../replication/submission.js'
 
-/** After that the client asks again. */
+/** After this time the append is refused, and the client retries. */
 const WAIT_MS = 10_000
-const LOOK_MS = 1000
+const EXPIRY_CHECK_MS = 1000
 
 interface Call {
   partition: string
   untilMs: number
 }
 
-/**
- * Replicas get appends by `tell`, because `ask` does not wait for room in a mailbox. Adding an append expires those older than
- * `WAIT_MS`.
- */
+/** Appends reach replicas by `tell`, because `ask` does not wait for room in a mailbox. Adding an append expires those older than `WAIT_MS`. */
 export class ClientAppends {
   readonly #calls = new OpenRequests<Outcome[], Call>()
-  #lookAtMs = 0
+  #checkAtMs = 0
 
-  /** `submit` hands the batches to the partition, which answers by that number. */
+  /** `submit` passes the batches to the partition, which answers with the same call number. */
   add(partition: string, nowMs: number, submit: (call: number) => void): Promise<Outcome[]> {
-    if (nowMs >= this.#lookAtMs) {
-      this.#lookAtMs = nowMs + LOOK_MS
+    if (nowMs >= this.#checkAtMs) {
+      this.#checkAtMs = nowMs + EXPIRY_CHECK_MS
       this.drop(({ untilMs }) => nowMs > untilMs)
     }
     return this.#calls.ask((call) => {
@@ -37,21 +34,21 @@ export class ClientAppends {
     else this.#calls.resolve(call, outcomes)
   }
 
-  /** The partition's batches are slowly arriving at another replica: its calls keep waiting. */
+  /** Extends the deadline of the partition's calls, because its replication is slow but making progress. */
   progressed(partition: string, nowMs: number): void {
     for (const [, call] of this.#calls.entries()) if (call.partition === partition) call.untilMs = nowMs + WAIT_MS
   }
 
-  /** Gives these calls up. */
-  drop(isMeant: (call: Call) => boolean): void {
+  /** Rejects the matching calls, so that their clients retry. */
+  drop(matches: (call: Call) => boolean): void {
     for (const [number, call] of this.#calls.entries())
-      if (isMeant(call)) this.settled(call.partition, number, 'not-holder')
+      if (matches(call)) this.settled(call.partition, number, 'not-holder')
   }
 }
 
 export function refusal(partition: string, refused: Refusal): WalrusError {
   if (refused === 'fenced')
-    return new WalrusError('PRODUCER_FENCED', "the producer's name was opened anew; leave the work to the newer one")
+    return new WalrusError('PRODUCER_FENCED', 'a newer producer has opened this producerId; close this one')
   if (refused === 'malformed')
     return new WalrusError(
       'INVALID_ARGUMENT',

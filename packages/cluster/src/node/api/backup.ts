@@ -1,4 +1,4 @@
-// Answers the calls that a backup of the whole cluster makes to this node.
+// Answers the calls that a cluster backup makes to this node.
 
 import { encodeProducers, loadState, systemErrorCode, TopicStore } from '@walrus-log/core'
 import type { WriteHold } from '../../backup/write-hold.js'
@@ -35,7 +35,7 @@ export class BackupApi implements Part {
 
   async #producersAt(partition: string, offset: number): Promise<Uint8Array | null> {
     const directory = await this.#folderOf(partition)
-    const local = await this.#options.replicas.chores
+    const local = await this.#options.replicas.maintenance
       .run(partition, 'producersAt', directory, offset)
       .catch((error) => {
         if (systemErrorCode(error) !== 'ENOENT') throw error

@@ -12,8 +12,8 @@ import type { Needs } from '../part.js'
 import type { ReadApi } from './reads.js'
 import { type RescueOptions, rescue } from './rescue.js'
 
-/** How long a node that is to be removed is waited for, while its replicas are still needed. */
-const LOOK_MS = 100
+/** How often, and for how long, a removal checks whether the node's replicas are still needed. */
+const POLL_MS = 100
 const WAIT_MS = 8000
 
 export interface ClusterAdminApiOptions
@@ -44,8 +44,8 @@ export class ClusterAdminApi {
     const { leader, members } = await status()
     const topics = await Promise.all(
       [...catalog.topics].map(async ([name, { partitions, copies }]) => {
-        const places = Array.from({ length: partitions }, (_, partition) => this.#partitionStatus(name, partition))
-        return { name, copiesWanted: copies, partitions: await Promise.all(places) }
+        const statuses = Array.from({ length: partitions }, (_, partition) => this.#partitionStatus(name, partition))
+        return { name, copiesWanted: copies, partitions: await Promise.all(statuses) }
       }),
     )
     const voters = members.filter(({ isVoter }) => isVoter)
@@ -58,22 +58,22 @@ export class ClusterAdminApi {
       return behind.has(id) || (!isVoter(id) && voters.length < VOTERS_MAX) ? 'catching up' : 'up'
     }
     const hasMajority = voters.filter(({ id }) => peers.isAlive(id)).length > voters.length / 2
-    // A node that has just started, and finds no majority, knows the others by its own disk alone.
-    const strangers = hasMajority ? [] : members.filter(({ id }) => !catalog.nodes.has(id))
+    // A node that has just started without a majority knows the others only from its own Raft log.
+    const unregistered = hasMajority ? [] : members.filter(({ id }) => !catalog.nodes.has(id))
     const nodes = [
       ...[...catalog.nodes].map(([id, entry]) => {
         const address = nameOf({ host: entry.clientHost, port: entry.clientPort })
         const zone = entry.zone !== undefined && { zone: entry.zone }
         return { id, address, state: stateOf(id, entry), isLeader: id === leader, isVoter: isVoter(id), ...zone }
       }),
-      ...strangers.map(({ id, context: address }) => {
+      ...unregistered.map(({ id, context: address }) => {
         return { id, address, state: stateOf(id), isLeader: false, isVoter: isVoter(id) }
       }),
     ]
     return { hasMajority, nodes: nodes.sort((one, other) => one.id - other.id), topics }
   }
 
-  /** The leader of an idle topic asks its replicas nothing, so it still has the word of a node that is gone that it lacks nothing. */
+  /** The leader of an idle partition does not poll its followers, so it still reports zero lag for a node that is down. Omit those. */
   async #partitionStatus(topic: string, partition: number): Promise<PartitionStatus> {
     const { reads, peers } = this.#options
     const status = await reads.partitionStatus(topic, partition)
@@ -92,10 +92,7 @@ export class ClusterAdminApi {
     })
   }
 
-  /**
-   * The node gives its leases away, and its replicas, as soon as other nodes have them. Resolves to how many nodes have to join before
-   * there are enough others.
-   */
+  /** Marks the node as draining, so that its leases and replicas move to other nodes. Returns how many nodes must join before that can finish. */
   async #drain(node: number): Promise<number> {
     await this.#require(node)
     await this.#change(node, (entry) => ({ ...entry, isDraining: true }))
@@ -111,10 +108,10 @@ export class ClusterAdminApi {
     return null
   }
 
-  /** Others get the node's replicas, and it has no part in the cluster any more. */
+  /** Removes the node from the cluster. Its replicas are then recreated on other nodes. */
   async #remove(node: number): Promise<null> {
     const { machine, catalog, metadata } = this.#options
-    for (const beganMs = machine.nowMs(); ; await pause(machine, LOOK_MS)) {
+    for (const beganMs = machine.nowMs(); ; await pause(machine, POLL_MS)) {
       await metadata.refresh()
       // A caller that got no answer retries.
       if (catalog.isRemoved(node)) return null
@@ -128,22 +125,23 @@ export class ClusterAdminApi {
   }
 
   /**
-   * The node loses its vote and its register in one step, and only while nodes and replicas are those that were looked at: another operator
-   * may remove another node at this moment.
+   * Removes the node's vote and register atomically, and only if the nodes and replicas are unchanged since they were checked. Another
+   * operator may be removing another node concurrently.
    */
   async #tryRemove(node: number): Promise<void> {
     const { catalog, metadata, voters } = this.#options
     await this.#require(node)
     await this.#requireVoters(node)
     await this.#keepLeaderEpochs(node)
-    const looked = await this.#requireCopies(node)
+    const checked = await this.#requireReplicas(node)
     const { applied } = metadata
-    if (looked !== copiesOf(catalog)) throw new WalrusError('ASK_TIMEOUT', 'the replicas are being reassigned; retry')
+    if (checked !== assignmentOf(catalog))
+      throw new WalrusError('ASK_TIMEOUT', 'the replicas are being reassigned; retry')
     const key = nodeKey(node)
     const data = metadata.entryOf({ expected: [[key, metadata.registers.versionOf(key)]], set: [[key, null]] })
     await this.#requireVoters(node)
     await voters.remove(node, data, applied)
-    // This waits until the entry is applied here; and a former version may have taken the vote alone.
+    // Waits until the entry is applied here. It also deletes the register if a leader of an earlier version removed only the vote.
     await this.#change(node, () => null)
   }
 
@@ -156,7 +154,7 @@ export class ClusterAdminApi {
     }
   }
 
-  /** Without a majority of voters, nothing could be decided any more, and no node could join. */
+  /** Without a majority of the remaining voters, the metadata could not change and no node could join. */
   async #requireVoters(node: number): Promise<void> {
     const { peers, status } = this.#options
     const { members } = await status()
@@ -168,10 +166,10 @@ export class ClusterAdminApi {
   }
 
   /**
-   * Each partition needs enough other replicas to continue, and they must have caught up. Those that may have it soon are waited for, and so
-   * are others in place of a node that was removed just now. Resolves to the replicas for which that was so.
+   * Throws unless each partition has enough other replicas that have caught up. Waits briefly for lagging replicas, and for the
+   * replacements of a node that was just removed. Returns the replica assignment that passed the check.
    */
-  async #requireCopies(node: number): Promise<string> {
+  async #requireReplicas(node: number): Promise<string> {
     const { machine, catalog, peers, reads } = this.#options
     const isThere = (id: number): boolean => catalog.nodes.has(id) && peers.isAlive(id)
     const isShort = (copies: readonly number[], behind: readonly number[] = []): boolean => {
@@ -181,10 +179,10 @@ export class ClusterAdminApi {
     const hasAll = async (key: string, { copies }: LeaseEntry): Promise<boolean> => {
       const { topic, partition } = partitionOf(key)
       const { next, behind, lags } = await reads.partitionStatus(topic, partition)
-      // Only a partition leader knows what the replicas lack.
+      // Only the partition leader knows the replicas' lag.
       if (next === null) return false
       const lacking = [...behind]
-      // It hears a moment later that a node has come back with less than it had.
+      // Ask each replica too: the leader may not know yet that a node has restarted with fewer records.
       for (const copy of copies.filter((copy) => copy !== node && isThere(copy) && copy in lags)) {
         const own = await reads
           .at(copy)
@@ -195,7 +193,7 @@ export class ClusterAdminApi {
       return !isShort(copies, lacking)
     }
     for (const beganMs = machine.nowMs(); ; ) {
-      const looked = copiesOf(catalog)
+      const checked = assignmentOf(catalog)
       const leases = [...catalog.chains].map(([partition, chain]) => [partition, chain.at(-1)!] as const)
       const kept = leases.filter(([, { copies }]) => copies.includes(node))
       const silent = kept.filter(([, { copies }]) => isShort(copies))
@@ -204,13 +202,13 @@ export class ClusterAdminApi {
         kept.map(([partition, lease]) => !isShort(lease.copies) && hasAll(partition, lease)),
       )
       const short = kept.filter((_, index) => !have[index]).map(([partition]) => partition)
-      if (short.length === 0) return looked
+      if (short.length === 0) return checked
       if (!isChanging || machine.nowMs() - beganMs > WAIT_MS) throw neededBy(node, short)
-      await pause(machine, LOOK_MS)
+      await pause(machine, POLL_MS)
     }
   }
 
-  /** Also if another caller changes it at the same time. One that is removed meanwhile needs no change. */
+  /** Retries after a concurrent change. Does nothing if the node is removed in the meantime. */
   async #change(node: number, change: (entry: NodeEntry) => NodeEntry | null): Promise<void> {
     const { metadata, catalog } = this.#options
     const key = nodeKey(node)
@@ -223,8 +221,8 @@ export class ClusterAdminApi {
   }
 }
 
-/** Which nodes there are, and which have each partition, as text that can be compared. */
-function copiesOf({ nodes, chains }: Catalog): string {
+/** The members and each partition's replicas, as a string for comparison. */
+function assignmentOf({ nodes, chains }: Catalog): string {
   return JSON.stringify([[...nodes.keys()], [...chains.values()].map((chain) => chain.at(-1)?.copies)])
 }
 

@@ -1,4 +1,4 @@
-// Answers the calls that carry records: appends and reads. The node's main ports and each data thread's port use this same code.
+// Answers the calls that carry records: appends and reads. Used by the node's main ports and by each data thread's port.
 
 import { isError, isPromise, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
@@ -13,11 +13,11 @@ type Found = StartedReplica | undefined
 export interface DataApiOptions {
   machine: Pick<Machine, 'nowMs'>
   appends?: ClientAppends
-  /** A promise while the replica starts or moves. */
+  /** Returns a promise while the replica is starting or moving. */
   replicaOf: (partition: string) => Found | Promise<Found>
-  /** Answers a read below the replica's first offset, where the object store may have the records. */
+  /** Reads below the replica's first offset, from the object store. */
   readEarlier?: ((partition: string, from: number, bytesMax?: number) => Promise<Batches | null>) | undefined
-  /** Why the partition certainly cannot commit anything now. */
+  /** Returns an error if the partition certainly cannot commit now. */
   obstacleOf: (partition: string) => Error | undefined
   onAcknowledged: (waitMs: number) => void
 }
@@ -40,7 +40,7 @@ export class DataApi {
       if (readEarlier === undefined) return read
       return read.catch((error) => {
         if (systemErrorCode(error) !== 'OFFSET_OUT_OF_RANGE') throw error
-        // The caller needs the code of the failure, not that of the actor.
+        // The caller needs the underlying error code, not `ACTOR_FAILED`.
         return readEarlier(partition, from, bytesMax).catch((failure: Error) => {
           throw systemErrorCode(failure) === 'ACTOR_FAILED' ? (failure.cause ?? failure) : failure
         })
@@ -53,19 +53,19 @@ export class DataApi {
     checkSizes(batches)
     const sinceMs = machine.nowMs()
     const obstacle = obstacleOf(partition)
-    // The client knows then that the batch is not stored.
+    // Failing early tells the client that the batch was not stored.
     if (obstacle !== undefined) throw obstacle
     const found = replicaOf(partition)
     const replica = isPromise(found) ? await found : found
     if (replica === undefined) throw refusal(partition, 'not-holder')
-    // Where the replica ends meanwhile, the client asks again.
+    // If the replica stops in the meantime, the client retries.
     const outcomes = await this.appends.add(partition, sinceMs, (call) => replica.inlet.submit(call, firsts, batches))
     if (typeof outcomes[0] === 'number') onAcknowledged(machine.nowMs() - sinceMs)
     return outcomes
   }
 }
 
-/** null: the replica has nothing there. */
+/** Returns null if the replica has no records at that offset. */
 export async function readReplica(
   replica: Found,
   partition: string,

@@ -4,7 +4,7 @@ import { backoffMs, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { type Machine, pause } from '../../machine.js'
 import type { Taken } from '../../net/calls/node-calls.js'
 
-/** Asks the member of `GET`, wherever that is now; rejects if no node answers. */
+/** Calls the `GET` member on the current coordinator. Rejects if no node answers. */
 export type Take = (request: number, count: number) => Promise<Taken>
 
 interface Get {
@@ -15,16 +15,16 @@ interface Get {
 }
 
 const GETS_MAX = 1000
-/** Before a request is repeated, and after many repeats. */
-const AGAIN_MS_MIN = 50
-const AGAIN_MS_MAX = 1000
+/** The range of the retry backoff. */
+const RETRY_MS_MIN = 50
+const RETRY_MS_MAX = 1000
 
 /** While a request is in flight, further `GET`s wait and share the next one, so each connection gets its entries in order. */
 export class Gets {
   readonly #machine: Machine
   readonly #take: Take
   #waiting: Get[] = []
-  /** Those of the request that is under way. */
+  /** The `GET`s of the request in flight. */
   #asking: Get[] = []
   #isBusy = false
   #request = 0
@@ -34,7 +34,7 @@ export class Gets {
     this.#take = take
   }
 
-  /** The next entry, which no other client gets; undefined if there is nothing newer. */
+  /** Returns the next entry, which no other client receives, or undefined at the end of the topic. */
   next(signal: AbortSignal): Promise<Uint8Array | undefined> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ signal, resolve, reject })
@@ -53,7 +53,7 @@ export class Gets {
     })
   }
 
-  /** Retries until there is an answer, or no client waits for it. A request that is repeated gets the same entries. */
+  /** Retries until there is an answer or no client is waiting. A retried request gets the same entries. */
   async #ask(request: number): Promise<void> {
     for (let retries = 0; ; retries++) {
       this.#asking = this.#asking.filter(isAwaited)
@@ -61,11 +61,11 @@ export class Gets {
       try {
         return this.#answer(await this.#take(request, this.#asking.length))
       } catch (error) {
-        // Damage of a topic's only replica does not pass.
+        // Corruption of a topic's only replica is permanent, so do not retry.
         if (systemErrorCode(error) === 'SEGMENT_CORRUPT') for (const { reject } of this.#asking.splice(0)) reject(error)
       }
       this.#waiting = this.#waiting.filter(isAwaited)
-      await pause(this.#machine, backoffMs(retries, AGAIN_MS_MIN, AGAIN_MS_MAX))
+      await pause(this.#machine, backoffMs(retries, RETRY_MS_MIN, RETRY_MS_MAX))
     }
   }
 

@@ -1,5 +1,4 @@
-// Answers consumers' heartbeats and `GET` requests. Runs the group coordinator, one at a time, while this node leads the cursors'
-// partition.
+// Answers consumers' heartbeats and `GET` requests. Runs the group coordinator while this node leads the cursor partition.
 
 import type { Attendance, DistantMember } from '@walrus-log/actors'
 import {
@@ -45,25 +44,25 @@ export interface GroupProgress extends MarkCounts {
   lag: number
 }
 
-interface Kept {
+interface Term {
   cursors: CoordinatorCursors
-  keeper: GroupCoordinator
+  coordinator: GroupCoordinator
   kafka: KafkaGroups
-  /** By the keys of their partitions. */
+  /** By partition key. */
   members: Map<string, GetMember>
 }
 
-/** What `GET` reads ahead. */
+/** The read-ahead of `GET`. */
 const READ_BYTES = 256 * 1024
-/** How long a group that has lost its cursors is expected back. Kafka keeps an absent group's offsets for as long by default. */
+/** How long a group that has lost its cursors is expected to return. This matches Kafka's default retention of offsets. */
 const LOST_CURSORS_MS = 7 * 86_400_000
 
 export class GroupApi implements Part {
   readonly methods
   readonly #options: GroupApiOptions
-  #kept: Promise<Kept> | undefined
+  #term: Promise<Term> | undefined
   #claimed: Promise<void> = Promise.resolve()
-  /** When the last coordinator ended, here or elsewhere. */
+  /** When the last coordinator ended, on any node. */
   #failoverMs: number
 
   constructor(options: GroupApiOptions) {
@@ -73,15 +72,15 @@ export class GroupApi implements Part {
       attend: (member: DistantMember, caller = NODE_CALLER) => this.#attend(member, caller),
       take: options.hold.gated((partition: string, request: TakeRequest) => this.#take(partition, request)),
       leave: (id: number, caller = NODE_CALLER) =>
-        this.#with(async ({ keeper }) => keeper.leaveAs(id, caller)).then(() => null),
-      groups: (topic: string | null) => this.#with(({ keeper }) => keeper.groups(topic ?? undefined)),
+        this.#with(async ({ coordinator }) => coordinator.leaveAs(id, caller)).then(() => null),
+      groups: (topic: string | null) => this.#with(({ coordinator }) => coordinator.groups(topic ?? undefined)),
       changeGroup: (change: GroupChange) => this.#change(change),
       shortenCursors: () => this.#with(({ cursors }) => cursors.shorten()),
       rewindGroups: (topic: string, partition: number, to: number) => this.#rewind(topic, partition, to),
     }
   }
 
-  /** How far each group is by what it has committed, where this node keeps the groups. */
+  /** Each group's committed progress. Empty unless this node is the coordinator. */
   async progress(): Promise<GroupProgress[]> {
     const { catalog, node, reads } = this.#options
     if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder !== node) return []
@@ -93,13 +92,13 @@ export class GroupApi implements Part {
         const add = async (cursor: Cursor & { partition: number }): Promise<void> => {
           const { first, next } = await reads.partitionStatus(topic, cursor.partition)
           progress.lag += cursorLag(cursor, first ?? 0, next ?? 0)
-          // Counts must not fall while a partition leader does not answer.
+          // Counters must not decrease while a partition leader is unreachable.
           const deliveries = cursorDeliveries(cursor, first ?? 0, next ?? Number.MAX_SAFE_INTEGER)
           if (deliveries !== undefined) addDeliveries(progress, deliveries)
         }
         // A client may have committed for a partition that does not exist, which must not fail the metrics of all groups.
         const known = new Map(cursors.map((cursor) => [cursor.partition, cursor]))
-        // The group will read partitions that were added from their first record. `GET` reads only the first partition.
+        // The group will read added partitions from their first record. `GET` reads only partition 0.
         const length = group === GET_GROUP ? 1 : (catalog.topics.get(topic)?.partitions ?? 0)
         await Promise.all(
           Array.from({ length }, (_, partition) => add(known.get(partition) ?? { partition, offset: 0 })),
@@ -109,32 +108,31 @@ export class GroupApi implements Part {
     )
   }
 
-  /** The same object for as long as one coordinator lasts. Rejects if this node is not the coordinator. */
+  /** Returns the same object for the lifetime of a coordinator. Rejects if this node is not the coordinator. */
   async kafkaGroups(): Promise<KafkaGroupCalls> {
-    // After a rejection the listener forgets its members, and nothing would release their claims. The next coordinator lets them lapse.
-    if (this.#options.majority.isMissing && this.#kept !== undefined) this.close()
-    const kept = await this.#with(async (kept) => kept)
-    // One that has ended was replaced just now.
-    return kept.cursors.isOver ? this.#with(async ({ kafka }) => kafka) : kept.kafka
+    // After a rejection the listener forgets its members, so nothing would release their claims. A new coordinator lets them expire.
+    if (this.#options.majority.isMissing && this.#term !== undefined) this.close()
+    const term = await this.#with(async (term) => term)
+    // If that coordinator had ended, `#with` has just closed it, and the next call opens a new one.
+    return term.cursors.isOver ? this.#with(async ({ kafka }) => kafka) : term.kafka
   }
 
-  /** The partition has another lease. */
   leased(partition: string): void {
     if (partition === CURSORS_PARTITION) this.close()
   }
 
-  /** Ends the coordinator. Its members may be at work, and the next coordinator waits for them. */
+  /** Stops the coordinator. Its members may still be processing records, so the next coordinator waits for them. */
   close(): void {
     const { machine, node, catalog } = this.#options
-    void this.#kept?.then(
-      ({ cursors, keeper }) => {
-        // The next coordinator may be in the same lease.
+    void this.#term?.then(
+      ({ cursors, coordinator }) => {
+        // The next coordinator may run under the same lease.
         cursors.isOver = true
-        keeper.close(notKept())
+        coordinator.close(notKept())
       },
       () => {},
     )
-    this.#kept = undefined
+    this.#term = undefined
     this.#failoverMs = machine.nowMs()
     if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder === node) this.#claimed = pause(machine, SILENT_MS)
   }
@@ -147,30 +145,30 @@ export class GroupApi implements Part {
       await topics.refresh(majority.signal)
     if (!isKnown()) throw new WalrusError('UNKNOWN_TOPIC', `topic ${member.topic} was deleted; create it again`)
     const { partitions } = catalog.topics.get(member.topic)!
-    return this.#with(({ keeper }) => keeper.attend(member, partitions, caller))
+    return this.#with(({ coordinator }) => coordinator.attend(member, partitions, caller))
   }
 
   async #change(change: GroupChange): Promise<boolean> {
     const { catalog, topics, majority } = this.#options
     await topics.refresh(majority.signal)
     const partitions = checkGroupChange(catalog, change, knownOwner(catalog, change.topic))
-    return this.#with(({ cursors, keeper }) => {
+    return this.#with(({ cursors, coordinator }) => {
       if (change.cursors.every(({ partition }) => !cursors.table.has({ ...change, partition })))
         checkGroupName(change.group)
-      return keeper.change(change, partitions)
+      return coordinator.change(change, partitions)
     })
   }
 
   async #take(partition: string, request: TakeRequest): Promise<Taken> {
     const { catalog, topics, majority } = this.#options
     if (!catalog.chains.has(partition)) await topics.refresh(majority.signal)
-    // A coordinator knows nothing of what was `EMPTY` in another lease.
+    // A coordinator does not know which requests were answered with `EMPTY` under another lease.
     if (request.lease !== catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number) throw notKept()
     if (catalog.topics.has(FORMER_CURSORS_TOPIC)) throw notKept()
-    return this.#with((kept) => (kept.members.get(partition) ?? this.#makeMember(partition, kept)).take(request))
+    return this.#with((term) => (term.members.get(partition) ?? this.#makeMember(partition, term)).take(request))
   }
 
-  #makeMember(partition: string, { cursors, keeper, members }: Kept): GetMember {
+  #makeMember(partition: string, { cursors, coordinator, members }: Term): GetMember {
     const { catalog, reads } = this.#options
     const { topic, partition: number } = partitionOf(partition)
     if (!catalog.chains.has(partition) || number !== 0) throw topicDeleted(partition)
@@ -182,7 +180,7 @@ export class GroupApi implements Part {
       key,
       cursors,
       trimmed,
-      join: () => keeper.enlist(key, endsOf),
+      join: () => coordinator.enlist(key, endsOf),
       endOf: (wanted) => reads.endOf(partition, wanted),
       read: (from) => reads.read(partition, from, READ_BYTES),
     })
@@ -191,68 +189,68 @@ export class GroupApi implements Part {
   }
 
   dropDeleted(): void {
-    const drop = ({ keeper, members }: Kept): void => {
+    const drop = ({ coordinator, members }: Term): void => {
       for (const [partition, { key }] of members) {
         if (!this.#options.catalog.isDeleted(partition)) continue
         members.delete(partition)
-        keeper.dismiss(key)
+        coordinator.dismiss(key)
       }
     }
-    void this.#kept?.then(drop, () => {})
+    void this.#term?.then(drop, () => {})
   }
 
-  /** With a new generation, so that the partition is granted again, and its member's later commits are ignored. */
+  /** Raises the cursors' generations, so that the partition is granted again and late commits from its member are ignored. */
   async #rewind(topic: string, partition: number, to: number): Promise<null> {
     await this.#with(async ({ cursors }) => {
-      // `GET` gives out what it has committed, so that has to count.
+      // `GET` delivers entries once it has committed them, so its pending commits must finish first.
       await cursors.endCommits()
       await cursors.catchUp()
-      const meant = [...cursors.table.entries()].filter(
+      const affected = [...cursors.table.entries()].filter(
         (entry) => entry.topic === topic && entry.partition === partition,
       )
-      await cursors.write([...meant.map((entry) => rewound(entry, to)), ...forgetKafkaMembers(cursors.table)])
+      await cursors.write([...affected.map((entry) => rewound(entry, to)), ...forgetKafkaMembers(cursors.table)])
       // The next coordinator learns the generations from the log.
     }).finally(() => this.close())
     return null
   }
 
-  async #with<Result>(use: (kept: Kept) => Promise<Result>): Promise<Result> {
-    // The others may have another coordinator by now.
+  async #with<Result>(use: (term: Term) => Promise<Result>): Promise<Result> {
+    // Without a majority, the other nodes may have a new coordinator.
     this.#options.majority.signal.throwIfAborted()
-    this.#kept ??= this.#open()
-    const opening = this.#kept
-    const kept = await opening.catch((error) => {
-      if (this.#kept === opening) this.#kept = undefined
+    this.#term ??= this.#open()
+    const opening = this.#term
+    const term = await opening.catch((error) => {
+      if (this.#term === opening) this.#term = undefined
       throw error
     })
     try {
-      return await use(kept)
+      return await use(term)
     } finally {
-      if (kept.cursors.isOver && this.#kept === opening) this.close()
+      if (term.cursors.isOver && this.#term === opening) this.close()
     }
   }
 
-  async #open(): Promise<Kept> {
+  async #open(): Promise<Term> {
     const { machine, node, catalog, starts, replicas, reads } = this.#options
     const lease = catalog.chains.get(CURSORS_PARTITION)?.at(-1)
-    const copy = await replicas.existing(CURSORS_PARTITION)
-    if (lease?.holder !== node || copy === undefined) throw notKept()
-    // The first lease of an adopted topic has all of its earlier records.
+    const replica = await replicas.existing(CURSORS_PARTITION)
+    if (lease?.holder !== node || replica === undefined) throw notKept()
+    // The first lease of an adopted topic covers all records from before the adoption.
     const isAdopted = catalog.topics.get(CURSOR_TOPIC)?.leaseFirst !== undefined
     const adoptedEnd = isAdopted ? catalog.chains.get(CURSORS_PARTITION)?.at(1)?.first : 0
-    const cursors = await CoordinatorCursors.open(machine, copy, lease.number, () => this.#deadKeys(), adoptedEnd)
-    // Before the first cursor there was no member.
+    const cursors = await CoordinatorCursors.open(machine, replica, lease.number, () => this.#deadKeys(), adoptedEnd)
+    // If there are no cursors, there were no members to wait for.
     const claimed = cursors.table.size === 0 ? Promise.resolve() : this.#claimed
     const endsOf = (topic: string, partition: number): Promise<Ends> => reads.endsOf(catalog.keyOf(topic, partition))
     const kafka: KafkaGroups = new KafkaGroups({
       log: cursors,
       nativeMembers: ({ group, topic }) => {
         const createdMs = catalog.topics.get(topic)?.createdMs
-        return createdMs === undefined ? [] : keeper.members({ group, topic, createdMs })
+        return createdMs === undefined ? [] : coordinator.members({ group, topic, createdMs })
       },
       deadKeys: async () => {
         const isDead = await this.#deadKeys()
-        // The catalog is current now, so no later lease had begun at the call.
+        // The catalog was just refreshed, so this check detects any lease that began before the call.
         if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number !== lease.number) throw notKept()
         return isDead
       },
@@ -264,8 +262,8 @@ export class GroupApi implements Part {
       const lostMs = catalog.cursorsLostMs
       return lostMs !== undefined && createdMs <= lostMs && machine.dateMs() < lostMs + LOST_CURSORS_MS
     }
-    const keeper = new GroupCoordinator({ machine, cursors, claimed, endsOf, mayHaveLostCursors, kafka })
-    return { cursors, keeper, kafka, members: new Map() }
+    const coordinator = new GroupCoordinator({ machine, cursors, claimed, endsOf, mayHaveLostCursors, kafka })
+    return { cursors, coordinator, kafka, members: new Map() }
   }
 
   async #deadKeys(): Promise<(key: CursorKey) => boolean> {

@@ -36,9 +36,9 @@ export interface ProduceApiOptions extends Needs<'catalog' | 'topics' | 'replica
   tier: Tier | undefined
 }
 
-/** A client that has no answer by then asks again. */
+/** A client that has no answer after this time retries. */
 const WAIT_MS = 10_000
-/** The most that an answer to `follow` carries. More is left to `read`, which data threads and followers answer too. */
+/** The size limit of an answer to `follow`. Larger reads use `read`, which data threads and followers also answer. */
 const FOLLOW_BYTES_MAX = 64 * 1024
 /** One commit can wake any number of `follow` calls. Only this many read at once, which bounds their memory. */
 const FOLLOW_READS_MAX = 256
@@ -47,7 +47,7 @@ export class ProduceApi implements Part {
   readonly methods
   readonly #options: ProduceApiOptions
   readonly #data: DataApi
-  /** How long the batches of clients and of all nodes' clients wait here until they are committed. */
+  /** The time that appends wait at this node until they are committed. */
   readonly waits = new AckLatency()
   #followReads = 0
 
@@ -87,7 +87,7 @@ export class ProduceApi implements Part {
     appends.drop(({ partition }) => catalog.isDeleted(partition))
   }
 
-  /** Why the partition certainly cannot commit anything now. */
+  /** Returns an error if the partition certainly cannot commit now. */
   obstacleOf(partition: string): WalrusError | undefined {
     const { majority, catalog, isAlive } = this.#options
     if (!majority.isMissing) return undefined
@@ -95,9 +95,9 @@ export class ProduceApi implements Part {
     return copies.filter(isAlive).length < majorityOf(copies) ? majority.signal.reason : undefined
   }
 
-  /** Unlike `ends`, it does not make sure that the lease is still the newest. */
+  /** Unlike `ends`, this does not confirm that the lease is still the newest. */
   async leaderEnds(partition: string, beyond: number | null): Promise<LeaderEnds> {
-    const ends = await (await this.#copyOf(partition)).ask.with({ timeout: WAIT_MS }).leaderEnds(beyond)
+    const ends = await (await this.#replicaOf(partition)).ask.with({ timeout: WAIT_MS }).leaderEnds(beyond)
     if (ends === undefined) throw refusal(partition, 'not-holder')
     return { ...ends, first: this.#options.tier?.first(partition, ends.next) ?? ends.first }
   }
@@ -112,7 +112,7 @@ export class ProduceApi implements Part {
     }))
   }
 
-  /** What the metadata has decided by now; rejects while there is no majority. */
+  /** Refreshes the metadata first, so it rejects while there is no majority. */
   async #topicConfigs(): Promise<TopicConfig[]> {
     const { topics, catalog, majority } = this.#options
     await topics.refresh(majority.signal)
@@ -132,7 +132,7 @@ export class ProduceApi implements Part {
     return topics.open(name, request, majority.signal, found, (wanted, known) => {
       if (known === undefined && !create) throw new WalrusError('UNKNOWN_TOPIC', `unknown topic ${name}`)
       if (known === undefined) return requireEffectRight(caller, name, { does: 'create', owner: wanted.owner })
-      // A topic of an earlier version may be marked with the owner that it evidently has. Any other owner would block trims and retention.
+      // A topic from an earlier version may be marked with its detected owner. Any other owner would block trims and retention.
       const isMarkOnly = known.owner === undefined && isDeepEqual(wanted, { ...known, owner: found })
       if (!isMarkOnly) requireEffectRight(caller, name, { does: 'change' })
     })
@@ -156,21 +156,21 @@ export class ProduceApi implements Part {
     }
   }
 
-  /** As this node knows it. null: the client is to ask `whereIs`. */
+  /** Uses the local catalog. If the result is null, the client must call `whereIs`. */
   #leaderOf(partition: string): { holder: number; followers: number[]; lease: number } | null {
     const { catalog } = this.#options
     const lease = catalog.chains.get(partition)?.at(-1)
     if (lease === undefined || catalog.isDeleted(partition)) return null
-    // Each replica is compacted in its own time: a reader that went from one to the other could miss a key's tombstone.
+    // Replicas are compacted independently, so a reader that switched between them could miss a key's tombstone.
     const isSpread = catalog.topics.get(partitionOf(partition).topic)?.settings?.cleanup !== 'compact'
-    const followers = lease.copies.filter((copy) => isSpread && copy !== lease.holder)
+    const followers = lease.copies.filter((replica) => isSpread && replica !== lease.holder)
     return { holder: lease.holder, followers, lease: lease.number }
   }
 
-  async #copyOf(partition: string): Promise<ActorRef<ReplicaProtocol>> {
-    const copy = await this.#options.replicas.existing(partition)
-    if (copy === undefined) throw refusal(partition, 'not-holder')
-    return copy
+  async #replicaOf(partition: string): Promise<ActorRef<ReplicaProtocol>> {
+    const replica = await this.#options.replicas.existing(partition)
+    if (replica === undefined) throw refusal(partition, 'not-holder')
+    return replica
   }
 
   async #append(partition: string, { batch, isFirst = false }: ClientBatch): Promise<number> {
@@ -190,8 +190,8 @@ export class ProduceApi implements Part {
         'INVALID_ARGUMENT',
         `${producer} is not the id of an idempotent producer; run the same version of walrus everywhere`,
       )
-    const copy = await this.#copyOf(partition)
-    const { refused, epoch, lastSequence } = await copy.ask
+    const replica = await this.#replicaOf(partition)
+    const { refused, epoch, lastSequence } = await replica.ask
       .with({ timeout: WAIT_MS })
       .openProducer(producer, epochMin, isResumed)
     if (refused !== undefined) throw refusal(partition, refused)
@@ -201,17 +201,17 @@ export class ProduceApi implements Part {
   async #ends(partition: string, beyond: number | null): Promise<Ends & { partitions?: number }> {
     const { topics, catalog, majority, node, tier } = this.#options
     const known = catalog.chains.get(partition)?.at(-1)?.number ?? 0
-    const ends = await (await this.#copyOf(partition)).ask.with({ timeout: WAIT_MS }).ends(beyond)
-    // "Nothing newer" is true only if this node still had the lease when it looked. Who follows asks again anyway.
+    const ends = await (await this.#replicaOf(partition)).ask.with({ timeout: WAIT_MS }).ends(beyond)
+    // The end is current only if this node still held the lease when it read it. A polling reader asks again anyway.
     if (ends !== undefined && beyond === null) await topics.refresh(majority.signal)
     else if (ends !== undefined && ends.next <= beyond!) majority.signal.throwIfAborted()
     const chain = catalog.chains.get(partition)
     const leases = chain?.slice(chain.findLastIndex(({ number }) => number < known) + 1)
     if (ends === undefined || !leases?.every(({ holder }) => holder === node)) throw refusal(partition, 'not-holder')
-    const whole = tier === undefined ? ends : { first: tier.first(partition, ends.next), next: ends.next }
+    const range = tier === undefined ? ends : { first: tier.first(partition, ends.next), next: ends.next }
     // This is how running clients learn of added partitions.
     const entry = catalog.topics.get(partitionOf(partition).topic)
-    return entry?.settings?.initialPartitions === undefined ? whole : { ...whole, partitions: entry.partitions }
+    return entry?.settings?.initialPartitions === undefined ? range : { ...range, partitions: entry.partitions }
   }
 
   async #follow(partition: string, from: number, bytesMax: number): Promise<Followed> {

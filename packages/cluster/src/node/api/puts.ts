@@ -6,18 +6,18 @@ import type { ClientBatch } from '../../net/calls/node-calls.js'
 import { namelessProducer } from '../../replication/producer-ids.js'
 import { batchOf } from '../../replication/values.js'
 
-/** Batches that were sent and not answered; further entries wait, and become one larger batch. */
+/** The limit on batches in flight. Further entries wait, and form one larger batch. */
 const BATCHES_MAX = 16
-/** Beyond these, only full ones are sent: each batch costs all replicas a write and a message, however few entries it has. */
+/** Beyond this many batches in flight, only full batches are sent. Each batch costs every replica a write and a message, however small it is. */
 const SMALL_BATCHES_MAX = 2
-/** What a batch takes at most, unless an entry alone is longer. */
+/** The size limit of a batch, unless a single entry is larger. */
 const BATCH_BYTES = 256 * 1024
-/** After that a batch may be lost, and is sent again with all behind it. */
-const AGAIN_MS = 1000
-/** After a refusal, while the next partition leader takes over. Each time it is twice as long. */
-const REST_MS_MIN = 20
-/** A batch is given up long before the replicas forget its producer, because they would then store it twice. */
-const PATIENCE_MS = 3_600_000
+/** After this time a batch is presumed lost, and is resent with all later ones. */
+const RESEND_MS = 1000
+/** The initial backoff after a refusal, while the next partition leader takes over. */
+const BACKOFF_MS_MIN = 20
+/** A batch fails long before the replicas forget its producer, because a retry could then be stored twice. */
+const BATCH_AGE_MS_MAX = 3_600_000
 
 interface Put {
   value: Uint8Array
@@ -30,23 +30,23 @@ interface Put {
 interface OpenBatch {
   sequenceFirst: number
   puts: Put[]
-  /** When it was sent first. */
+  /** When the batch was first sent. */
   sinceMs: number
 }
 
 export interface PutsOptions {
   machine: Machine
-  /** The call that clients make, of the leader of the newest lease. */
+  /** Calls `append` on the current partition leader. */
   append: (batch: ClientBatch) => Promise<unknown>
 }
 
 /**
- * The entries of one turn form a batch, which is resent until it is answered; the partition leader deduplicates. This producer opens
- * no name, because that uses an offset, which `STATE` would count.
+ * The entries of one turn form a batch, which is resent until it is answered; the partition leader deduplicates. The producer is unnamed,
+ * because opening a name uses an offset, which `STATE` would count.
  *
- * A batch is resent without the entries of clients that have gone, but with the same first sequence. If the longer batch was stored,
- * the leader treats the shorter one as a duplicate. If not, the shorter one leaves a gap in the sequences, which the next batch skips
- * once it is the oldest.
+ * A batch is resent without the entries of disconnected clients, but with the same first sequence. If the longer batch was stored, the
+ * leader treats the shorter one as a duplicate. If not, the shorter one leaves a gap in the sequences, which the next batch skips once it
+ * is the oldest.
  *
  * Invariant: `#open` has the batches that are neither committed nor abandoned, in order; `#timer` runs while there are any.
  */
@@ -58,11 +58,11 @@ export class Puts {
   #open: OpenBatch[] = []
   #sequence = 0
   #isFlushDue = false
-  /** Counts how often all was sent again. */
+  /** Incremented each time all open batches are resent. */
   #round = 0
-  /** The partition leader has refused a batch: it is left in peace for a while. */
-  #isResting = false
-  #rests = 0
+  /** Set during the backoff after a refused batch. */
+  #isBackingOff = false
+  #backoffs = 0
   #timer: Timer | undefined
 
   constructor(options: PutsOptions) {
@@ -70,7 +70,7 @@ export class Puts {
     this.#producer = namelessProducer(options.machine)
   }
 
-  /** Resolves when the entry is committed. */
+  /** Resolves once the entry is committed. */
   put(value: Uint8Array, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ value, signal, resolve, reject })
@@ -80,7 +80,7 @@ export class Puts {
   }
 
   get #isSendable(): boolean {
-    if (this.#waiting.length === 0 || this.#isResting) return false
+    if (this.#waiting.length === 0 || this.#isBackingOff) return false
     return this.#open.length < (this.#waitingBytes < BATCH_BYTES ? SMALL_BATCHES_MAX : BATCHES_MAX)
   }
 
@@ -105,7 +105,7 @@ export class Puts {
     if (puts.length === 0) return
     const batch = { sequenceFirst: this.#sequence, puts, sinceMs: this.#options.machine.nowMs() }
     this.#sequence += puts.length
-    if (this.#open.push(batch) === 1) this.#againAfter(AGAIN_MS)
+    if (this.#open.push(batch) === 1) this.#resendAfter(RESEND_MS)
     this.#send(batch)
   }
 
@@ -119,52 +119,52 @@ export class Puts {
     )
     append({ batch, isFirst: open === this.#open[0] }).then(
       () => this.#committed(open),
-      () => round === this.#round && this.#open.includes(open) && this.#rest(),
+      () => round === this.#round && this.#open.includes(open) && this.#backOff(),
     )
   }
 
-  /** All batches before it are committed too, because the partition leader takes them in their order. */
+  /** All earlier batches are committed too, because the partition leader accepts them in order. */
   #committed(batch: OpenBatch): void {
     const committed = this.#open.splice(0, this.#open.indexOf(batch) + 1)
     if (committed.length === 0) return
     for (const { puts } of committed) for (const { resolve } of puts) resolve()
-    this.#rests = 0
-    this.#isResting &&= this.#open.length > 0
-    this.#againAfter(this.#isResting ? REST_MS_MIN : AGAIN_MS)
+    this.#backoffs = 0
+    this.#isBackingOff &&= this.#open.length > 0
+    this.#resendAfter(this.#isBackingOff ? BACKOFF_MS_MIN : RESEND_MS)
     this.#flushLater()
   }
 
-  #rest(): void {
-    if (this.#isResting) return
-    this.#isResting = true
-    this.#againAfter(backoffMs(this.#rests++, REST_MS_MIN, AGAIN_MS))
+  #backOff(): void {
+    if (this.#isBackingOff) return
+    this.#isBackingOff = true
+    this.#resendAfter(backoffMs(this.#backoffs++, BACKOFF_MS_MIN, RESEND_MS))
   }
 
-  #againAfter(ms: number): void {
+  #resendAfter(ms: number): void {
     this.#timer?.cancel()
-    this.#timer = this.#open.length === 0 ? undefined : this.#options.machine.after(ms, () => this.#sendAgain())
+    this.#timer = this.#open.length === 0 ? undefined : this.#options.machine.after(ms, () => this.#resend())
   }
 
-  /** There is another lease: its partition leader may lack what was sent in the one before. */
+  /** Resends the open batches after a lease change, because the new leader may lack them. */
   leased(): void {
-    this.#rests = 0
-    this.#sendAgain()
+    this.#backoffs = 0
+    this.#resend()
   }
 
-  #sendAgain(): void {
-    const tooOldMs = this.#options.machine.nowMs() - PATIENCE_MS
+  #resend(): void {
+    const tooOldMs = this.#options.machine.nowMs() - BATCH_AGE_MS_MAX
     this.#round++
-    this.#isResting = false
+    this.#isBackingOff = false
     this.#waiting = awaited(this.#waiting)
     this.#waitingBytes = bytesOf(this.#waiting)
     for (const batch of this.#open) batch.puts = awaited(batch.puts, batch.sinceMs < tooOldMs)
     this.#open = this.#open.filter(({ puts }) => puts.length > 0)
     for (const batch of this.#open) this.#send(batch)
-    this.#againAfter(AGAIN_MS)
+    this.#resendAfter(RESEND_MS)
     this.#flushLater()
   }
 
-  /** What was sent may be there or not; what was not sent is not. */
+  /** Entries that were sent have an unknown outcome. The others were certainly not stored. */
   close(reason?: Error): void {
     this.#timer?.cancel()
     const closed = new WalrusError('CLOSED', 'this node is closing; try another node')
@@ -176,7 +176,7 @@ export class Puts {
 
 const bytesOf = (puts: readonly Put[]): number => puts.reduce((bytes, { value }) => bytes + value.length, 0)
 
-/** The entries that a client still waits for. The others are answered too, for the sake of those who count. */
+/** Returns the entries that a client still waits for. Rejects the others, so that their connections stop counting them. */
 function awaited(puts: readonly Put[], isTooLate = false): Put[] {
   return puts.filter(({ signal, reject }) => {
     const isGone = signal.aborted || isTooLate

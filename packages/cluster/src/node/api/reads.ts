@@ -17,7 +17,7 @@ interface ReadApiOptions extends Needs<'links' | 'catalog' | 'metadata' | 'repli
 
 export class ReadApi implements Part {
   readonly #options: ReadApiOptions
-  /** Up to where partitions are known to have entries. */
+  /** The highest known end offset of each partition. */
   readonly #ends = new Map<string, number>()
 
   constructor(options: ReadApiOptions) {
@@ -46,7 +46,7 @@ export class ReadApi implements Part {
     return lease
   }
 
-  /** Up to where there are entries, as of now unless `wanted` are known to be there. */
+  /** The partition's end offset. Returns the cached value if that is at least `wanted`, and otherwise asks the leader. */
   async endOf(partition: string, wanted: number): Promise<number> {
     const known = this.#ends.get(partition) ?? 0
     if (known >= wanted) return known
@@ -55,7 +55,7 @@ export class ReadApi implements Part {
     return next
   }
 
-  /** Asks the leader that the metadata names after the request arrived: only it knows everything that is committed. */
+  /** Refreshes the metadata and asks the current leader, because only the leader knows everything that is committed. */
   async endsOf(partition: string): Promise<Ends> {
     const { metadata, majority } = this.#options
     await metadata.refresh(majority.signal)
@@ -64,17 +64,17 @@ export class ReadApi implements Part {
     return { first, next: Math.max(committed, lease.first) }
   }
 
-  /** As the leader of the newest lease knows it. */
+  /** Rejects unless this node leads the partition under its newest lease. */
   async #statusHere(partition: string): Promise<ReplicaStatus> {
-    const copy = await this.#options.replicas.existing(partition)
-    // Its thread may end meanwhile.
-    const status = await copy?.ask.status().catch(() => undefined)
+    const replica = await this.#options.replicas.existing(partition)
+    // The replica's thread may exit during the call.
+    const status = await replica?.ask.status().catch(() => undefined)
     if (status?.isHolding && status.lease === this.leaseOf(partition).number)
       return this.#options.tier?.status(partition, status) ?? status
     throw new WalrusError('ASK_TIMEOUT', `this node is not the leader of ${partition} now; retry`)
   }
 
-  /** Committed values from an offset on, from this node's replica if that has them. Rejects with `ASK_TIMEOUT` where no replica gives them now. */
+  /** Reads committed values from an offset, preferring this node's replica. Rejects with `ASK_TIMEOUT` if no replica can serve them now. */
   async read(partition: string, from: number, bytesMax?: number): Promise<Values> {
     const { node, catalog } = this.#options
     const { holder, copies } = this.leaseOf(partition)
@@ -86,14 +86,14 @@ export class ReadApi implements Part {
         const batches = await (bytesMax ? other.read(partition, from, bytesMax) : other.read(partition, from))
         if (batches) return valuesOf(batches, partition)
       } catch (error) {
-        // What a replica lacks is never skipped: only the metadata says where the partition begins.
+        // Never skip records that a replica lacks: only the metadata determines where the partition begins.
         if (/^(SEGMENT_CORRUPT|STORE_UNAVAILABLE)$/.test(systemErrorCode(error))) throw error
       }
     }
     throw new WalrusError('ASK_TIMEOUT', `no replica can serve ${partition} from offset ${from} right now; retry`)
   }
 
-  /** What a node answers, this one or another. */
+  /** The read calls of a node, local or remote. */
   at(node: number): Pick<Remote<NodeCalls>, keyof typeof this.methods> {
     return node === this.#options.node ? this.methods : this.#options.links.to(node)
   }

@@ -1,5 +1,5 @@
-// Rescue: forces a partition to continue from one replica when too few others answer to commit, or to say what was committed. Like Kafka's
-// unclean leader election, it may lose records.
+// Rescue forces a partition to continue from one replica, when too few are reachable to commit or to establish what was committed. Like
+// Kafka's unclean leader election, it may lose records.
 
 import { CURSOR_TOPIC, type Remote, WalrusError } from '@walrus-log/core'
 import {
@@ -21,14 +21,14 @@ import type { ReadApi } from './reads.js'
 
 export interface RescueOptions extends Needs<'catalog' | 'metadata' | 'peers'> {
   reads: ReadApi
-  /** What this node or another one does for groups. */
+  /** The group calls of a node, local or remote. */
   groupsAt: (node: number) => Pick<Remote<NodeCalls>, 'rewindGroups'>
 }
 
 /**
- * The next lease begins where the chosen replica ends. Nothing is done unless the operator agrees to lose the records from `loseFrom`
- * on. A replica that returns with more records moves them aside. If the log is copied forward, the trims that the replica has
- * not applied are taken back, so that the log is as it was when the replica fell behind.
+ * The next lease begins where the chosen replica ends. Nothing changes unless the operator accepts the loss of the records from `loseFrom`
+ * on. A replica that returns with more records moves them aside. If the log is copied forward, trims that the replica has not applied are
+ * undone, which restores the log to its state when the replica fell behind.
  */
 export async function rescue(
   options: RescueOptions,
@@ -43,9 +43,9 @@ export async function rescue(
   if (lease === undefined)
     throw refused(`there is no partition ${partition}; 'walrus cluster status' lists the partitions`)
   const statuses = await statusesOf(partition, lease, options)
-  const whole = wholeCopies(lease, statuses)
-  if (!isMajoritySilent(lease.copies, whole.length)) {
-    const message = `${partition} needs no rescue, because enough of its replicas answer (on nodes ${whole.join(', ')}); choose another partition with --partition, or wait with 'walrus cluster wait'`
+  const intact = intactReplicas(lease, statuses)
+  if (!isMajoritySilent(lease.copies, intact.length)) {
+    const message = `${partition} needs no rescue, because enough of its replicas answer (on nodes ${intact.join(', ')}); choose another partition with --partition, or wait with 'walrus cluster wait'`
     throw refused(message)
   }
   const config = catalog.configOf(topic)!
@@ -67,7 +67,7 @@ export async function rescue(
   const mayLackSnapshot = config.owner === 'journal' && (best.end <= trimmed || statuses.get(node)!.hasStartedOver)
   const mayLoseOlder =
     !isHolding && (isCopied ? trimmed > (isComplete ? keptFrom! : 0) : trimmed > 0 && mayLackSnapshot)
-  // What is trimmed or in the object store is not lost, and its offsets are not given again.
+  // Trimmed and uploaded records are not lost, and their offsets are not reused.
   const stored = catalog.stored(partition)
   const end = Math.max(best.end, trimmed, stored.next)
   const unchanged = [trimmedKey(partition), storedKey(partition), historyKey(partition), CURSORS_LOST_KEY].map(
@@ -77,7 +77,7 @@ export async function rescue(
     node,
     end,
     acknowledged: Math.max(...[...statuses.values()].map(({ acknowledged }) => acknowledged)),
-    // Nothing was committed that the partition leader does not have.
+    // The partition leader has every committed record.
     silent: isHolding ? [] : lease.copies.filter((copy) => !statuses.has(copy)),
     damaged: lease.copies.filter((copy) => statuses.get(copy)?.end === null),
     ...(mayLoseOlder && { mayLoseOlder, outdated }),
@@ -88,7 +88,7 @@ export async function rescue(
     throw refused(`${FORMER_CURSORS_TOPIC}, which stores the cursors of GET, is still in use; rescue that first`)
   if (loseFrom === null) return plan
   if (end < loseFrom) throw refused(`the longest reachable replica of ${partition} now ends at ${end}; check again`)
-  // Clients may have got entries that are lost: they are to get those that come in their place.
+  // Consumers may have read records that are lost. Rewind them, so that they also read the new records at those offsets.
   if (groups !== undefined) await options.groupsAt(groups.holder).rewindGroups(topic, number, end)
   const { generation } = catalog.nodes.get(node)!
   const next: LeaseEntry = { holder: node, generation, first: end, copies: [node] }
@@ -103,11 +103,11 @@ export async function rescue(
   if (stored.next > best.end) set.push([storedKey(partition), { ...stored, local: stored.next }])
   const isNewest = catalog.chains.get(partition)?.at(-1) === lease
   const isDone = isNewest && (await metadata.change({ expected: [[key, 0], ...unchanged], set }))
-  if (!isDone) throw refused(`${partition} has just got a new lease; check again`)
+  if (!isDone) throw refused(`${partition} has just received a new lease; check again`)
   return plan
 }
 
-/** What the replicas say that know the newest lease, by their nodes. */
+/** The status of each replica that knows the newest lease, by node. */
 async function statusesOf(
   partition: string,
   { number }: Lease,
@@ -124,13 +124,13 @@ async function statusesOf(
   return statuses
 }
 
-/** Replicas that can help to continue without loss. */
-const wholeCopies = ({ copies, first }: Lease, statuses: ReadonlyMap<number, ReplicaStatus>): number[] =>
+/** The replicas that count towards a failover without loss. */
+const intactReplicas = ({ copies, first }: Lease, statuses: ReadonlyMap<number, ReplicaStatus>): number[] =>
   copies.filter((copy) => (statuses.get(copy)?.end ?? -1) >= first)
 
 async function requireCursors(lease: Lease, options: RescueOptions): Promise<void> {
-  const whole = wholeCopies(lease, await statusesOf(CURSORS_PARTITION, lease, options))
-  if (isMajoritySilent(lease.copies, whole.length))
+  const intact = intactReplicas(lease, await statusesOf(CURSORS_PARTITION, lease, options))
+  if (isMajoritySilent(lease.copies, intact.length))
     throw refused(
       `${CURSOR_TOPIC}, which stores the cursors of GET and of consumer groups, is stuck too; rescue that first`,
     )

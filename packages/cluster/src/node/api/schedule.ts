@@ -46,13 +46,13 @@ export interface ScheduleApiOptions extends Needs<'majority' | 'catalog' | 'topi
 
 const PARTITION = partitionKey(SCHEDULE_TOPIC, 0)
 const APPEND_MS = 10_000
-/** Longer than a partition leader keeps a batch waiting. */
+/** Longer than a partition leader's timeout for an append. */
 const CALL_MS = 12_000
-const LOOK_MS = 10
-/** What a failover, a full mailbox or a deleted topic explains. */
+const POLL_MS = 10
+/** Errors that a failover, a full mailbox or a deleted topic can cause. */
 const EXPECTED = /^(ASK_TIMEOUT|NOT_CONNECTED|CLOSED|MAILBOX_FULL|ACTOR_\w+|PRODUCER_FENCED|UNKNOWN_TOPIC)$/
 
-/** Any node takes a client's call, and passes it on to the leader. A scheduler lasts for one lease, and writes only under that. */
+/** Any node accepts a client's call and forwards it to the leader. A scheduler lasts for one lease, and writes only under that lease. */
 export class ScheduleApi implements Part {
   readonly methods
   readonly #options: ScheduleApiOptions
@@ -87,7 +87,7 @@ export class ScheduleApi implements Part {
     return [...this.#options.catalog.nodes].filter(([, entry]) => entry.canSchedule !== true).map(([id]) => id)
   }
 
-  /** An older node that came to lead the partition would append nothing. */
+  /** If an older node became the partition's leader, it would not deliver the scheduled records. */
   async #requireUpgraded(): Promise<void> {
     await this.#options.topics.refresh(this.#options.majority.signal)
     const older = this.#olderNodes()
@@ -110,7 +110,7 @@ export class ScheduleApi implements Part {
     return leader.scheduledRecordsHere(query)
   }
 
-  /** Undefined: nothing was ever scheduled in the cluster. */
+  /** Returns undefined if nothing was ever scheduled in the cluster. */
   async #schedulerNode(): Promise<number | undefined> {
     const { catalog, topics, majority } = this.#options
     if (!catalog.topics.has(SCHEDULE_TOPIC)) await topics.refresh(majority.signal)
@@ -131,13 +131,12 @@ export class ScheduleApi implements Part {
   }
 
   #here(): Scheduler {
-    // The others may have another scheduler by now.
+    // Without a majority, the other nodes may have a new scheduler.
     this.#options.majority.signal.throwIfAborted()
     if (this.#scheduler === undefined) throw refusal(PARTITION, 'not-holder')
     return this.#scheduler
   }
 
-  /** The partition has another lease. */
   leased(partition: string): void {
     if (partition !== PARTITION) return
     const { machine, node, catalog, onFailed } = this.#options
@@ -190,9 +189,9 @@ export class ScheduleApi implements Part {
       return found
     }
     const { first, next } = await status()
-    // What an earlier scheduler has under way in the same lease counts as soon as it is committed.
+    // Wait until the writes of an earlier scheduler under the same lease are committed.
     for (let retries = 0; (await status()).committed < next; retries++)
-      await pause(machine, backoffMs(retries, LOOK_MS, APPEND_MS))
+      await pause(machine, backoffMs(retries, POLL_MS, APPEND_MS))
     const producerId = namelessProducer(machine)
     let sequence = 0
     return {
@@ -224,7 +223,7 @@ export class ScheduleApi implements Part {
 
   async #openWriter(target: ScheduleTarget, index: number, name: string): Promise<TargetWriter> {
     const { node, catalog, produce, links, reads } = this.#options
-    // The key names this topic only as long as no later one has the name.
+    // The key would refer to the wrong topic if this one was deleted and recreated.
     if (catalog.topics.get(target.topic)?.createdMs !== target.createdMs)
       throw topicDeleted(partitionKey(target.topic, index))
     const partition = catalog.keyOf(target.topic, index)

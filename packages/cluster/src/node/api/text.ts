@@ -1,4 +1,4 @@
-// Carries out the text protocol's requests on this node, and forwards them if another node leads the topic.
+// Executes the text protocol's requests, and forwards them if another node leads the topic.
 
 import { checkName, type Remote, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { pause } from '../../machine.js'
@@ -18,12 +18,12 @@ import { checkPut } from './validation.js'
 export interface TextApiOptions
   extends Needs<'links' | 'catalog' | 'metadata' | 'topics' | 'majority' | 'isAlive' | 'raft'> {
   reads: ReadApi
-  /** What this node answers where it is the partition leader. */
+  /** The local handlers, used if this node is the partition leader. */
   here: Pick<Remote<NodeCalls>, 'append' | 'take'>
 }
 
-const AGAIN_MS = 50
-/** Longer than a partition leader keeps a batch waiting. */
+const RETRY_MS = 50
+/** Longer than a partition leader's timeout for an append. */
 const APPEND_MS = 12_000
 
 export class TextApi implements TextHandler, Part {
@@ -56,7 +56,7 @@ export class TextApi implements TextHandler, Part {
     await this.putsOf(partition).put(payload, signal)
   }
 
-  /** Whether too few of its replicas answer to commit anything. */
+  /** Whether too few of the partition's replicas are alive to commit. */
   #isStuck(partition: string): boolean {
     const { copies } = this.#options.reads.leaseOf(partition)
     return copies.filter(this.#options.isAlive).length < majorityOf(copies)
@@ -78,19 +78,18 @@ export class TextApi implements TextHandler, Part {
     return puts
   }
 
-  /** At the leader of the newest lease that is known here. */
+  /** Appends at the leader of the newest lease that this node knows. */
   async #append(partition: string, batch: ClientBatch): Promise<number> {
     const { node, links, here } = this.#options
     const { holder } = this.#options.reads.leaseOf(partition)
     return (holder === node ? here : links.to(holder, APPEND_MS, true)).append(partition, batch)
   }
 
-  /** The partition has another lease: what was sent to the partition leader before may be lost. */
   leased(partition: string): void {
     this.#puts.get(partition)?.leased()
   }
 
-  /** Requests that wait for a topic are told when it is deleted. */
+  /** Rejects the pending requests for deleted topics. */
   dropDeleted(): void {
     const { catalog } = this.#options
     for (const waiting of [this.#puts, this.#gets]) {
@@ -104,7 +103,7 @@ export class TextApi implements TextHandler, Part {
 
   async get(topic: string, signal: AbortSignal): Promise<Uint8Array | undefined> {
     const { machine, catalog, majority } = this.#options
-    // Those already waiting continue: the cursor may have moved for them.
+    // Only new requests fail. Pending ones continue, because the cursor may already have moved for them.
     majority.signal.throwIfAborted()
     await this.#require(topic)
     const partition = catalog.keyOf(topic, 0)
@@ -117,7 +116,7 @@ export class TextApi implements TextHandler, Part {
     return gets.next(signal)
   }
 
-  /** From the member of `GET`, which is where the cursors are kept. */
+  /** Takes entries from the `GET` member, which runs on the group coordinator. */
   async #take(partition: string, request: number, count: number): Promise<Taken> {
     const { node, generation, topics, links, here } = this.#options
     await topics.ensureCursors()
@@ -129,7 +128,7 @@ export class TextApi implements TextHandler, Part {
     await this.#require(topic)
     const partition = this.#options.catalog.keyOf(topic, 0)
     const chain = this.#options.catalog.chains.get(partition)
-    // A lease without entries may have been pruned. It began where the next one does.
+    // A lease without entries may have been pruned. It began at the same offset as the next one.
     const lease = chain?.[chain.findLastIndex((earlier) => earlier.number < number) + 1]
     if (lease === undefined || number < chain![0].number) return undefined
     if (lease.number !== number && isEndForgotten(chain!, number)) {
@@ -142,11 +141,11 @@ export class TextApi implements TextHandler, Part {
         const read = await this.#options.reads.read(partition, at)
         const payload = read.values[at - read.first]
         if (payload !== undefined) return { next: at - lease.first + 1, payload }
-        // There may be no record at that offset, and further ones behind it.
+        // The offset may be a gap that is followed by more records.
         at = nextValue(read, at)
       } catch (error) {
         if (systemErrorCode(error) !== 'ASK_TIMEOUT' || signal.aborted) throw error
-        await pause(this.#options.machine, AGAIN_MS)
+        await pause(this.#options.machine, RETRY_MS)
         this.#requireOpen()
       }
     }
@@ -162,12 +161,12 @@ export class TextApi implements TextHandler, Part {
       current_segment: last.number,
       leader_node: last.holder,
       last_sealed_entry_offset: last.first,
-      sealed_segments: Object.fromEntries(recordCounts(chain).map((count, place) => [chain[place].number, count])),
+      sealed_segments: Object.fromEntries(recordCounts(chain).map((count, index) => [chain[index].number, count])),
       segment_leaders: Object.fromEntries(chain.map(({ number, holder }) => [number, holder])),
     }
   }
 
-  /** Makes sure that this node knows what others have decided. Without a majority they decide nothing, and what is known here has to do. */
+  /** Refreshes the metadata. Without a majority, falls back to the local copy. */
   async #refreshIfPossible(): Promise<void> {
     const { metadata, majority } = this.#options
     await metadata.refresh(majority.signal).catch((error) => {
@@ -198,7 +197,7 @@ export class TextApi implements TextHandler, Part {
 
   #requireUsable(topic: string): void {
     this.#requireOpen()
-    // One that an earlier version has taken has no files anywhere.
+    // A topic with an invalid name, which an earlier version accepted, has no files on any node.
     checkName('topic', topic)
     this.#options.reads.leaseOf(this.#options.catalog.keyOf(topic, 0))
   }

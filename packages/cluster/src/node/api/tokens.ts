@@ -1,4 +1,4 @@
-// Answers the calls that create, list, grant and revoke tokens. Only a caller with the secret gets this far.
+// Answers the calls that create, list, grant and revoke tokens. Only callers with the secret reach this code.
 
 import { isDeepEqual, WalrusError } from '@walrus-log/core'
 import type { Metadata } from '../../controller/metadata.js'
@@ -23,16 +23,16 @@ import {
 export interface TokenApiOptions {
   machine: Pick<Machine, 'dateMs'>
   metadata: Pick<Metadata, 'registers' | 'refresh' | 'change'>
-  /** Its signal aborts while there is no majority. */
+  /** The signal is aborted while there is no majority. */
   majority: { readonly signal: AbortSignal }
   catalog: Pick<Catalog, 'nodes'>
   links: Pick<Links, 'to'>
   node: number
-  /** Resolves when this node's threads have the tokens that its registers have. */
+  /** Resolves once this node's threads have the tokens that are in its registers. */
   published: () => Promise<void>
 }
 
-/** A node that takes longer learns of a change with the metadata, a little after the caller. */
+/** A slower node learns of the change through the metadata, shortly after the caller does. */
 const SPREAD_MS = 2000
 
 export class TokenApi {
@@ -57,7 +57,7 @@ export class TokenApi {
     revokeToken: (name: string, isOlderOnly: boolean) =>
       this.#change(name, (entry) => {
         if (entry !== undefined) return isOlderOnly ? { ...entry, tokens: entry.tokens.slice(-1) } : undefined
-        // A name that was revoked keeps a version, which tells a repeated call from a misspelt name.
+        // A revoked name keeps its version, which distinguishes a retry from a misspelt name.
         if (isOlderOnly || this.#options.metadata.registers.versionOf(tokenKey(name)) === 0) throw unknownToken(name)
         return undefined
       }),
@@ -82,7 +82,7 @@ export class TokenApi {
     return this.#change(name, create, usedKey)
   }
 
-  /** Repeats until the register is as `change` wants it; undefined removes it. `usedKey` is given a version in the same step. */
+  /** Applies `change` to the register, and retries on conflict. A result of undefined deletes it. `usedKey` gets a version in the same step. */
   async #change(
     name: string,
     change: (entry: TokenEntry | undefined) => TokenEntry | undefined,
@@ -113,7 +113,7 @@ export class TokenApi {
     return null
   }
 
-  /** So that a client that acts on the answer meets no node with the old rights: its refusal would be final. */
+  /** Pushes the change to all nodes before the answer is sent. A node with the old rights would refuse the client, and refusals are final. */
   async #spread(): Promise<void> {
     const { catalog, links, node, published } = this.#options
     const others = [...catalog.nodes.keys()].filter((id) => id !== node)

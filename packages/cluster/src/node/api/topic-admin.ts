@@ -41,7 +41,7 @@ export interface TopicAdminApiOptions extends Needs<'catalog' | 'topics' | 'repl
 export class TopicAdminApi implements Part {
   readonly methods
   readonly #options: TopicAdminApiOptions
-  /** By partition: the journals whose last trim here found a replica behind. The offsets hold until the log is shortened. */
+  /** The journals whose last trim found a lagging replica, by partition. The offsets are valid until the log is shortened. */
   readonly #delayedTrims = new Map<string, { history: History; trims: DelayedTrim }>()
 
   constructor(options: TopicAdminApiOptions) {
@@ -85,7 +85,7 @@ export class TopicAdminApi implements Part {
 
   async #deleteTopic(topic: string, createdMs: number): Promise<null> {
     if (isOwnTopic(topic)) throw refused(`${topic} is the cluster's own topic, and cannot be deleted`)
-    // Its folder is that of the metadata, too.
+    // The topic shares its folder with the metadata.
     if (topic.toLowerCase() === 'raft')
       throw refused(`a topic named ${topic} cannot be deleted from a cluster; trim it`)
     await this.#options.topics.delete(topic, createdMs, this.#options.majority.signal)
@@ -101,7 +101,7 @@ export class TopicAdminApi implements Part {
     const { lease, first, committed } = tier?.status(partition, status) ?? status
     const mustWait = catalog.store !== undefined && catalog.configOf(topic)?.owner === 'journal' && before > first
     const safe = mustWait ? await this.#safeTrimOfJournal(partition, lease, before, status.acknowledged) : before
-    // The owner trims again after its next snapshot, so a part is progress. Anyone else gets all or nothing.
+    // The owner trims again after its next snapshot, so a partial trim is useful. For other callers, the trim is all or nothing.
     if (safe < before && (by !== 'owner' || safe <= first)) throw replicaBehind(partition)
     const isDone = await topics.trim(partition, lease, Math.min(safe, committed), majority.signal)
     if (!isDone) throw refusal(partition, 'not-holder')
@@ -118,9 +118,9 @@ export class TopicAdminApi implements Part {
   }
 
   /**
-   * With an object store, a rescue cannot take a trim back. A replica that lacked the snapshot would then have no state at all, so the trim
+   * With an object store, a rescue cannot undo a trim. A replica that lacked the snapshot would then have no state at all, so the trim
    * waits briefly until each replica has the records below `end`. If one lags longer, the result is the offset of an earlier trim whose
-   * snapshot has reached all replicas since, or 0.
+   * snapshot has since reached all replicas, or 0.
    */
   async #safeTrimOfJournal(partition: string, lease: number, before: number, end: number): Promise<number> {
     let synced = await this.#syncedOnAllReplicas(partition, lease)
@@ -152,16 +152,16 @@ export class TopicAdminApi implements Part {
     return Math.min(...newest.copies.map((node) => status.next - (lags.get(node) ?? status.next)))
   }
 
-  /** `by` is undefined for a client of an earlier version, which does not say who trims. */
+  /** `by` is undefined for a client of an earlier version, which does not send its role. */
   async #requireSafeTrim(topic: string, before: number, by: Trimmer | undefined): Promise<void> {
     const { catalog, owners } = this.#options
     if (isOwnTopic(topic))
       throw refused(`${topic} is the cluster's own topic, and is trimmed automatically; choose another topic`)
     const isUnmarked = catalog.topics.get(topic)?.settings?.owner === undefined
     const known = owners.known(topic)
-    // Such a client may be the owner. That is ruled out only where state is at stake, and a newer owner has marked the topic.
+    // An older client may be the owner. Rule that out only if the topic holds state and a newer owner has marked it.
     const mayBeOwner = by === 'owner' || (by === undefined && (isUnmarked || known === 'answers' || known === 'inbox'))
-    // No owner trims states.
+    // Owners never trim a state topic.
     if (mayBeOwner && known !== 'states') return
     const owner = await owners.find(topic)
     if (owner === undefined || (owner === 'journal' && (await owners.hasSnapshotFrom(topic, before)))) return
@@ -171,8 +171,8 @@ export class TopicAdminApi implements Part {
   #offsetOfTime(partition: string, timestampMs: number): Promise<number> {
     const { replicas, catalog, tier } = this.#options
     return this.#withFiles(partition, async (directory, { offset: end }) => {
-      const found = await replicas.chores.run(partition, 'offsetOfTime', directory, end, timestampMs)
-      // A replica that was trimmed by hand cannot tell whether an earlier record is the one.
+      const found = await replicas.maintenance.run(partition, 'offsetOfTime', directory, end, timestampMs)
+      // A replica whose segments were removed manually cannot rule out an earlier match.
       const status = await (await replicas.existing(partition))?.ask.status()
       const { first = 0, firstHere = 0 } = status ?? {}
       if (status === undefined || (firstHere > first && found <= firstHere)) throw refusal(partition, 'not-holder')
@@ -185,11 +185,11 @@ export class TopicAdminApi implements Part {
     const { replicas, tier } = this.#options
     return this.#withFiles(partition, async (directory, open) => {
       const size = tier && (await tier.size(partition, directory, open))
-      return size ?? replicas.chores.run(partition, 'size', directory, open)
+      return size ?? replicas.maintenance.run(partition, 'size', directory, open)
     })
   }
 
-  /** Reads the partition leader's files beside it. */
+  /** Reads the partition's files directly. This node must be its leader. */
   async #withFiles<Result>(
     key: string,
     read: (directory: string, open: OpenPlace) => Promise<Result>,
@@ -201,7 +201,7 @@ export class TopicAdminApi implements Part {
     try {
       return await read(new TopicStore(machine.fs, directory).partitionDirectory(topic, partition), open)
     } catch (error) {
-      // Segments were removed meanwhile.
+      // Segments were removed during the read.
       throw systemErrorCode(error) === 'ENOENT' ? refusal(key, 'not-holder') : error
     }
   }

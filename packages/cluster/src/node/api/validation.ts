@@ -1,4 +1,4 @@
-// What a node validates before it stores anything, because clients in other languages lack the library's checks.
+// The checks that a node makes before it stores anything, because clients in other languages lack the library's checks.
 
 import {
   BATCH_HEADER_BYTES,
@@ -25,7 +25,7 @@ import type { Catalog } from '../../metadata/catalog.js'
 import { Packr } from '../../packr.js'
 import { knownOwner } from '../topic-owners.js'
 
-/** The request with which the cursors' topic is opened. Other settings would let it lose cursors. */
+/** Accepts only the standard request for the cursor topic. Other settings could lose cursors. */
 export function checkOwnTopicRequest(name: string, request: TopicRequest): TopicRequest {
   const fields = Object.keys(request) as (keyof TopicRequest)[]
   const isSame = (field: keyof TopicRequest): boolean => isDeepEqual(request[field], CURSOR_TOPIC_REQUEST[field])
@@ -34,7 +34,7 @@ export function checkOwnTopicRequest(name: string, request: TopicRequest): Topic
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
 }
 
-/** Throws `RECORD_TOO_LARGE`. Batches that are not well formed are left to the leader, which refuses them. */
+/** Throws `RECORD_TOO_LARGE`. Malformed batches are left for the leader to refuse. */
 export function checkSizes(batches: Uint8Array): void {
   if (batches.length <= RECORD_BYTES_MAX) return
   if (batches.length > CLUSTER_BATCH_BYTES_MAX)
@@ -65,7 +65,7 @@ export function checkSizes(batches: Uint8Array): void {
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: false })
 
-/** Refuses a `PUT` into the topic of a journal or of entities, and a payload that the topic's readers could not decode. */
+/** Refuses a `PUT` to a journal or entity topic, and a payload that the topic's readers could not decode. */
 export function checkPut(catalog: Catalog, topic: string, payload: Uint8Array): void {
   const codec = catalog.topics.get(topic)?.settings?.codec
   if (codec !== 'json' && codec !== 'msgpack') return
@@ -82,7 +82,7 @@ export function checkPut(catalog: Catalog, topic: string, payload: Uint8Array): 
 }
 
 export function requireUnowned(catalog: Catalog, topic: string, what: string): void {
-  // An unmarked journal is recognized by its name alone: a read of its records would reorder the client's requests.
+  // An unmarked journal is recognized by its name alone, because reading its records would reorder the client's requests.
   const isJournal = hasJournalName(topic) && mayBeJournal(catalog.configOf(topic)!)
   const owner = knownOwner(catalog, topic) ?? (isJournal ? 'journal' : undefined)
   if (owner !== undefined) throw ownedTopicError(topic, owner, what)

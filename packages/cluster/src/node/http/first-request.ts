@@ -1,4 +1,4 @@
-// Node's HTTP parser handles every request in a chunk that it is given, at a cost of about 2 KiB each. So it is given only the first.
+// Passes only the first request to Node's HTTP parser, which would otherwise allocate about 2 KiB for every request in a chunk.
 
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
@@ -6,8 +6,8 @@ import { Duplex } from 'node:stream'
 const EMPTY_LINE = /\n\r?\n/
 
 /**
- * Stands in for the socket, and delivers only the request line and headers of its first request. If these exceed `bytesMax`, it calls
- * `onOversized` instead. Either way it then stops reading. Ending it closes the socket once the answer is sent.
+ * Wraps the socket, and delivers only the request line and headers of its first request. If these exceed `bytesMax`, it calls `onOversized`
+ * instead. Either way it then stops reading. Ending the stream closes the socket once the answer is sent.
  */
 export function firstRequestOf(socket: Socket, bytesMax: number, onOversized: () => void): Duplex {
   const stream = new Duplex({

@@ -1,20 +1,18 @@
-// What the HTTP endpoints ask of a node: whether it is alive, whether it is ready, and its metrics.
+// The interface between the HTTP endpoints and a node: liveness, readiness and metrics.
 
 import type { Metric } from '../metrics.js'
 
-/** How a node is. */
 export interface Condition {
-  /** Whether the process and its threads live. */
+  /** Whether the process and its threads are responsive. */
   isWell: boolean
-  /** Why it cannot take and give records now, if it cannot. */
+  /** The reason why the node cannot serve reads and writes, or undefined if it can. */
   obstacle: string | undefined
 }
 
-/** What is asked of a node. */
 export interface Examined {
   examine(): Promise<Condition>
   measure(): Promise<Metric[]>
 }
 
-/** The obstacle of a node that is not well. */
+/** The obstacle to report if `isWell` is false. */
 export const HANGING = 'a thread of this node does not answer; its disk may hang'

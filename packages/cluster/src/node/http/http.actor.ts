@@ -14,11 +14,11 @@ export interface HttpSecurity {
   access: AccessState
 }
 
-/** A node's pages, on a thread of their own: the node's thread writes to the disk, and hangs with it. */
+/** Serves a node's HTTP pages on a separate thread, because the main thread blocks if the disk hangs. */
 export interface HttpThread {
-  /** On a node with a secret: before `listen`, and after each change. */
+  /** On a node with a secret, call this before `listen` and after each change. */
   secure(security: HttpSecurity): void
-  /** Answered with where it listens, as `host:port`. */
+  /** Resolves to the listening address, as `host:port`. */
   listen(host: string, port: number): Promise<string>
   report(): AdmissionReport
 }
@@ -28,7 +28,7 @@ export interface HttpThreadArgs {
   log?: ActorRef<{ refused(notice: RefusalNotice): void }>
 }
 
-/** A node that takes longer to answer hangs. Probes are told to wait for longer than this. */
+/** A node that takes longer to answer is considered hung. Probe timeouts must be longer than this. */
 const ANSWER_MS = 2000
 
 export default defineActor<HttpThread, HttpThreadArgs>(({ args: { node, log } }) => {
@@ -36,13 +36,13 @@ export default defineActor<HttpThread, HttpThreadArgs>(({ args: { node, log } })
   let http: OpenHttp | undefined
   let security: HttpSecurity | undefined
   let authenticator: Authenticator | undefined
-  // The node pushes each change, and a scraper asks again, so a token that is unknown here is not worth a round of Raft.
+  // The node pushes each change, and scrapers retry, so an unknown token does not justify a Raft round trip.
   const refresh = async (): Promise<void> => {
     if (!security?.access.isCurrent) throw new Error('this node is starting')
   }
   return {
     secure({ tls, access }) {
-      // Certificates are made once for each object.
+      // Keep the old settings object if it is equal, because certificates are generated per object.
       security = { tls: security !== undefined && isDeepEqual(tls, security.tls) ? security.tls : tls, access }
       authenticator ??= new Authenticator({ machine: thisMachine, state: access, refresh })
       authenticator.update(access)

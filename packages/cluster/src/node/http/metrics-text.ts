@@ -4,7 +4,6 @@ export const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8'
 
 const ESCAPES: Record<string, string> = { '\\': '\\\\', '"': '\\"', '\n': '\\n' }
 
-/** Metrics in Prometheus' text format. */
 export function metricsText(metrics: readonly Metric[]): string {
   const lines = metrics.flatMap(({ name, help, type, values }) => [
     `# HELP ${name} ${help}`,

@@ -21,24 +21,24 @@ import { HttpAccess } from './http-access.js'
 import { METRICS_TYPE, metricsText } from './metrics-text.js'
 
 export interface OpenHttp {
-  /** Where it listens, as `host:port`. */
+  /** The listening address, as `host:port`. */
   name: string
   report(): AdmissionReport
   close(): Promise<void>
 }
 
 export interface HttpOptions extends Pick<AdmissionOptions, 'tls' | 'onRefusal'> {
-  /** Left out: the node has no secret. */
+  /** Omitted if the node has no secret. */
   authenticator?: Authenticator | undefined
 }
 
-/** Those who probe a node and read its metrics are few. A further connection gets the slot of one that has not authenticated. */
+/** Probes and scrapers need few connections. At the limit, a new connection evicts an unauthenticated one. */
 const CONNECTIONS_MAX = 32
-/** On a node without a secret. */
+/** Applies to a node without a secret. */
 const HEADER_BYTES_MAX = 8 * 1024
-/** The longest lifetime of a connection, however slow its client is. Each one has a single request. */
+/** The maximum lifetime of a connection, however slow its client is. Each connection carries one request. */
 const CONNECTION_MS_MAX = 10_000
-/** How long measured metrics are reused, so that constant scraping costs the node nothing. */
+/** How long metrics are cached, so that frequent scraping does not load the node. */
 const METRICS_MS = 1000
 const TOO_LARGE = Buffer.from('HTTP/1.1 431 Request Header Fields Too Large\r\nConnection: close\r\n\r\n')
 const BAD_REQUEST = Buffer.from('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n')
@@ -85,7 +85,7 @@ export async function startHttp(
     send(response, await page(access))
   }
   const sockets = new Set<Socket>()
-  /** Connections whose one request has not arrived. */
+  /** Connections whose request has not arrived yet. */
   const waiting = new WeakMap<Duplex, Incoming>()
   const maxHeaderSize = authenticator === undefined ? HEADER_BYTES_MAX : GREETING_BYTES_MAX
   const http = createServer({ maxHeaderSize }, (request, response) => {
@@ -97,7 +97,7 @@ export async function startHttp(
       send(response, [500, access.mayMonitor ? error.message : 'internal error']),
     )
   })
-  // Node's own answer is lost over TLS, because it destroys the socket at once.
+  // Node's default response is lost over TLS, because it destroys the socket immediately.
   http.on('clientError', (_error, stream) => {
     if (waiting.has(stream) && stream.writable) stream.end(BAD_REQUEST)
     else stream.destroy()
@@ -120,7 +120,7 @@ export async function startHttp(
     server.once('error', (error) => reject(notListening(host, port, error)))
     server.listen(port, host, resolve)
   })
-  // Such as too many open files: the one connection was not taken, and the next one may be.
+  // An error such as EMFILE affects only one connection. The next accept may succeed.
   server.on('error', () => {})
   const address = server.address() as AddressInfo
   return {

@@ -1,4 +1,4 @@
-// Lets Kafka's clients in by the cluster's tokens and client certificates, and judges their requests by the same rights as other clients'.
+// Authenticates Kafka clients with the cluster's tokens and client certificates, and applies the same rights as for other clients.
 
 import { isPromise, systemErrorCode } from '@walrus-log/core'
 import type {
@@ -33,24 +33,24 @@ export const permits = (rights: Rights, operation: Operation, { type, name }: Re
   type === 'group' ? hasGroupRight(rights, name) : hasTopicRight(rights, TOPIC_RIGHTS[operation], name)
 
 export interface AccessOptions {
-  /** Undefined: the node has no secret. */
+  /** Undefined if the node has no secret. */
   authenticator: Authenticator | undefined
   registers: Registers
-  /** The client has sent what the listener cannot read. */
+  /** Called for a malformed or unsupported request. */
   onBadRequest(address: string, message: string): void
 }
 
-/** For one connection. SASL is offered only over TLS, so that no client sends its token in the clear. */
+/** The security hooks for one connection. SASL is offered only over TLS, so that no client sends its token in the clear. */
 export function securityOf(incoming: Incoming, { authenticator, registers, onBadRequest }: AccessOptions): Security {
   const { peer, address } = incoming
-  /** For the log. */
+  /** The name to log. */
   let name = nameOfPresented(presentedBy(peer))
 
   const sessionOf = (caller: Caller): Session => ({
     principal: caller.kind === 'token' ? caller.name : caller.kind === 'secret' ? SECRET_NAME : ANONYMOUS,
     may(operation, resource) {
       if (caller.kind !== 'token' || permits(caller.rights, operation, resource)) return true
-      // Listings ask for that right to leave topics and groups out.
+      // Listings check `describe` to filter topics and groups, which is not a refusal.
       if (operation !== 'describe') incoming.count('forbidden', caller.name)
       return false
     },
@@ -93,7 +93,7 @@ export function securityOf(incoming: Incoming, { authenticator, registers, onBad
   return security
 }
 
-/** Any other error says that the node cannot know yet, and closes the connection without a verdict. */
+/** Any other error means that the node cannot decide yet. Rethrowing it closes the connection without a verdict. */
 function finalRefusal(error: unknown): string {
   if (systemErrorCode(error) === 'UNAUTHENTICATED') return (error as Error).message
   throw error
@@ -102,7 +102,7 @@ function finalRefusal(error: unknown): string {
 const reasonOf = (reason: Exclude<KafkaRefusal, 'malformed' | 'unsupported'>, isTls: boolean): RefusalReason =>
   reason !== 'credentials' ? reason : isTls ? 'unauthenticated' : 'plain'
 
-/** Has the salt that the name's tokens would have, so that the exchange does not tell which names exist. */
+/** A fake credential with the salt that the name's tokens would have, so that the exchange does not reveal which names exist. */
 function decoy(user: string, hash: ScramHash): ScramCredential {
   const key = Buffer.alloc(hash === 'sha256' ? 32 : 64).toString('base64')
   const salt = scramSaltOf(user).toString('base64')

@@ -1,4 +1,4 @@
-// From a node's errors to those of a Kafka backend.
+// Maps a node's errors to Kafka backend errors.
 
 import { systemErrorCode } from '@walrus-log/core'
 import { BackendError } from '@walrus-log/kafka/internal/backend.js'
@@ -7,7 +7,7 @@ import { asBackendError } from '@walrus-log/kafka/internal/failures.js'
 /** A majority, a leader, a replica's thread or the object store did not answer. */
 const NO_ANSWER = /^(NOT_CONNECTED|NO_QUORUM|ASK_TIMEOUT|ACTOR_\w+|STORE_UNAVAILABLE|CLOSED)$/
 
-/** `mayHaveChanged`: the call that failed asks for a change, which may still be decided. */
+/** `mayHaveChanged`: the failed call requested a change, which may still take effect. */
 export function failureOf(error: unknown, mayHaveChanged = false): unknown {
   const code = systemErrorCode(error)
   if (!NO_ANSWER.test(code)) return asBackendError(error)

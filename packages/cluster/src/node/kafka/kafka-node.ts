@@ -1,5 +1,3 @@
-// What the Kafka listener uses of its node.
-
 import type { GroupApi } from '../api/groups.js'
 import type { ProduceApi } from '../api/produce.js'
 import type { ReadApi } from '../api/reads.js'

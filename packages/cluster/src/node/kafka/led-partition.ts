@@ -1,5 +1,5 @@
-// A partition that this node leads, as Kafka's handlers see it. It follows the high watermark of the replica, which may run on another
-// thread, for as long as clients use it.
+// A partition that this node leads, as Kafka's handlers see it. While clients use it, it tracks the high watermark of the replica, which
+// may run on another thread.
 
 import {
   batchBaseOffset,
@@ -29,22 +29,22 @@ import { failureOf } from './failures.js'
 import type { KafkaNode } from './kafka-node.js'
 import { APPEND_MS, OrderedAppends } from './ordered-appends.js'
 
-/** How long a lookup waits for a replica that starts, or moves to another thread. */
+/** How long a lookup waits for a replica that is starting or moving to another thread. */
 const OPEN_MS = 3000
 const RETRY_MS = 20
-/** The high watermark is followed for so long after the last lookup. */
+/** How long the high watermark is tracked after the last lookup. */
 const IDLE_MS = 10_000
 const NO_BATCHES = Region.allocate(0)
 
 interface Epochs {
-  /** The catalog's. */
+  /** The catalog's version. */
   version: number
   lease: number
   leaderEpoch: number
   divergence: Divergence | undefined
 }
 
-/** Invariant: within a lease, `#ends.next` never falls, and is at least the lease's first offset. */
+/** Invariant: within a lease, `#ends.next` never decreases, and is at least the lease's first offset. */
 export class LedPartition implements BackendPartition {
   readonly #node: KafkaNode
   readonly #key: string
@@ -70,7 +70,7 @@ export class LedPartition implements BackendPartition {
     })
   }
 
-  /** The newest lease, if this incarnation of the node has it. */
+  /** The newest lease, if this incarnation of the node holds it. */
   get #lease(): Lease | undefined {
     const { id, generation, catalog } = this.#node
     const lease = catalog.chains.get(this.#key)?.at(-1)
@@ -85,7 +85,7 @@ export class LedPartition implements BackendPartition {
     return this.#epochs().divergence
   }
 
-  /** Every fetch asks for them, so they are computed once for each lease and version of the catalog. */
+  /** Every fetch needs these, so they are cached per lease and catalog version. */
   #epochs(): Epochs {
     const { catalog, starts } = this.#node
     const { lease } = this.#ends
@@ -99,7 +99,7 @@ export class LedPartition implements BackendPartition {
     return this.#known
   }
 
-  /** Fails with `not-leader`. The promise resolves when the replica has said where the partition ends. */
+  /** Fails with `not-leader`. The promise resolves once the replica has reported the partition's end. */
   open(): this | Promise<this> {
     if (this.#lease === undefined) throw this.#notLeader()
     this.#usedMs = this.#node.machine.nowMs()
@@ -141,7 +141,7 @@ export class LedPartition implements BackendPartition {
     this.#wake(Number.POSITIVE_INFINITY)
   }
 
-  /** Undefined: the replica does not lead now. */
+  /** Returns undefined if the replica is not the leader. */
   async #ask(beyond: number | null): Promise<LeaderEnds | undefined> {
     const ends = await this.#node.produce.leaderEnds(this.#key, beyond).catch(() => undefined)
     if (ends === undefined) return undefined
@@ -165,7 +165,7 @@ export class LedPartition implements BackendPartition {
 
   offsets(): PartitionOffsets {
     const { first, next: end } = this.#ends
-    // The replica may not have been told of a trim yet.
+    // The replica may not have learned of a trim yet.
     return { first: Math.min(Math.max(first, this.#node.catalog.trimmed(this.#key)), end), end }
   }
 
@@ -184,7 +184,7 @@ export class LedPartition implements BackendPartition {
     const { catalog, produce } = this.#node
     if (this.#isClosed) throw this.#notLeader()
     const obstacle = produce.obstacleOf(this.#key)
-    // The client may reach a majority that has another leader.
+    // The client may be able to reach a majority that has another leader.
     if (obstacle !== undefined) throw this.#notLeader(obstacle)
     if (this.#unownedVersion !== catalog.version) this.#requireUnowned()
     return this.#appends.append(batches, producer)
@@ -214,7 +214,7 @@ export class LedPartition implements BackendPartition {
     const { buffer, byteOffset, length } =
       batches.bytes.byteOffset % 8 === 0 ? batches.bytes : new Uint8Array(batches.bytes)
     const region = new Region(buffer, byteOffset, length)
-    // The replica may have committed more by now than the client is told.
+    // The replica may have committed past the high watermark that the client will be sent.
     let to = batches.next <= end ? length : 0
     while (to < length && batchBaseOffset(region, to) < end) to += batchLength(region, to)
     try {
@@ -238,7 +238,7 @@ export class LedPartition implements BackendPartition {
     return first
   }
 
-  /** A batch's header has the number of its lease. The history covers an adopted log, whose leases are not known here. */
+  /** A batch's header contains its lease number. The history covers an adopted log, whose leases are not in the catalog. */
   epochOfBatch(lease: number, offset: number): number {
     const { catalog, starts } = this.#node
     return Math.max(starts.leaderEpochOf(this.#key, lease), leaderEpochOfOffset(catalog.historyOf(this.#key), offset))
@@ -246,7 +246,8 @@ export class LedPartition implements BackendPartition {
 
   endOfEpoch(leaderEpoch: number): { leaderEpoch: number; end: number } | undefined {
     if (leaderEpoch < 0 || leaderEpoch > this.leaderEpoch) return undefined
-    // After a rescue, a lease may begin before older ones. The first lease of an adopted log has generation 0, and stands for all of its earlier epochs.
+    // After a rescue, a lease may begin at a lower offset than older ones. The first lease of an adopted log has generation 0, and
+    // represents all of its earlier epochs.
     const { catalog, starts } = this.#node
     const chain = catalog.chains.get(this.#key) ?? []
     let end = endOfLeaderEpoch(catalog.historyOf(this.#key), leaderEpoch) ?? this.#ends.next

@@ -1,6 +1,7 @@
-// A node's port for Kafka's clients. Only `NodeMachine.loadKafka` loads this file, and with it the rest of this folder.
+// A node's Kafka port. Only `NodeMachine.loadKafka` loads this file, and with it the rest of this folder.
 
 import type { Socket } from 'node:net'
+import type { GroupStore } from '@walrus-log/kafka/internal/group-store.js'
 import { type StartedHandlers, startHandlers } from '@walrus-log/kafka/internal/server/handlers.js'
 import { KafkaServer } from '@walrus-log/kafka/internal/server/server.js'
 import type { Handlers } from '@walrus-log/kafka/internal/wire/index.js'
@@ -9,12 +10,12 @@ import { Admission, type AdmissionReport, type Incoming } from '../../net/access
 import { type OpenPort, openPort } from '../../net/open-port.js'
 import type { Address } from '../../net/wire/messages.js'
 import type { NodeEvent } from '../options.js'
+import { CURSORS_PARTITION } from '../topics.js'
 import { securityOf } from './access.js'
 import type { KafkaNode } from './kafka-node.js'
 import { NodeBackend } from './node-backend.js'
-import { nodeGroupStore } from './node-group-store.js'
 
-/** Between two lines about clients' requests in the log. */
+/** The minimum interval between log lines about clients' requests. */
 const NOTICE_MS = 10_000
 
 export interface KafkaMeasures {
@@ -22,14 +23,14 @@ export interface KafkaMeasures {
   connections: number
   bufferedBytes: number
   badRequests: number
-  /** Totals by API. */
+  /** Request counts by API. */
   requests: ReadonlyMap<string, number>
 }
 
 /**
- * Serves once this node has registered, and only while all nodes know Kafka's producers and cursors: an earlier version would drop such
- * a producer's batches as duplicates. Connections wait for the registration. Beside an earlier version they are closed, and clients
- * keep trying.
+ * Serves once this node has registered, and only while all nodes support Kafka's producers and cursors: an earlier version would drop such
+ * a producer's batches as duplicates. Early connections wait for the registration. While any node runs an earlier version, connections are
+ * closed and clients keep retrying.
  */
 export class KafkaListener {
   readonly backend: NodeBackend
@@ -40,11 +41,11 @@ export class KafkaListener {
   readonly #admission: Admission
   readonly #sockets = new Set<Socket>()
   readonly #requests = new Map<string, number>()
-  /** Those that wait for this node's registration, oldest first. Undefined after it. */
+  /** Connections that wait for this node's registration, oldest first. Undefined afterwards. */
   #early: Set<Socket> | undefined = new Set()
   #port!: OpenPort
   #isServing = false
-  /** What the log said last about the other nodes. */
+  /** The last warning that was logged about other nodes. */
   #warning: string | undefined
   #badRequests = 0
   #noticedMs = Number.NEGATIVE_INFINITY
@@ -55,7 +56,7 @@ export class KafkaListener {
     this.#node = node
     this.#onEvent = onEvent
     this.backend = new NodeBackend(node)
-    this.#handlers = startHandlers(this.backend, nodeGroupStore({ ...node, node: node.id }), {
+    this.#handlers = startHandlers(this.backend, groupStoreOf(node), {
       offsetsRetentionMs: node.settings.kafkaOffsetsRetentionMs,
       onError: (error) => this.#notice(`Kafka's group coordinator: ${(error as Error).message}`),
     })
@@ -123,7 +124,6 @@ export class KafkaListener {
     this.#onEvent?.({ type: 'kafka', level: 'warn', message })
   }
 
-  /** These registers of the metadata have changed. */
   changed(keys: readonly string[]): void {
     if (keys.some((key) => key.startsWith('deleted/'))) this.backend.dropDeleted()
     const { id, generation, catalog } = this.#node
@@ -149,7 +149,7 @@ export class KafkaListener {
     return { isServing: this.#isServing, connections, bufferedBytes, ...totals }
   }
 
-  /** Takes no further request, and answers the appends in flight, for a short while. */
+  /** Stops accepting requests, and briefly waits to answer the appends in flight. */
   close(): Promise<void> {
     this.#portClosed ??= this.#port.close()
     this.#releaseEarly((tcp) => tcp.destroy())
@@ -157,13 +157,24 @@ export class KafkaListener {
     return this.#server.close()
   }
 
-  /** Ends all connections at once. */
+  /** Closes all connections immediately. */
   async end(): Promise<void> {
     void this.close()
     for (const socket of this.#sockets) socket.destroy()
     this.#handlers.close()
     this.backend.close()
     await this.#portClosed
+  }
+}
+
+/** Kafka's group coordinator runs with the native one, on the cursor partition's leader. A term is the lifetime of one `GroupCoordinator`. */
+function groupStoreOf({ id, catalog, topics, groups }: KafkaNode): GroupStore {
+  const leader = (): number | undefined => catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder
+  // Without a quorum there is no coordinator, and the client retries.
+  const none = (): undefined => undefined
+  return {
+    locate: () => topics.ensureCursors().then(leader, none),
+    term: async () => (leader() === id ? groups.kafkaGroups().catch(none) : undefined),
   }
 }
 

@@ -1,4 +1,5 @@
-// The cluster's brokers, topics and leaders, as this node's catalog has them. A lease's holder is the leader, and its number the epoch.
+// The cluster's brokers, topics and leaders, according to this node's catalog. The leaseholder is the leader, and the lease number
+// determines the leader epoch.
 
 import {
   type Clock,
@@ -231,7 +232,7 @@ export class NodeBackend implements Backend {
   async offsetsHere(topic: string, index: number): Promise<Offsets | null> {
     try {
       const partition = await this.partition(topic, index)
-      // Before the search, so that a record that arrives meanwhile is not taken for a hidden one.
+      // Read the end before the search, so that a record that arrives during it is not mistaken for a hidden one.
       const { first, end } = partition.offsets()
       return { first, end, recordsEnd: Math.min(await visibleEnd(this.#require(topic), index, partition), end) }
     } catch (error) {
@@ -240,7 +241,6 @@ export class NodeBackend implements Backend {
     }
   }
 
-  /** To be called when topics were deleted. */
   dropDeleted(): void {
     for (const key of this.#partitions.keys()) if (this.#node.catalog.isDeleted(key)) this.#partitions.delete(key)
   }
@@ -251,8 +251,8 @@ export class NodeBackend implements Backend {
 }
 
 /**
- * The offsets of each name's last marks. The producer table outlasts the segments, and a new replica gets it too. It lists a fence like a
- * named producer, but a fence has no fence of its own.
+ * The offsets of each named producer's last marks. The producer table outlives the segments, and is copied to new replicas. It lists a
+ * fence like a named producer, but a fence has no fence of its own.
  */
 function marksOf(producers: readonly StoredProducer[]): Set<number> {
   const ids = new Set(producers.map(({ id }) => id))

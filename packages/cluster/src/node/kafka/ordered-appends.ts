@@ -1,4 +1,4 @@
-// Appends the batches of Kafka's clients to one partition, and repeats them in order while its replica or its lease moves.
+// Appends Kafka clients' batches to one partition, and retries them in order while its replica or lease moves.
 
 import {
   BATCH_HEADER_BYTES,
@@ -23,12 +23,12 @@ const RETRY_MS_MIN = 10
 const RETRY_MS_MAX = 250
 const NO_STAMP = { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 }
 
-/** The call `appendAll` of the partition's present leader, which may be another node by now. */
+/** Calls `appendAll` on the partition's current leader, which may now be another node. */
 export type Submit = (firsts: boolean[], batches: Uint8Array) => Promise<Outcome[]>
 
 interface Append {
   bytes: Uint8Array
-  /** Where each of its batches begins. */
+  /** The start of each batch in `bytes`. */
   positions: number[]
   recordCounts: number[]
   isProxied: boolean
@@ -39,10 +39,10 @@ interface Append {
 }
 
 /**
- * A client without idempotence would reorder or repeat its batches if it had to retry them. So they are appended under this node's own
- * producer, whose sequences keep them in order at any leader.
+ * A client without idempotence would reorder or duplicate its batches if it had to retry them. They are therefore appended under this
+ * node's own producer, whose sequences keep them in order at any leader.
  *
- * Invariant: `#open` has the unanswered appends in the order of their calls; `#expiry` runs while there are any.
+ * Invariant: `#open` has the unanswered appends in call order; `#expiry` runs while there are any.
  */
 export class OrderedAppends {
   readonly #machine: Machine
@@ -50,7 +50,7 @@ export class OrderedAppends {
   readonly #producer: number
   readonly #open = new Set<Append>()
   #sequence = 0
-  /** Counts the failures after which all was sent again. */
+  /** Incremented at each failure that causes all open appends to be resent. */
   #round = 0
   #failures = 0
   #retry: Timer | undefined
@@ -99,7 +99,7 @@ export class OrderedAppends {
 
   #send(append: Append, bytes: Uint8Array): void {
     const round = this.#round
-    // The oldest one skips the sequences of those that were given up.
+    // The oldest append may skip the sequences of appends that failed.
     const isFirst = append.isProxied && append === this.#oldest
     const firsts = append.positions.map((position) => isFirst && position === 0)
     this.#submit(firsts, bytes).then(
@@ -162,8 +162,8 @@ export class OrderedAppends {
 }
 
 /**
- * -1 unless it gives the offsets of all records. A fraction says that the leader has a batch, and has forgotten its offset. If a failover
- * kept only the first batches, other records may lie before the rest.
+ * The first offset, or -1 unless all offsets are known and contiguous. A fractional offset means that the leader has the batch but has
+ * forgotten its offset. If a failover kept only the first batches, other records may precede the rest.
  */
 function firstOffset({ recordCounts }: Append, offsets: readonly number[]): number {
   const fits = (offset: number, index: number): boolean =>

@@ -49,16 +49,16 @@ import {
 import { rewindCursors } from '../rewind-cursors.js'
 import { COPIES_WANTED, FORMER_CURSORS_TOPIC } from '../topics.js'
 
-// How a log on one host becomes the first node of a cluster:
+// How a single-host log becomes the first node of a cluster:
 //
-// 1. `adopt` checks the log, and writes the metadata that its topics need into a file there. The log is still what it was.
-// 2. One rename makes its folder the node's. A note takes the folder's place, so that no application opens an empty log there.
-// 3. The node founds its cluster with that metadata. The log's epochs are one lease, of an earlier incarnation of the node, which it recovers
-//    as after any restart.
+// 1. `adopt` checks the log, and writes its topics' metadata to a file in its folder. The log is still usable on its own.
+// 2. One rename makes that folder the node's. A note file replaces the folder, so that no application opens an empty log there.
+// 3. The node founds its cluster with that metadata. The log's epochs become one lease of an earlier incarnation of the node, which it
+//    recovers as after any restart.
 // 4. `finishAdoption` removes the file.
 
 const ADOPTED_FILE = '.adopted'
-/** A node's own files and topics have these names. */
+/** Reserved for a node's own files and topics. */
 const TAKEN_NAMES = ['raft', 'node.json', 'node.json.tmp', FORMER_CURSORS_TOPIC]
 
 type Register = [key: string, value: unknown]
@@ -67,12 +67,12 @@ export interface AdoptOptions {
   dataDir: string
   namespace: string
   node: number
-  /** Take a backup that is not one consistent cut, or lacks partitions, which then begin empty. */
+  /** Accept a backup that is not a consistent cut, or that lacks partitions. Missing partitions start empty. */
   partial?: boolean | undefined
   onWarning?: (warning: string) => void
 }
 
-/** Makes the namespace's log the node's, or finishes that. Returns its topics. Throws `LOCKED` while an application has it open. */
+/** Makes the namespace's log the node's, or resumes doing so. Returns its topics. Throws `LOCKED` if an application has it open. */
 export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, options: AdoptOptions): TopicConfig[] {
   const { fs } = machine
   const { dataDir, namespace, node } = options
@@ -109,12 +109,12 @@ export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, opti
   }
   fs.syncDirectory(dataDir)
   const note = `This log is node ${node} of a cluster now, in the folder node-${node}. Programs use it by Cluster.connect.\n`
-  // A backup has the name of a node's folder, which a node of the new cluster may need.
+  // A backup is named like a node's folder, and a node of the new cluster may need that name.
   if (!fs.exists(source) && !/^node-\d+$/.test(namespace)) publishFile(fs, dataDir, namespace, Buffer.from(note))
   return new TopicStore(fs, target).list()
 }
 
-/** Windows renames no folder with an open file in it, so the lock is not held here. Throws `LOCKED` if an application has taken it since. */
+/** Windows cannot rename a folder that contains an open file, so the lock is not held here. Throws `LOCKED` if an application has since taken it. */
 function moveUnlessOpened(machine: Pick<NodeMachine, 'fs' | 'lock'>, source: string, target: string): void {
   machine.fs.rename(source, target)
   try {
@@ -125,7 +125,7 @@ function moveUnlessOpened(machine: Pick<NodeMachine, 'fs' | 'lock'>, source: str
   }
 }
 
-/** A log on one host may have a topic of this name. */
+/** A single-host log may have a topic named `node.json`. */
 const hasStarted = (fs: FileSystem, directory: string): boolean =>
   fs.exists(path.join(directory, 'node.json')) && !isLog(fs, path.join(directory, 'node.json'))
 
@@ -139,7 +139,7 @@ function isLog(fs: FileSystem, directory: string): boolean {
   }
 }
 
-/** Returns what the metadata has to say of the log's topics. */
+/** Prepares the log for replication, and returns the registers for its topics. */
 function prepare({ fs, dateMs }: Pick<NodeMachine, 'fs' | 'dateMs'>, directory: string, node: number): Register[] {
   const store = new TopicStore(fs, directory)
   const topics = store.list()
@@ -173,7 +173,7 @@ function prepare({ fs, dateMs }: Pick<NodeMachine, 'fs' | 'dateMs'>, directory: 
   const registers = [...readied.values()].flatMap(({ config, ends }) =>
     registersOf(config, ends, loadHistory(fs, path.join(directory, config.name)), node, dateMs()),
   )
-  requireSound(fs, directory, dateMs())
+  requireIntact(fs, directory, dateMs())
   for (const { config, ends } of readied.values())
     for (const [partition, range] of ends.entries())
       requireReplicable(fs, store.partitionDirectory(config.name, partition), range)
@@ -205,8 +205,8 @@ function registersOf(
   return registers
 }
 
-/** No other node could get a copy of what is damaged. */
-function requireSound(fs: FileSystem, directory: string, nowMs: number): void {
+/** Corrupt records could not be replicated to other nodes. */
+function requireIntact(fs: FileSystem, directory: string, nowMs: number): void {
   for (const report of verifyLog({ fs, directory, nowMs })) {
     const finding = [report, ...report.partitions].flatMap(({ findings }) => findings).find(isDamage)
     if (finding === undefined) continue
@@ -219,7 +219,7 @@ function requireSound(fs: FileSystem, directory: string, nowMs: number): void {
   }
 }
 
-/** A log on one host takes batches that fit no message between nodes. A new replica is sent the whole segment with the first offset. */
+/** A single-host log may have batches too large to replicate. A new replica receives the whole segment that contains the first offset. */
 function requireReplicable(
   fs: FileSystem,
   directory: string,
@@ -244,7 +244,7 @@ function requireReplicable(
   }
 }
 
-/** A new node beside a backup would serve an empty cluster, and its folder would then be in the way of `adopt`. */
+/** A new node next to a backup would serve an empty cluster, and its folder would then block `adopt`. */
 export function refuseBackupAsDataDir(fs: FileSystem, directory: string): void {
   const dataDir = path.dirname(directory)
   const backup = path.join(dataDir, 'default')
@@ -253,10 +253,10 @@ export function refuseBackupAsDataDir(fs: FileSystem, directory: string): void {
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
 }
 
-/** Whether the node's folder is an adopted log, with which no cluster has begun yet. */
+/** Whether the node's folder is an adopted log that has not founded its cluster yet. */
 export const isAdopted = (fs: FileSystem, directory: string): boolean => fs.exists(path.join(directory, ADOPTED_FILE))
 
-/** What the node's cluster begins with. */
+/** The initial registers of the node's cluster. */
 export function adoptedRegisters(fs: FileSystem, directory: string): Register[] {
   if (!isAdopted(fs, directory)) return []
   const file = path.join(directory, ADOPTED_FILE)
@@ -267,10 +267,10 @@ export function adoptedRegisters(fs: FileSystem, directory: string): Register[] 
   throw new WalrusError('SEGMENT_CORRUPT', message, { file })
 }
 
-/** To be called once the cluster has decided anything, because its beginning is on the disk then. */
+/** Call once the cluster has committed any entry, because its initial registers are then durable. */
 export function finishAdoption(fs: FileSystem, directory: string): void {
   if (!isAdopted(fs, directory)) return
-  // From now on the partitions know the producers' names and epochs, and the metadata has the histories.
+  // From now on the partitions track the producers' names and epochs, and the metadata has the histories.
   for (const { name } of new TopicStore(fs, directory).list()) {
     const folder = path.join(directory, name)
     for (const file of [REGISTRY_FILE, HISTORY_FILE])

@@ -1,10 +1,10 @@
-// Makes an older copy of this node's directory recognizable. The node raises a number, first in `node.json` and then in its register, so
-// a directory with a lower number than the register has missed something. `node-admission.ts` refuses it.
+// Detects an outdated copy of this node's directory. The node increments a stamp, first in `node.json` and then in its register, so a
+// directory with a lower stamp than the register is stale. `node-admission.ts` refuses it.
 
 import { type NodeEntry, nodeKey } from '../../metadata/catalog.js'
 import type { Needs, Part, Phase } from '../part.js'
 
-/** About a minute. A snapshot of a running node passes for current if the node dies within this time after it. */
+/** About a minute. A snapshot of a running node is accepted as current if the node dies within this time. */
 const RAISE_BEATS = 80
 
 type DiskStampOptions = Needs<'membership' | 'metadata' | 'catalog' | 'peers' | 'tasks'>
@@ -17,7 +17,7 @@ export class DiskStamp implements Part {
     this.#options = options
   }
 
-  /** Returns the stamp for the register. A disk that is full keeps its old one. */
+  /** Returns the stamp for the register. If the disk is full, the stamp stays unchanged. */
   raiseOnDisk(): number | undefined {
     const { node, stamp = 0 } = this.#options.membership.identity
     const registered = this.#options.catalog.nodes.get(node)?.stamp
@@ -30,7 +30,7 @@ export class DiskStamp implements Part {
     }
   }
 
-  /** Another process greets the other nodes with this node's id. The next beat proves that it is a copy. */
+  /** Call when another process uses this node's id. The next tick raises the stamp, which exposes that process as a copy. */
   wake(): void {
     this.#beatsLeft = 0
   }
@@ -46,7 +46,7 @@ export class DiskStamp implements Part {
     await this.raise()
   }
 
-  /** Raises the stamp, and sets these fields of the register with it. */
+  /** Raises the stamp, and sets these fields of the register in the same change. */
   async raise(fields: Partial<NodeEntry> = {}): Promise<void> {
     const { node, generation } = this.#options.membership.identity
     const key = nodeKey(node)

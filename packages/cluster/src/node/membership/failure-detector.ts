@@ -1,4 +1,4 @@
-// Tracks which other nodes are alive, and at which addresses. Nodes pass addresses on to each other, so a whole cluster can move at once.
+// Tracks which other nodes are alive, and their addresses. Nodes gossip addresses, so all nodes of a cluster can change theirs at once.
 
 import type { Machine } from '../../machine.js'
 import type { Catalog } from '../../metadata/catalog.js'
@@ -11,21 +11,21 @@ export interface FailureDetectorOptions {
   machine: Machine
   node: number
   generation: number
-  /** Where others reach this node. */
+  /** The address at which other nodes reach this one. */
   own: Address
   links: Links
   catalog: Catalog
-  /** After so long without a word, a node is taken for gone. */
+  /** A node that is silent for this long is presumed dead. */
   goneMs: number
-  /** A node is seen otherwise than before. */
+  /** Called when the view of any node changes. */
   onViews: (views: [number, NodeView][]) => void
-  /** A node that was alive has been missing for two beats, or is back after that. */
+  /** Called when a live node has been missing for two heartbeats, and when it returns. */
   onAlive?: (node: number, isAlive: boolean) => void
-  /** To be kept for the next start. */
+  /** Persists the addresses for the next start. */
   onPlaces: (places: Places) => void
 }
 
-/** Not one: a node that was frozen misses all others in its first beat, before it has read its sockets. */
+/** One is too few: a node that was frozen misses all others at its first heartbeat, before it has read its sockets. */
 const MISSED_BEATS = 2
 
 type Beat = Omit<Extract<NodeMessage, { to: 'beat' }>, 'to'>
@@ -34,17 +34,17 @@ export class FailureDetector {
   readonly #options: FailureDetectorOptions
   #places: Places
   readonly #beganMs: number
-  #isKept = true
+  #isSaved = true
   #views = ''
-  /** Whether this node can do its part: not while its threads or disks hang. */
+  /** False while this node's threads or disks hang. */
   isWell = true
-  /** Who has said last that it is not well. */
+  /** The nodes whose last heartbeat reported a hang. */
   readonly #unwell = new Set<number>()
-  /** Whom the others hear, as they have said last. */
+  /** The nodes that each other node hears, according to its last heartbeat. */
   readonly #hears = new Map<number, readonly number[] | undefined>()
-  /** For how many beats in a row each node has been missing, once it was alive. */
+  /** Consecutive missed heartbeats, for each node that has been alive. */
   readonly #missedBeats = new Map<number, number>()
-  /** Nodes whose id another process has used since the last beat. */
+  /** Nodes whose id another process has used since the last heartbeat. */
   readonly #copied = new Set<number>()
 
   constructor(options: FailureDetectorOptions, places: Places) {
@@ -58,7 +58,7 @@ export class FailureDetector {
     return this.#places
   }
 
-  /** Another node says that it is there. */
+  /** Handles another node's heartbeat. */
   heard(node: number, { places, isWell, hears }: Beat): void {
     this.#hears.set(node, hears)
     if (isWell) this.#unwell.delete(node)
@@ -66,7 +66,7 @@ export class FailureDetector {
     this.learn(places)
   }
 
-  /** Takes over what another node, or the metadata, says. A removed node is not looked for, even if others still mention it. */
+  /** Merges addresses from another node or from the metadata. Removed nodes are dropped, even if others still list them. */
   learn(places: Places): void {
     const { node, catalog } = this.#options
     let isNew = false
@@ -84,19 +84,19 @@ export class FailureDetector {
   }
 
   #changed(): void {
-    this.#isKept = false
+    this.#isSaved = false
     this.connect()
-    this.#keep()
+    this.#save()
   }
 
-  /** Where the disk is full, it is tried again with each beat. */
-  #keep(): void {
-    if (this.#isKept) return
+  /** If the disk is full, this is retried with each heartbeat. */
+  #save(): void {
+    if (this.#isSaved) return
     try {
       this.#options.onPlaces(this.#places)
-      this.#isKept = true
+      this.#isSaved = true
     } catch {
-      // The next start may look for the others where they were.
+      // At worst, the next start uses outdated addresses.
     }
   }
 
@@ -105,13 +105,13 @@ export class FailureDetector {
     this.#options.links.setAddresses(new Map(others.map(([id, { host, port }]) => [Number(id), { host, port }])))
   }
 
-  /** To be called some times a second. */
+  /** Call every `BEAT_MS`. */
   beat(): void {
     const { links, node, machine } = this.#options
     const others = Object.keys(this.#places)
       .map(Number)
       .filter((id) => id !== node)
-    // A node that has just started hears no others yet, which means nothing.
+    // A node that has just started hears no others yet, so it omits `hears`.
     const isOld = machine.nowMs() - this.#beganMs >= this.#options.goneMs
     const hears = isOld ? { hears: others.filter((id) => this.isHeard(id)) } : {}
     for (const id of others) {
@@ -119,7 +119,7 @@ export class FailureDetector {
       links.send(id, { to: 'beat', places: this.#places, isWell: this.isWell, ...hears, ...copied })
       if (!this.#isConnected(id)) links.renew(id)
     }
-    this.#keep()
+    this.#save()
     this.look()
     this.#report()
   }
@@ -138,7 +138,7 @@ export class FailureDetector {
     }
   }
 
-  /** Tells who is there, if that has changed. */
+  /** Calls `onViews` if the view of any node has changed. */
   look(): void {
     const { catalog, onViews } = this.#options
     const views = [...catalog.nodes].map(([id, entry]): [number, NodeView] => {
@@ -167,12 +167,12 @@ export class FailureDetector {
     return this.#options.links.silentMs(id) < this.#options.goneMs
   }
 
-  /** Whether the two hear each other. A node that is heard, and hears nothing, can do nothing for others. */
+  /** Whether the two nodes hear each other. A node that can send but not receive is of no use to the others. */
   #isConnected(id: number): boolean {
     return this.isHeard(id) && (this.#hears.get(id)?.includes(this.#options.node) ?? true)
   }
 
-  /** Who can do its part, as the node hears it. Whose process has ended, or who is not well, this node may know better. */
+  /** The nodes that `id` hears, except those that this node knows to have exited or to be hanging. */
   #heardBy(id: number): readonly number[] | undefined {
     const { links } = this.#options
     if (!this.isHeard(id)) return undefined

@@ -8,29 +8,29 @@ import { isAdopted } from './adoption.js'
 const IDENTITY_FILE = 'node.json'
 const IDENTITY_BYTES_MAX = 64 * 1024
 
-/** Who a node is, by its own disk. */
+/** A node's identity, as stored in its `node.json`. */
 export interface Identity {
   node: number
-  /** A random name that the disk got when the node was new: an empty directory under an old id is another node. */
+  /** A random id chosen at the node's first start, so that an empty directory with an old node id counts as a different node. */
   disk: string
-  /** Of the cluster that it belongs to; empty until it does. */
+  /** The cluster id, or empty until the node has joined one. */
   cluster: string
-  /** Whether it began that cluster. */
+  /** Whether this node founded the cluster. */
   isFounder: boolean
-  /** Counts the starts. */
+  /** Incremented at each start. */
   generation: number
-  /** Where the others were last. */
+  /** The last known addresses of the nodes. */
   places: Places
-  /** Why it can never be a part of its cluster again; empty while it can. */
+  /** The reason why the node is permanently excluded from its cluster, or empty. */
   excluded: string
-  /** The newest state of its cluster that it has learned. Left out: the cluster was never secure. */
+  /** The newest known security mode of the cluster. Omitted if the cluster was never secure. */
   security?: SecurityNote
   store?: StoreNote | undefined
-  /** See `disk-stamp.ts`. Left out: an earlier release has run last, or the node has never registered. */
+  /** See `disk-stamp.ts`. Omitted if the node has never registered, or last ran an earlier release. */
   stamp?: number
   /** See `PrunedEntry.isFinal`. */
   isPruned?: boolean
-  /** It began a cluster, and then another cluster's node took it for a member: its own disk may not be mounted. */
+  /** The node founded a cluster, but a node of another cluster then addressed it as a member. Its real disk may not be mounted. */
   isContested?: boolean
 }
 
@@ -39,18 +39,18 @@ export interface StoreNote {
   id: string
   url: string
   endpoint?: string | undefined
-  /** The cluster depends on it. */
+  /** Whether the cluster depends on the store. */
   isActive: boolean
 }
 
-/** Stored as `excluded` beside an active store. An earlier release prints it and ends, instead of taking the store's records for lost. */
+/** Stored as `excluded` while a store is active. An earlier release prints it and exits, instead of treating the store's records as lost. */
 const NO_ROLLBACK =
   "this node's cluster keeps records in an object store, which this release cannot read; run the newer release again"
-/** The same beside `isPruned`. */
+/** Like `NO_ROLLBACK`, for `isPruned`. */
 const NO_ROLLBACK_PRUNED =
   "this node's cluster has pruned its metadata, which this release cannot read; run the newer release again"
 
-/** Reads who the node is, and counts this start, durably: what an earlier incarnation has said is never taken for this one's. */
+/** Reads the node's identity and durably increments its generation, so that messages of earlier incarnations are never mistaken for this one's. */
 export function beginLife(machine: Machine, directory: string, node: number, hasSecret: boolean): Identity {
   const { fs } = machine
   const identity = readIdentity(fs, directory) ?? newIdentity(machine, directory, node)
@@ -76,7 +76,7 @@ export function secretMissing(directory: string): WalrusError {
 }
 
 function newIdentity({ fs, randomBytes }: Machine, directory: string, node: number): Identity {
-  // The leases under which the records were written are unknown here, so no leader could continue after them.
+  // The leases under which these records were written are unknown, so no leader could continue the log.
   if (!isAdopted(fs, directory) && new TopicStore(fs, directory).list().length > 0) {
     const message = `${directory} has topics that do not belong to a node, such as those of a backup; start the node with an empty directory and load the records with 'walrus restore', or rename the folder and start a cluster from it with 'walrus cluster adopt'`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
@@ -129,7 +129,7 @@ export function readIdentity(fs: FileSystem, directory: string): Identity | unde
         return { ...identity, security }
     }
   } catch {
-    // Said below.
+    // Reported below.
   }
   const message = `${file} is not a valid identity file; replace the node by one with a new id, an empty directory and --join`
   throw new WalrusError('SEGMENT_CORRUPT', message, { file })

@@ -15,13 +15,13 @@ import type { DiskStamp } from './disk-stamp.js'
 import type { NodeMembership } from './membership.js'
 import { OTHER_CLUSTER, otherDisk, storeMismatch } from './node-admission.js'
 
-/** So long an empty node without `join` listens whether a cluster knows it. */
+/** How long an empty node without `join` waits for an existing cluster to contact it, before it founds one. */
 const FOUNDING_MS = 1000
-const AGAIN_MS = 200
-/** Before a node that did not answer an announcement is asked again. */
-const ANNOUNCE_AGAIN_MS = 2000
+const RETRY_MS = 200
+/** The retry interval for an unanswered announcement. */
+const ANNOUNCE_RETRY_MS = 2000
 
-/** Sees to it that the node, which others reach at `own`, belongs to a cluster: that of `join`, or one that it begins. */
+/** Ensures that the node belongs to a cluster, by joining the one at `join` or founding one. Other nodes reach it at `own`. */
 export async function belong(
   machine: Machine,
   own: Address,
@@ -32,19 +32,19 @@ export async function belong(
   const { nodeId, join, peers, onEvent } = options
   requireReachable(own.host, join)
   if (membership.identity.isContested) {
-    // The other cluster's nodes end this one again, before it serves.
+    // Give the other cluster's nodes time to stop this node again before it serves.
     await Promise.race([
       Promise.all([pause(machine, FOUNDING_MS), requireOwnPeers(peers, membership, links)]),
       membership.excluded,
     ])
     membership.remember({ isContested: false })
   }
-  // A node that knows others is in its cluster. The one that it names may be astray, with its disk not mounted.
+  // A node that knows other members is in the right cluster. The node at `join` may be the misplaced one, if its disk is not mounted.
   if (membership.identity.cluster !== '')
     return membership.isAlone ? requireSameCluster(join, membership, links) : undefined
   if (join.length > 0) {
     if (isAdopted(machine.fs, membership.directory)) {
-      const message = `${membership.directory} has an adopted log, which begins a cluster of its own; start this node without --join, and have the others join it`
+      const message = `${membership.directory} has an adopted log, which founds its own cluster; start this node without --join, and have the others join it`
       throw new WalrusError('INVALID_ARGUMENT', message, { field: 'join' })
     }
     const joined = await joinCluster({
@@ -57,7 +57,7 @@ export async function belong(
     membership.remember(joined)
     return
   }
-  // The members may not know this address. Their greetings tell whether they have a cluster.
+  // The members may not know this address, so contact them. Their greetings show whether they have a cluster.
   await Promise.allSettled([pause(machine, FOUNDING_MS), ...peers.map((peer) => links.at(peer).places({}))])
   if (membership.isKnownElsewhere) {
     const message = `${membership.directory} is empty, but the cluster already has a node ${nodeId} with another disk; mount that disk, or start a node with a new id and --join, then 'walrus cluster remove ${nodeId}'`
@@ -67,14 +67,14 @@ export async function belong(
   membership.remember({ cluster: machine.randomBytes(8).toString('hex'), isFounder: true, ...security })
 }
 
-/** The members of the cluster that the node is to join have to get to it. */
+/** The cluster's members must be able to reach a node that joins. */
 function requireReachable(host: string, [member]: readonly Address[]): void {
   if (member === undefined || !(isWildcard(host) || (isLoopback(host) && !isLoopback(member.host)))) return
   const message = `other nodes cannot reach this one at ${host}; listen at an address of this host with --raft-host, or name one with --raft-advertise-host`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'raftAdvertiseHost' })
 }
 
-/** A node that was started without `join` the first time has begun a cluster of its own, and would stay there alone. */
+/** A node that was first started without `join` has founded its own cluster, and would otherwise stay alone in it. */
 async function requireSameCluster(
   join: readonly Address[],
   { directory }: NodeMembership,
@@ -83,8 +83,8 @@ async function requireSameCluster(
   for (const address of join) {
     const places = links.at(address).places({})
     const error = await places.catch((error: Error) => error)
-    const astray = astrayError(directory, address, error)
-    if (astray !== undefined) throw astray
+    const wrongCluster = wrongClusterError(directory, address, error)
+    if (wrongCluster !== undefined) throw wrongCluster
   }
 }
 
@@ -94,13 +94,13 @@ async function requireOwnPeers(peers: readonly Address[], membership: NodeMember
       .at(peer)
       .places({})
       .catch((error: Error) => error)
-    if (astrayError(membership.directory, peer, answer) !== undefined) membership.contest(peer)
+    if (wrongClusterError(membership.directory, peer, answer) !== undefined) membership.contest(peer)
   }
   await Promise.all(peers.map(ask))
 }
 
-/** What ends the node, if the member at that address has answered that it belongs to another cluster. */
-function astrayError(directory: string, address: Address, answer: unknown): WalrusError | undefined {
+/** Returns a fatal error if the member at that address answered that it belongs to another cluster. */
+function wrongClusterError(directory: string, address: Address, answer: unknown): WalrusError | undefined {
   if (!isError(answer) || !answer.message.includes(OTHER_CLUSTER)) return undefined
   const message = `${directory} belongs to another cluster than ${nameOf(address)}, because the node was started without --join, or joined a different cluster; start it with an empty directory and --join, and keep this one if clients have written to it`
   return new WalrusError('INVALID_ARGUMENT', message, { field: 'join' })
@@ -109,16 +109,16 @@ function astrayError(directory: string, address: Address, answer: unknown): Walr
 export interface JoiningOptions {
   machine: Machine
   links: Links
-  /** Of members. */
+  /** The addresses of members. */
   addresses: readonly Address[]
   own: Hello & Address
-  /** Why the node is not taken in yet; told again where the reason changes. */
+  /** Called with the reason why the node is not admitted yet, whenever that reason changes. */
   onWaiting: (reason: string) => void
 }
 
-/** Asks the members, one after the other, to take the node in, until one has. Rejects where they refuse. */
+/** Asks the members in turn to admit the node, until one does. Rejects if they refuse. */
 export async function joinCluster({ machine, links, addresses, own, onWaiting }: JoiningOptions): Promise<Joined> {
-  let told: string | undefined
+  let lastReason: string | undefined
   for (let attempt = 0; ; attempt++) {
     try {
       return await links.at(addresses[attempt % addresses.length]).join(own)
@@ -126,21 +126,21 @@ export async function joinCluster({ machine, links, addresses, own, onWaiting }:
       // No node answers yet, or there is no Raft leader.
       if (!isWalrusError(error) || (error.code !== 'ASK_TIMEOUT' && error.code !== 'NOT_CONNECTED')) throw error
       const reason = reasonOf(error)
-      if (reason !== told) onWaiting(reason)
-      told = reason
-      await pause(machine, AGAIN_MS)
+      if (reason !== lastReason) onWaiting(reason)
+      lastReason = reason
+      await pause(machine, RETRY_MS)
     }
   }
 }
 
-/** On a member: takes another node into its cluster. Rejects if that node is not the one that had its id, or is unreachable. */
+/** Runs on a member to admit another node. Rejects if the node's id belongs to another disk, or its address is unreachable. */
 export async function takeIn(
   joining: Hello & Address,
   { membership, peers, metadata, catalog, voters }: Needs<'membership' | 'peers' | 'metadata' | 'catalog' | 'voters'>,
 ): Promise<Joined> {
   const { identity } = membership
   const { node, disk, host, port } = joining
-  // A member that has just started does not know yet which disk that id had.
+  // A member that has just started does not know yet which disk that id belongs to.
   await metadata.refresh()
   const mismatch = storeMismatch(joining, identity, catalog)
   if (mismatch !== undefined) throw new WalrusError('INVALID_ARGUMENT', mismatch, { field: 'store' })
@@ -156,7 +156,7 @@ export async function takeIn(
   return { cluster: identity.cluster, places: peers.places }
 }
 
-/** Where all nodes have moved, they find one another by `join`. */
+/** Sends this node's address to a member. If all addresses have changed, this is how the nodes find each other again. */
 export async function announce(
   { machine, settings, membership, peers, links }: Needs<'membership' | 'peers' | 'links'>,
   address: Address,
@@ -164,20 +164,20 @@ export async function announce(
 ): Promise<void> {
   const { nodeId, join, onEvent } = settings
   const places = { [nodeId]: { generation: membership.identity.generation, ...membership.at! } }
-  for (let isTold = false; !isClosing(); await pause(machine, ANNOUNCE_AGAIN_MS)) {
+  for (let isReported = false; !isClosing(); await pause(machine, ANNOUNCE_RETRY_MS)) {
     try {
       return peers.learn(await links.at(address).places(places))
     } catch (error) {
-      // The member was silent at the start. A node that knows others is in its cluster, whichever node has that address by now.
-      const astray = astrayError(membership.directory, address, error)
+      // The member did not answer at startup. A node that knows other members is in the right cluster, whichever node has that address now.
+      const wrongCluster = wrongClusterError(membership.directory, address, error)
       const isDoubtful = Object.keys(peers.places).length === 1 && join.includes(address)
-      if (astray !== undefined && isDoubtful) return membership.end(astray)
-      if (astray !== undefined) membership.contest(address)
+      if (wrongCluster !== undefined && isDoubtful) return membership.end(wrongCluster)
+      if (wrongCluster !== undefined) membership.contest(address)
       const reason = `${reasonOf(error as WalrusError)}, and this node serves a cluster of its own`
-      if (isDoubtful && !isTold) onEvent?.({ type: 'joining', reason })
-      else if (astray !== undefined && !isTold)
+      if (isDoubtful && !isReported) onEvent?.({ type: 'joining', reason })
+      else if (wrongCluster !== undefined && !isReported)
         onEvent?.({ type: 'refused', reason: `${nameOf(address)} ${OTHER_CLUSTER}` })
-      isTold ||= isDoubtful || astray !== undefined
+      isReported ||= isDoubtful || wrongCluster !== undefined
     }
   }
 }
@@ -188,7 +188,7 @@ interface RegisterOptions
   stamp: DiskStamp
 }
 
-/** Tells the cluster where this incarnation of the node is, and gets a vote for it. The addresses are where it listens for clients. */
+/** Registers this incarnation of the node in the metadata, and makes it a voter. `listener` and `kafka` are its client addresses. */
 export async function register(node: RegisterOptions, listener: Address, kafka: Address | undefined): Promise<void> {
   const {
     machine,
@@ -230,7 +230,7 @@ export async function register(node: RegisterOptions, listener: Address, kafka: 
   for (let isDone = false; !isDone; ) {
     await metadata.refresh()
     if (membership.storeError !== undefined) throw membership.storeError
-    // Two may have joined by one id at the same time.
+    // Two nodes may have joined with the same id at the same time.
     if (membership.isExcluded()) return
     const before = catalog.nodes.get(options.nodeId)
     const isDraining = before?.isDraining ?? false

@@ -12,17 +12,17 @@ import { adoptedRegisters } from './adoption.js'
 import type { NodeMembership } from './membership.js'
 
 export const PEER_NAME = 'raft'
-/** Some pieces of large partitions, and a snapshot of the metadata. */
+/** Room for several chunks of large partitions, and a snapshot of the metadata. */
 export const MAILBOX_BYTES = 64 * 1024 * 1024
 
-/** The peer replays its log into the parts as it starts, so they exist first. Until then `ask` and `tell` throw `ASK_TIMEOUT`. */
+/** The peer replays its log into the parts as it starts, so they must exist first. Until it has started, `ask` and `tell` throw `ASK_TIMEOUT`. */
 export class LocalPeer {
   readonly #machine: Machine
   readonly #settings: FilledNodeOptions
   readonly #membership: NodeMembership
   #ref: ActorRef<RaftPeer> | undefined
   #failure: { message: string; atMs: number } | undefined
-  /** The peer waits for its disk. */
+  /** Set while the peer is blocked on its disk. */
   isHanging = false
 
   constructor(machine: Machine, settings: FilledNodeOptions, membership: NodeMembership) {
@@ -70,7 +70,7 @@ export class LocalPeer {
     } else if (this.isStarted) this.#membership.end(storeLost(this.#settings.nodeId, error))
   }
 
-  /** Why the metadata cannot be written. */
+  /** The reason why the metadata cannot be written, or undefined if it can. */
   get obstacle(): string | undefined {
     if (this.isHanging) return 'its disk does not answer'
     const failure = this.#failure
@@ -80,7 +80,7 @@ export class LocalPeer {
 
 export const starting = (node: number): WalrusError => new WalrusError('ASK_TIMEOUT', `node ${node} is starting; retry`)
 
-/** What the node's cluster begins with. Only used by a peer whose log is empty. */
+/** The initial state of a new cluster. Used only by a peer whose log is empty. */
 function founding({ fs }: Machine, { directory, identity }: NodeMembership, { host, port }: Address) {
   const members = [{ id: identity.node, isVoter: true, context: `${host}:${port}` }]
   const secure = identity.security?.isSecure ? [[SECURITY_KEY, { isSecure: true }] satisfies [string, unknown]] : []
@@ -89,7 +89,7 @@ function founding({ fs }: Machine, { directory, identity }: NodeMembership, { ho
 
 const isStoreLost = (error: unknown): boolean => systemErrorCode(error) === 'SEGMENT_CORRUPT'
 
-/** Without it the node could vote against what it has promised, and a founder would begin its cluster once more. */
+/** Without its Raft log the node could vote against its earlier promises, and a founder would found its cluster again. */
 function storeLost(node: number, cause: Error): WalrusError {
   const [damage] = cause.message.replace('SEGMENT_CORRUPT: ', '').split(/ \(if it was restored|; /)
   const message = `the folder raft of node ${node} is lost or damaged (${damage}), and its votes and promises cannot be recovered from other nodes; start a node with a new id, an empty directory and --join, then 'walrus cluster remove ${node}'`

@@ -1,4 +1,4 @@
-// Keeps a node in step with its cluster's members: sends heartbeats, follows the nodes' entries, and admits new nodes.
+// Keeps a node in sync with the cluster's membership: sends heartbeats, follows the nodes' entries, and admits new nodes.
 
 import { STORE_KEY } from '../../metadata/catalog.js'
 import type { Places } from '../../net/wire/messages.js'
@@ -7,7 +7,7 @@ import { takeIn } from './joining.js'
 
 type Options = Needs<'membership' | 'links' | 'tasks' | 'raft' | 'metadata' | 'catalog' | 'voters' | 'peers'>
 
-/** `isWell`: whether the node's threads answer. */
+/** `isWell` returns whether the node's threads are responsive. */
 export function members(options: Options, isWell: () => boolean): Part {
   const { membership, links, tasks, raft, catalog, voters, peers } = options
   return {
@@ -34,7 +34,7 @@ export function members(options: Options, isWell: () => boolean): Part {
       peers.look()
     },
     tick(phase) {
-      // Others are to take the leases of a node that cannot follow the metadata, because it would not learn whom to serve.
+      // A node that cannot follow the metadata would miss lease changes, so other nodes must take over its leases.
       peers.isWell = isWell() && raft.obstacle === undefined
       peers.beat()
       if (phase === 'serving' && peers.isWell) tasks.run('writing node.json', () => membership.notePruned())
@@ -42,7 +42,7 @@ export function members(options: Options, isWell: () => boolean): Part {
   }
 }
 
-/** Tells `majority` how many voters answer. */
+/** Reports to `majority` how many voters are alive. */
 export function majorityWatch({
   machine,
   catalog,
@@ -50,16 +50,16 @@ export function majorityWatch({
   raft,
   majority,
 }: Needs<'catalog' | 'peers' | 'raft' | 'majority'>): Part {
-  const look = async (): Promise<void> => {
+  const check = async (): Promise<void> => {
     const ids = [...catalog.nodes.keys()]
     const isComplete = ids.length > 0 && ids.every((id) => peers.isAlive(id))
-    // The peer's thread is not woken for what is known without it.
+    // If all nodes are alive, there is no need to wake the Raft peer's thread.
     if (isComplete && !majority.isMissing)
       return majority.look({ answering: ids.length, voters: ids.length }, machine.nowMs())
     const voters = (await raft.ask.status()).members.filter(({ isVoter }) => isVoter)
     const answering = voters.filter(({ id }) => peers.isAlive(id)).length
     majority.look({ answering, voters: voters.length }, machine.nowMs())
   }
-  // It fails only with the Raft peer, which is reported.
-  return { tick: () => void look().catch(() => {}) }
+  // This fails only if the Raft peer has failed, which is reported separately.
+  return { tick: () => void check().catch(() => {}) }
 }

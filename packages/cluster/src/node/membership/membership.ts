@@ -9,7 +9,7 @@ import { type FilledNodeOptions, hasSecret } from '../options.js'
 import { beginLife, type Identity, writeIdentity } from './identity.js'
 import { OLDER_COPY, OTHER_CLUSTER, refusalOf, storeMismatch, storeNeeded } from './node-admission.js'
 
-/** What the failure detector knows and does about a second process with a member's id. */
+/** The part of the failure detector that is needed to handle a second process with a member's id. */
 export interface Peers {
   isHeard(node: number): boolean
   reportCopy(node: number): void
@@ -17,33 +17,32 @@ export interface Peers {
 
 export class NodeMembership {
   readonly #machine: Machine
-  /** Of this node alone. */
+  /** This node's own directory. */
   readonly directory: string
   readonly #options: FilledNodeOptions
   #identity: Identity
-  /** Where other nodes reach this one, once it listens. */
+  /** The address at which other nodes reach this one. Set once it listens. */
   at: Address | undefined
-  /** What this node knows of its cluster, once that is anything. */
+  /** Set once the node's parts are assembled. */
   catalog: Catalog | undefined
   peers: Peers | undefined
-  /** See `Hello`. */
   readonly #began: Pick<Hello, 'start' | 'stamp'>
   /** The newest incarnation of each node that was accepted. */
   readonly #admitted = new Map<number, Pick<Hello, 'generation' | 'start'>>()
   /** The directory is an older copy. It may be part of a backup, so nothing more is written to `node.json`. */
   #isOlderCopy = false
   #isPrunedOnDisk = false
-  /** A cluster has this node's id, and this directory is empty. */
+  /** The directory is empty, but an existing cluster already has a node with this id. */
   isKnownElsewhere = false
-  /** Why another node last refused this one; nodes keep retrying, and report it each time. */
+  /** The last refusal from another node. Nodes keep redialling, so repeats are not reported. */
   #refusal: string | undefined
   #exclude!: (error: WalrusError) => void
-  /** Rejects when the node has no part in its cluster any more, or cannot do it. */
+  /** Rejects when the node is no longer a member of its cluster, or cannot continue. */
   readonly excluded = new Promise<never>((_, reject) => {
     this.#exclude = reject
   })
 
-  /** Counts a start of the node. Throws where the directory has none for it. */
+  /** Begins a new incarnation. Throws if the directory is not usable by this node. */
   constructor(machine: Machine, directory: string, options: FilledNodeOptions) {
     this.#machine = machine
     this.directory = directory
@@ -62,7 +61,7 @@ export class NodeMembership {
     return this.#identity
   }
 
-  /** Whether it knows no other node. */
+  /** Whether this node knows no other node. */
   get isAlone(): boolean {
     return Object.keys(this.#identity.places).every((id) => Number(id) === this.#identity.node)
   }
@@ -72,12 +71,12 @@ export class NodeMembership {
     if (!this.#isOlderCopy) writeIdentity(this.#machine.fs, this.directory, this.#identity)
   }
 
-  /** The same in memory only. */
+  /** Like `remember`, but without writing `node.json`. */
   assume(change: Partial<Identity>): void {
     this.#identity = { ...this.#identity, ...change }
   }
 
-  /** What ends this node, if the metadata names a store that it does not have. */
+  /** A fatal error if the metadata names a store that this node was not started with. */
   get storeError(): WalrusError | undefined {
     const mismatch = this.catalog && storeMismatch(this.hello(), this.#identity, this.catalog)
     return mismatch === undefined ? undefined : new WalrusError('INVALID_ARGUMENT', mismatch, { field: 'store' })
@@ -99,7 +98,7 @@ export class NodeMembership {
     }
   }
 
-  /** Why another node is not to be talked to, if it is not. */
+  /** Returns a refusal if the other node must be rejected. */
   check(hello: Hello): Refusal | undefined {
     const { node, disk, cluster } = this.#identity
     if (cluster === '' && hello.disk === disk)
@@ -118,7 +117,7 @@ export class NodeMembership {
     return refusal
   }
 
-  /** Whether another node has greeted this one in the incarnation that the metadata has for it. */
+  /** Whether another node has greeted this one as its currently registered incarnation. */
   get hasMetRegistered(): boolean {
     return [...this.#admitted].some(
       ([node, { generation }]) =>
@@ -126,7 +125,7 @@ export class NodeMembership {
     )
   }
 
-  /** A copy of a running node's directory has the current stamp. It waits until the original has raised that, or has fallen silent. */
+  /** A copy of a running node's directory has the current stamp. It is refused until the original raises the stamp or goes silent. */
   #besideOriginal({ node, start, at }: Hello): Refusal | undefined {
     const known = this.catalog?.nodes.get(node)
     if (known?.start === undefined || known.start === start || known.isLeaving || at === undefined) return undefined
@@ -137,8 +136,8 @@ export class NodeMembership {
   }
 
   /**
-   * A node of another cluster expects this one to be a member. If this node has begun its cluster and is still alone, its directory is
-   * most likely the mount point of its disk, and clients must not go on writing there.
+   * Call when a node of another cluster expects this one to be a member. If this node founded its cluster and is still alone, its directory
+   * is most likely an empty mount point, and clients must not keep writing there.
    */
   contest(other: Address): void {
     const { node, isFounder } = this.#identity
@@ -148,20 +147,20 @@ export class NodeMembership {
     try {
       if (!this.#identity.isContested) this.remember({ isContested: true })
     } catch {
-      // The next start is contested again.
+      // The next start will be contested again.
     }
   }
 
-  /** Notes that an earlier release must not start here. To be called with each beat. */
+  /** Records that an earlier release must not start in this directory. Call with each heartbeat. */
   notePruned(): void {
     if (this.#isPrunedOnDisk || this.catalog?.isPruned !== true) return
     this.remember({ isPruned: true })
     this.#isPrunedOnDisk = true
   }
 
-  /** Another node does not talk to this one, or this one knows itself why none will. */
+  /** Handles a refusal from another node, or one that this node has derived from the metadata. */
   refused({ reason, isFinal }: Refusal): void {
-    // A node that is about to join learns it by the answer to that.
+    // A joining node learns the reason from the answer to `join`.
     if (reason === this.#refusal || this.#identity.cluster === '') return
     this.#refusal = reason
     this.#options.onEvent?.({ type: isFinal ? 'excluded' : 'refused', reason })
@@ -171,12 +170,12 @@ export class NodeMembership {
     this.remember({ excluded: reason })
   }
 
-  /** The node cannot do its part any more. */
+  /** Reports a fatal error through `excluded`. */
   end(error: WalrusError): void {
     this.#exclude(error)
   }
 
-  /** Whether the metadata says that the node has no part in the cluster any more. */
+  /** Whether the metadata shows that this node is no longer a member. */
   isExcluded(): boolean {
     const refusal = refusalOf(this.hello(), this.#identity, this.catalog)
     if (refusal !== undefined) this.refused(refusal)

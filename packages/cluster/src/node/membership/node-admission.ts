@@ -3,10 +3,10 @@ import type { Hello, Refusal } from '../../net/wire/messages.js'
 import type { Identity } from './identity.js'
 
 /**
- * Why a node is not to be talked to, if it is not. `catalog` is what this node knows of the cluster; undefined: nothing yet.
+ * Returns a refusal if the node that sent `hello` must be rejected. `catalog` is undefined until this node knows its cluster.
  *
- * A node asks this about itself too, with its own greeting. What is final stays so, because nodes never come back after a removal, and the
- * number of a node's starts never falls.
+ * A node also checks its own greeting. A final refusal never becomes invalid, because removed nodes never return and generations never
+ * decrease.
  */
 export function refusalOf(hello: Hello, own: Identity, catalog: Catalog | undefined): Refusal | undefined {
   const { node, generation, disk, cluster, at, start, stamp } = hello
@@ -14,11 +14,11 @@ export function refusalOf(hello: Hello, own: Identity, catalog: Catalog | undefi
   const forEver = (reason: string): Refusal => ({ reason, isFinal: true })
   if (own.cluster !== '' && cluster !== '' && cluster !== own.cluster)
     return forNow(`node ${own.node} ${OTHER_CLUSTER}`)
-  // 0 is a command.
+  // Commands greet with id 0.
   if (catalog === undefined || node === 0) return undefined
   if (catalog.isRemoved(node))
     return forEver(`node ${node} was removed from this cluster; start it with a new id and an empty directory`)
-  // A node that joins is told by the answer to that.
+  // A joining node learns of a mismatch from the answer to `join`.
   const mismatch = cluster === '' ? undefined : storeMismatch(hello, own, catalog)
   if (mismatch !== undefined) return forNow(mismatch)
   if (catalog.isPruned && hello.canPrune !== true)
@@ -38,7 +38,7 @@ export function refusalOf(hello: Hello, own: Identity, catalog: Catalog | undefi
   )
 }
 
-/** A node that cannot read the cluster's store would take the records there for lost. An earlier release names no store. */
+/** A node that cannot read the cluster's store would treat the records there as lost. An earlier release names no store. */
 export function storeMismatch({ node, store }: Hello, own: Identity, catalog: Catalog): string | undefined {
   const active = catalog.store ?? (own.store?.isActive ? own.store : undefined)
   if (active !== undefined) return store === active.id ? undefined : storeNeeded(node, active.url)
@@ -46,7 +46,7 @@ export function storeMismatch({ node, store }: Hello, own: Identity, catalog: Ca
   return `the store of node ${node} is another cluster's; start it with the same --store as this cluster's nodes`
 }
 
-/** A store's id is that of its cluster and a random part. */
+/** A store's id consists of its cluster's id and a random suffix. */
 export const isStoreOf = (store: string, cluster: string): boolean => store.startsWith(`${cluster}.`)
 
 export const storeNeeded = (node: number, url: string): string =>

@@ -3,10 +3,10 @@
 import { setMaxListeners } from 'node:events'
 import { WalrusError } from '@walrus-log/core'
 
-/** Nodes that start, or are replaced by a new process, are heard within this time. */
-const PATIENCE_MS = 3000
+/** Long enough for a starting or restarting node to be heard. */
+const GRACE_MS = 3000
 
-/** How many of those who vote on the metadata answer. */
+/** How many of the Raft voters are reachable. */
 export interface Votes {
   answering: number
   voters: number
@@ -15,37 +15,37 @@ export interface Votes {
 export class Quorum {
   readonly #onChange: (isThere: boolean, votes: Votes) => void
   #missingSinceMs: number | undefined
-  #missing = forMany()
+  #missing = sharedController()
 
-  /** `onChange` is called once for each change that lasts. */
+  /** `onChange` is called when the majority has been missing for `GRACE_MS`, and when it returns. */
   constructor(onChange: (isThere: boolean, votes: Votes) => void) {
     this.#onChange = onChange
   }
 
-  /** There was none for some time: whatever needs one waits in vain. */
+  /** Whether the majority has been missing for at least `GRACE_MS`. */
   get isMissing(): boolean {
     return this.#missing.signal.aborted
   }
 
-  /** Aborted while there is none, with an error that says so. */
+  /** Aborted with `NOT_CONNECTED` while the majority is missing. */
   get signal(): AbortSignal {
     return this.#missing.signal
   }
 
-  /** To be called about once a second. */
+  /** Call about once a second. */
   look(votes: Votes, nowMs: number): void {
     const isThere = votes.answering > votes.voters / 2
     this.#missingSinceMs = isThere ? undefined : (this.#missingSinceMs ?? nowMs)
-    const isMissing = this.#missingSinceMs !== undefined && nowMs - this.#missingSinceMs >= PATIENCE_MS
+    const isMissing = this.#missingSinceMs !== undefined && nowMs - this.#missingSinceMs >= GRACE_MS
     if (isMissing === this.isMissing) return
     if (isMissing) this.#missing.abort(missing(votes))
-    else this.#missing = forMany()
+    else this.#missing = sharedController()
     this.#onChange(isThere, votes)
   }
 }
 
-/** Each request that waits may listen. */
-function forMany(): AbortController {
+/** Has no listener limit, because every pending request may listen. */
+function sharedController(): AbortController {
   const controller = new AbortController()
   setMaxListeners(0, controller.signal)
   return controller

@@ -1,4 +1,4 @@
-// Forwards proposals and reads of the metadata to the Raft leader, and changes the membership of the Raft group.
+// Forwards metadata proposals and reads to the Raft leader, and changes the membership of the Raft group.
 
 import type { ActorRef } from '@walrus-log/actors'
 import { assert, OpenRequests, type Remote, type Timer, WalrusError } from '@walrus-log/core'
@@ -11,13 +11,13 @@ import type { Address } from '../../net/link.js'
 import type { Links } from '../../net/links.js'
 import type { MembersChange, Proposed, ReadAnswer } from '../../raft/raft.js'
 
-/** More voters make each change of the metadata slower, and two may be gone already. Further nodes have the metadata, and no vote. */
+/** Five voters tolerate two failures, and more would slow every metadata change. Further nodes replicate the metadata without voting. */
 export const VOTERS_MAX = 5
 const ASK_MS = 2000
-const AGAIN_MS = 200
-/** How often a leader looks whether a change of the members is committed. */
+const RETRY_MS = 200
+/** How often the leader checks whether a membership change is committed. */
 const COMMITTED_MS = 10
-/** Together as long as a new leader may take. */
+/** Together, the attempts cover the time that a leader election may take. */
 const ATTEMPTS_MAX = 20
 
 type Peer = Pick<ActorRef<RaftPeer>, 'ask' | 'tell'>
@@ -36,7 +36,7 @@ export class RaftVoters implements Omit<Group, 'compact'> {
     this.#peer = options.peer
   }
 
-  /** What other nodes ask of this one as the leader. */
+  /** The calls that this node answers as the Raft leader. */
   readonly methods = {
     propose: (data: Uint8Array) => {
       requireProposal(data)
@@ -46,7 +46,7 @@ export class RaftVoters implements Omit<Group, 'compact'> {
     changeMembers: (change: MembersChange) => this.#changeHere(change),
   }
 
-  /** This node, and where it does not lead, the leader. */
+  /** The Raft leader's calls, local or remote. */
   async #leader(): Promise<Pick<Remote<NodeCalls>, keyof typeof this.methods>> {
     const { leader } = await this.#peer.ask.status()
     if (leader === this.#node) return this.methods
@@ -74,11 +74,11 @@ export class RaftVoters implements Omit<Group, 'compact'> {
       .finally(() => timer.cancel())
   }
 
-  /** Resolves when the change is committed, or refused. */
+  /** Resolves once the change is committed or refused. */
   async #changeHere(change: MembersChange): Promise<Proposed> {
     if (change.type === 'remove' && change.data !== undefined) requireProposal(change.data)
     const proposed = await this.#peer.ask.changeMembers(change)
-    // A retry finds another leader, which can do it. This node may end before that one is there.
+    // A leader cannot apply this change to itself, so hand over and let the caller retry. This node may stop before the handover completes.
     if (proposed.refused === 'isLeader') void this.giveLead().catch(() => {})
     if (proposed.refused !== undefined) return proposed
     for (;;) {
@@ -93,12 +93,12 @@ export class RaftVoters implements Omit<Group, 'compact'> {
     for (const { id, index } of reads) this.#reads.resolve(id, index)
   }
 
-  /** Takes a node in, without a vote; one that is a member stays as it is. Rejects with `ASK_TIMEOUT` where it cannot be done now. */
+  /** Adds a node as a non-voter. An existing member is unchanged. Rejects with `ASK_TIMEOUT` if the change is not possible now. */
   async add(id: number, { host, port }: Address): Promise<void> {
     await this.#change({ type: 'set', member: { id, isVoter: false, context: `${host}:${port}` } })
   }
 
-  /** Gives this node a vote, once it has all that the others have, and if there is one to give. */
+  /** Makes this node a voter once it has caught up, unless there are already `VOTERS_MAX`. */
   async becomeVoter(): Promise<void> {
     for (;;) {
       const { members } = await this.#peer.ask.status()
@@ -107,13 +107,13 @@ export class RaftVoters implements Omit<Group, 'compact'> {
       await this.#change({ type: 'set', member: { ...own, isVoter: true } }).catch((error) => {
         if (error.code !== 'ASK_TIMEOUT') throw error
       })
-      await pause(this.#machine, AGAIN_MS)
+      await pause(this.#machine, RETRY_MS)
     }
   }
 
   /**
-   * Takes a node out, by one entry that also has `data`, and follows the entry `after`. Rejects with `ASK_TIMEOUT` where that cannot be now;
-   * where the node leads, another one will.
+   * Removes a node with one entry that also carries `data` and follows the entry `after`. Rejects with `ASK_TIMEOUT` if that is not
+   * possible now. If the node is the leader, this also starts a handover.
    */
   async remove(id: number, data?: Uint8Array, after?: number): Promise<void> {
     await this.#change({ type: 'remove', id, data, after })
@@ -122,20 +122,20 @@ export class RaftVoters implements Omit<Group, 'compact'> {
   async #change(change: MembersChange): Promise<void> {
     const proposed = await (await this.#leader()).changeMembers(change)
     const { refused } = proposed
-    // It is as it was to be already.
+    // The last two mean that the change is already in effect.
     if (refused === undefined || refused === 'noSuchMember' || refused === 'isVoter') return
     throw new WalrusError('ASK_TIMEOUT', `the members cannot be changed now (${refused}); retry`)
   }
 
-  /** Resolves when another node leads: one of these, or any, where this one does now. */
+  /** If this node is the Raft leader, transfers leadership to one of `others`, or to any voter. Resolves once another node leads. */
   async giveLead(others?: readonly number[]): Promise<void> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const { leader, members } = await this.#peer.ask.status()
       const fit = members.filter(({ id, isVoter }) => isVoter && id !== this.#node && (others?.includes(id) ?? true))
       if ((leader !== 0 && leader !== this.#node) || fit.length === 0) return
-      // One that is gone does not take over: the next one may.
+      // Try the candidates in turn, because one may be down.
       this.#peer.tell.transferLead(fit[attempt % fit.length].id)
-      await pause(this.#machine, AGAIN_MS)
+      await pause(this.#machine, RETRY_MS)
     }
   }
 }

@@ -1,4 +1,4 @@
-// A node's secret: checks the options that go with it, reads it, and follows changes of its file.
+// A node's secret: validates the related options, reads the secret, and watches its file.
 
 import { statSync } from 'node:fs'
 import { type Timer, WalrusError } from '@walrus-log/core'
@@ -15,12 +15,12 @@ const CHECK_MS = 10_000
 export class NodeSecret {
   readonly #machine: Machine
   readonly #file: string | undefined
-  /** None without a secret. Never becomes empty. */
+  /** Empty if the node has no secret. A reload never empties it. */
   lines: readonly string[]
   #problem: string | undefined
   #timer: Timer | undefined
 
-  /** Throws `INVALID_ARGUMENT` if the options do not fit together, or the secret cannot be read. */
+  /** Throws `INVALID_ARGUMENT` if the options conflict or the secret cannot be read. */
   constructor(machine: Machine, options: SecurityOptions) {
     checkOptions(options)
     const { secret, secretFile } = options
@@ -78,7 +78,7 @@ function checkOptions(options: SecurityOptions): void {
   throw new WalrusError('INVALID_ARGUMENT', message, { field })
 }
 
-/** What a node says at each start about a missing or unprotected secret. */
+/** The startup warnings about a missing or unprotected secret. */
 export function startWarnings(options: SecurityOptions & Pick<FilledNodeOptions, 'clientHost' | 'raftHost'>): string[] {
   const { secretFile } = options
   if (secretFile !== undefined && isReadableByAll(secretFile))
@@ -93,7 +93,7 @@ export function startWarnings(options: SecurityOptions & Pick<FilledNodeOptions,
     )
 }
 
-/** The file's group may read it, because that is how Kubernetes shares a secret with a container. */
+/** Group access is allowed, because that is how Kubernetes shares a secret with a container. */
 function isReadableByAll(file: string): boolean {
   try {
     return process.platform !== 'win32' && (statSync(file).mode & 0o004) !== 0

@@ -1,4 +1,4 @@
-// Combines a node's secret, its certificates, the tokens and the cluster's mode into one `SecurityState`, and gives that to all its threads.
+// Combines a node's secret, its certificates, the tokens and the cluster's mode into one `SecurityState`, and sends it to all its threads.
 
 import type { NodeMachine } from '../../machine.js'
 import type { Registers } from '../../metadata/registers.js'
@@ -11,9 +11,9 @@ import type { FilledNodeOptions } from '../options.js'
 import { NodeSecret } from './node-secret.js'
 import { PortSecurity, type SecurityState } from './port-security.js'
 
-/** Threads beside the node's own that have ports. */
+/** Other threads of the node that have ports. */
 export interface SecuredThreads {
-  /** Resolves when they have the state, or hang. */
+  /** Resolves once they have the state, or are considered hung. */
   secure(state: SecurityState): Promise<void>
 }
 
@@ -24,11 +24,11 @@ export interface MetadataSource {
 }
 
 export class NodeSecurity {
-  /** Of thread 0. */
+  /** The ports of thread 0. */
   readonly ports: PortSecurity
   readonly secret: NodeSecret
   state: SecurityState
-  /** Called after each new state, once the client connections of thread 0 have it. */
+  /** Called after each new state has been applied to the client connections of thread 0. */
   onChange: () => void = () => {}
   readonly #machine: NodeMachine
   readonly #settings: FilledNodeOptions
@@ -85,12 +85,12 @@ export class NodeSecurity {
     }
   }
 
-  /** They get each later state. The caller gives them `state` before they listen. */
+  /** Registers threads for all later states. The caller must send them `state` before they listen. */
   addThreads(threads: SecuredThreads): void {
     this.#threads.push(threads)
   }
 
-  /** To be called after a change of anything that the state is made of. */
+  /** Call after any input of the state has changed. */
   publish(): void {
     this.state = this.#build()
     this.ports.update(this.state)
@@ -98,12 +98,12 @@ export class NodeSecurity {
     this.onChange()
   }
 
-  /** Resolves when all threads have the newest state, or hang. */
+  /** Resolves once all threads have the newest state, or are considered hung. */
   async published(): Promise<void> {
     await this.#published
   }
 
-  /** To be called with what `node.json` says at the start, and whenever that changes. */
+  /** Call with the value in `node.json`, at startup and whenever it changes. */
   setSecure(isSecure: boolean): void {
     this.#isSecure = isSecure
     this.publish()
@@ -122,7 +122,7 @@ export class NodeSecurity {
     this.#metadata = metadata
   }
 
-  /** Resolves when all threads know what the cluster had decided before the call. Rejects while the node has no metadata yet. */
+  /** Resolves once all threads know every change committed before the call. Rejects while the node has no metadata. */
   async refresh(): Promise<void> {
     if (this.#metadata === undefined) throw new Error('this node is starting')
     await this.#metadata.refresh()

@@ -1,4 +1,4 @@
-// What one thread's ports know of the node's security. Thread 0 and each further data thread have one.
+// The security state of one thread's ports. Each data thread has its own, including thread 0.
 
 import { isDeepEqual } from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
@@ -9,11 +9,11 @@ import { Authenticator } from '../../security/authenticator.js'
 import type { TlsServerSettings } from '../../tls.js'
 import { GONE_MS } from '../options.js'
 
-/** Goes from the node's thread to the others whenever a part changes. It has the secret, so it is never logged or stored. */
+/** Sent from the main thread to the others on every change. It contains the secret, so it is never logged or stored. */
 export interface SecurityState {
   /** Undefined without a secret. */
   tls: TlsServerSettings | undefined
-  /** Whether node links may be plain. `access` says the same for clients. */
+  /** Whether node links may be plain. `access` has the equivalent for clients. */
   allowPlain: boolean
   access: AccessState
 }
@@ -25,8 +25,8 @@ export interface PortReports {
 }
 
 /**
- * Sends states to another thread, one at a time and skipping outdated ones, so that a thread that hangs gets the newest when it continues.
- * The returned function resolves when the thread has that state or a newer one, has ended, or has hung for `GONE_MS`.
+ * Sends states to another thread one at a time, skipping outdated ones, so that a hung thread gets the newest when it resumes. The returned
+ * function resolves once the thread has that state or a newer one, has exited, or has hung for `GONE_MS`.
  */
 export function stateSender(
   machine: Machine,
@@ -53,7 +53,7 @@ export function stateSender(
 }
 
 export class PortSecurity {
-  /** Undefined without a secret. A node never gets or loses its secret while it runs. */
+  /** Undefined without a secret. A running node never gains or loses its secret. */
   readonly authenticator: Authenticator | undefined
   #state: SecurityState
 
@@ -62,9 +62,9 @@ export class PortSecurity {
     this.authenticator = state.tls && new Authenticator({ machine, state: state.access, refresh })
   }
 
-  /** Ends the client connections that are no longer admitted. The caller rechecks its links. */
+  /** Closes the client connections that are no longer allowed. The caller must recheck its links. */
   update(state: SecurityState): void {
-    // Certificates are made once for each object, and a clone is another object.
+    // Keep the old settings object if it is equal, because certificates are generated per object.
     const isSame = isDeepEqual(state.tls, this.#state.tls)
     this.#state = isSame ? { ...state, tls: this.#state.tls } : state
     this.authenticator?.update(state.access)

@@ -1,7 +1,7 @@
-// Whether the cluster is secure: the register that says so, this node's note of it in `node.json`, and `walrus cluster secure`.
+// Tracks whether the cluster is secure: the register, this node's note of it in `node.json`, and `walrus cluster secure`.
 //
-// Invariant: the note's version never falls. A starting node replays old states of the register, so it follows the register only after
-// its first refresh. Until then it learns from the greetings of TLS peers.
+// Invariant: the note's version never decreases. A starting node replays old states of the register, so it follows the register only after
+// its first refresh. Until then it learns the mode from the greetings of TLS peers.
 
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import { pause } from '../../machine.js'
@@ -24,13 +24,13 @@ interface SecuringOptions
   clients: () => AdmissionReport
 }
 
-const LOOK_MS = 50
+const POLL_MS = 50
 
-/** This node's note of the mode. It exists before the node has any metadata. */
+/** This node's note of the mode, which is available before the node has any metadata. */
 export class SecurityMode implements Part {
   readonly #membership: NodeMembership
   readonly #security: NodeSecurity
-  /** False while the note is only in memory, because the disk has refused it. */
+  /** False while the note is only in memory, because writing it failed. */
   #isWritten = true
   isSecuredOnDisk: boolean
 
@@ -45,7 +45,7 @@ export class SecurityMode implements Part {
     return this.#membership.identity.security ?? { isSecure: false, version: 0 }
   }
 
-  /** Only for greetings that came over TLS. */
+  /** Call only for greetings that arrived over TLS. */
   greeted({ cluster, security }: Hello): void {
     if (security !== undefined && cluster === this.#membership.identity.cluster) this.learn(security)
   }
@@ -76,7 +76,7 @@ export class Securing implements Part {
   readonly #options: SecuringOptions
   #isCurrent = false
   #isRegistered = false
-  /** Of this node's entry from its last start. Undefined: there was none. */
+  /** From this node's entry of its previous start. Undefined if there was no entry. */
   #wasTlsOnly: boolean | undefined
 
   constructor(options: SecuringOptions) {
@@ -112,8 +112,8 @@ export class Securing implements Part {
   }
 
   /**
-   * To be called after a refresh, for each attempt to write this node's entry. That change must expect `expected`, and `secure` expects
-   * the entries that it has checked, so the two cannot both succeed for a node that has lost its secret.
+   * Call after a refresh, for each attempt to write this node's entry. That change must expect `expected`, and `secure` expects the entries
+   * that it checked, so the two cannot both succeed for a node that has lost its secret.
    */
   registration(): { fields: Pick<NodeEntry, 'keyIds' | 'isTlsOnly'>; expected: [string, number] } {
     const { settings, membership, security, catalog } = this.#options
@@ -122,7 +122,7 @@ export class Securing implements Part {
     return { fields, expected: [SECURITY_KEY, catalog.security.version] }
   }
 
-  /** The last member that drops `--allow-plain` secures the cluster. Otherwise a forgotten flag could open it again. */
+  /** The last member to drop `--allow-plain` secures the cluster. Otherwise a forgotten flag could reopen it. */
   async registered(): Promise<void> {
     const { catalog } = this.#options
     this.#isRegistered = true
@@ -134,7 +134,7 @@ export class Securing implements Part {
     while (this.#wasTlsOnly === false && isDue()) await this.#trySet(true)
   }
 
-  /** Brings this node's entry up to date with its secret. */
+  /** Updates the key ids in this node's entry to match its secret. */
   async publishKeys(): Promise<void> {
     const { settings, security, metadata, catalog } = this.#options
     const key = nodeKey(settings.nodeId)
@@ -148,7 +148,7 @@ export class Securing implements Part {
     }
   }
 
-  /** Answers `walrus cluster secure`, and with `false` its `--undo`. */
+  /** Implements `walrus cluster secure`, or `--undo` if `isSecure` is false. */
   async #secure(isSecure: boolean): Promise<Secured> {
     const { metadata, catalog } = this.#options
     for (;;) {
@@ -172,7 +172,7 @@ export class Securing implements Part {
     return metadata.change({ expected, set: [[SECURITY_KEY, { isSecure }]] })
   }
 
-  /** Why securing would cut a node off. A node that is down counts with the secret of its last start. */
+  /** The reason why securing would cut off a node, if any. For a node that is down, the secret of its last start counts. */
   #obstacle(): string | undefined {
     const { catalog, peers } = this.#options
     const members = [...catalog.nodes].sort(([one], [other]) => one - other)
@@ -195,7 +195,7 @@ export class Securing implements Part {
 
   async #confirms(node: number, isSecure: boolean): Promise<boolean> {
     const { machine, peers } = this.#options
-    for (const endMs = machine.nowMs() + GONE_MS; machine.nowMs() < endMs; await pause(machine, LOOK_MS)) {
+    for (const endMs = machine.nowMs() + GONE_MS; machine.nowMs() < endMs; await pause(machine, POLL_MS)) {
       if (!peers.isAlive(node)) return false
       const isSecured = await this.#statusOf(node).then(
         (status) => status.isSecured,
@@ -212,7 +212,7 @@ export class Securing implements Part {
     return node === settings.nodeId ? this.#ownStatus() : links.to(node).security()
   }
 
-  /** A new mode is reported only when it is on the disk and in all threads. */
+  /** A new mode is reported only once it is on disk and all threads have it. */
   async #ownStatus(): Promise<NodeSecurityStatus> {
     const { security, clients } = this.#options
     const isSecured = this.#options.mode.isSecuredOnDisk

@@ -1,4 +1,4 @@
-// A further data thread: its replicas, its ports for nodes and for clients, and its own connections to the other nodes.
+// An additional data thread: its replicas, its node and client ports, and its own connections to the other nodes.
 
 import { type ActorContext, type ActorRef, defineActor, type End, type Hooks } from '@walrus-log/actors'
 import { freeBytes, WalrusError } from '@walrus-log/core'
@@ -23,7 +23,7 @@ import { type ReplicaSetup, ThreadReplicas, usualSetup } from './thread-replicas
 
 type Context = ActorContext<DataThreadProtocol, DataThreadArgs>
 
-/** Further waits between two beats are left out of the metrics. */
+/** The limit on latency samples between two heartbeats. Further samples are dropped. */
 const WAITS_MAX = 100_000
 
 /** A simulation gives each thread a machine of its own. */
@@ -83,7 +83,7 @@ class DataThread {
     })
     const routeOf: RouteOf = (partition) => (this.#replicas.get(partition) === undefined ? null : undefined)
     this.#links = this.#newLinks(routeOf)
-    // These are all the calls that a thread's port answers.
+    // A thread's port answers only these calls.
     const methods: Partial<NodeMethods> = {
       appendAll: this.#hold.gated(this.#api.methods.appendAll),
       read: this.#api.methods.read,
@@ -103,7 +103,7 @@ class DataThread {
     const patient = this.#args.main.tell.with({ onFull: 'wait' })
     return {
       send: (partition, node, message) => {
-        // Earlier versions take any message as a sign of life, and would never replace a node whose main thread hangs.
+        // Earlier versions treat any message as a sign of life, and would never replace a node whose main thread hangs.
         if (this.#machine.nowMs() - this.#newsMs < GONE_MS) this.#links.send(node, { to: 'copy', partition, message })
       },
       settle: (partition, call, settled) => {
@@ -125,9 +125,9 @@ class DataThread {
         if (message.to !== 'copy') return
         const replica = this.#replicas.get(message.partition)
         if (replica !== undefined) replica.inlet.receive(from, message.message)
-        // A follower repeats its answer only at the next beat, and clients of a leader that has just moved would wait for that.
+        // A follower repeats its answer only at the next heartbeat, which would delay the clients of a leader that has just moved.
         else if (message.message.type === 'fed') this.#main.passOn(from, message.partition, message.message)
-        // The sender is told to use the main port, and repeats it there.
+        // The sender is redirected to the main port, and resends the message there.
         else if (message.message.type === 'feed') freeBytes(message.message.batches)
       },
       answer: (name, args) => runNodeCall({ read: this.#api.methods.read }, name, args),
@@ -144,7 +144,7 @@ class DataThread {
     })
   }
 
-  /** The main thread admits nodes, and only those learn the key. This ends the connections of a node that was removed or replaced since. */
+  /** The main thread admits nodes, and only those learn the key. This check disconnects a node that has since been removed or replaced. */
   #check({ node, generation, cluster }: Hello): Refusal | undefined {
     const own = this.#args.hello
     const isKnown = generation >= (this.#news.places[node]?.generation ?? Number.POSITIVE_INFINITY)
@@ -181,7 +181,7 @@ class DataThread {
         this.#watched.get(ref)?.(end)
         this.#watched.delete(ref)
       },
-      // The replicas are children of this actor, and have ended.
+      // The replicas are children of this actor, so they have already ended.
       onStop: async () => {
         this.#replicas.close()
         await Promise.all([this.#links.close(), this.#listener?.close()])
@@ -195,7 +195,7 @@ class DataThread {
     this.#listener = await startListener({
       machine: this.#machine,
       ...client,
-      // All threads' ports together take as many as the main port, which a client without a place here uses.
+      // The threads' ports together accept as many connections as the main port. A client that is refused here uses the main port.
       connectionsMax: Math.floor(CONNECTIONS_MAX / (this.#args.threads - 1)),
       authenticator: this.#security.authenticator,
       tls: this.#security.tls,

@@ -1,4 +1,4 @@
-// Runs a node's further data threads: starts them when the placement wants them, watches them, and moves replicas. Used only by thread 0.
+// Manages a node's additional data threads: starts them on demand, monitors them, and moves replicas. Used only by thread 0.
 
 import { type Actors, pause } from '../../machine.js'
 import { partitionOf } from '../../metadata/catalog.js'
@@ -18,7 +18,7 @@ import type { DataThreadArgs, NodeNews, ThreadMeasure } from './thread-calls.js'
 import type { ThreadReplicas } from './thread-replicas.js'
 
 export interface DataThreadsOptions
-  extends Pick<DataThreadArgs, 'directory' | 'hello' | 'user' | 'chores' | 'cold'>,
+  extends Pick<DataThreadArgs, 'directory' | 'hello' | 'user' | 'maintenanceUser' | 'cold'>,
     Needs<'replicas' | 'links' | 'peers' | 'security' | 'catalog' | 'majority'> {
   system: Actors
   main: ThreadReplicas
@@ -27,19 +27,19 @@ export interface DataThreadsOptions
   appends: ClientAppends
 }
 
-/** A thread that has missed more beats than this neither gives nor takes replicas, and is shown as fully loaded. */
+/** A thread that has missed more heartbeats than this is excluded from moves, and is shown as fully loaded. */
 const LATE_BEATS = 2
-/** A thread that misses this many beats makes its node unwell, so that other nodes take its leases. */
+/** After a thread misses this many heartbeats, its node reports a hang, so that other nodes take over its leases. */
 const HANGING_BEATS = GONE_MS / BEAT_MS
-/** After this many it is ended, and its replicas restart in thread 0. */
+/** After this many missed heartbeats the thread is killed, and its replicas restart on thread 0. */
 const KILL_BEATS = 14
 /** How long a move waits for a new thread to start, and then for another node to reach it. */
 const START_MS = 30_000
 const REACH_MS = 5000
-const REACH_LOOK_MS = 50
-/** A thread that has failed is not started again before this time. */
+const REACH_POLL_MS = 50
+/** The minimum delay before a failed thread is restarted. */
 const RESTART_MS = 60_000
-/** A backup does not depend on the hold, so it does not wait long for a thread that hangs. */
+/** A backup is correct without the hold, so it does not wait long for a hung thread. */
 const HOLD_MS = 1000
 const UNSTARTED: ThreadLoad = { load: 0, costs: [], isUnstarted: true }
 
@@ -47,14 +47,14 @@ export class DataThreads implements Part {
   readonly #options: DataThreadsOptions
   readonly #count: number
   readonly #placement = new Placement()
-  /** By number. One that is over stays until the next one with its number starts. */
+  /** By thread number. A thread that has exited stays until its replacement starts. */
   readonly #threads = new Map<number, RemoteThread>()
   readonly #failures = new Map<number, { message: string; atMs: number }>()
-  /** When each of the backups' write holds ends. */
+  /** The end time of each backup's write hold, by id. */
   readonly #holds = new Map<number, number>()
-  /** The last one that was reported, by thread. */
+  /** The last reported error, by thread. */
   readonly #walErrors = new Map<number, string>()
-  /** The refusals of threads that have been replaced, so that the node's totals never fall. */
+  /** The refusals of replaced threads, so that the node's counters never decrease. */
   #ofFormerThreads = noConnections()
   #mainLoad: ThreadMeasure = { load: 0, costs: [] }
   #idle: { atMs: number; idleMs: number } | undefined
@@ -74,12 +74,12 @@ export class DataThreads implements Part {
     return [...this.#threads.values()].filter(({ isOver }) => !isOver)
   }
 
-  /** Whether a thread hangs, or has left replicas that cannot restart yet. */
+  /** Whether a thread hangs, or has exited and left replicas that cannot restart yet. */
   get isHanging(): boolean {
     return this.#running.some(({ missedBeats, hasReplicas }) => hasReplicas && missedBeats > HANGING_BEATS)
   }
 
-  /** What clients have in flight at the threads' ports, as of the last beat. */
+  /** The clients' bytes in flight at the threads' ports, as of the last heartbeat. */
   get bytes(): number {
     let bytes = 0
     for (const thread of this.#threads.values()) if (thread.isUp) bytes += thread.report.bytes
@@ -89,7 +89,7 @@ export class DataThreads implements Part {
   tick(): void {
     this.#mainLoad = this.#options.main.measure()
     for (const thread of this.#running) {
-      if (++thread.missedBeats > KILL_BEATS) thread.kill('it has hung, and was ended')
+      if (++thread.missedBeats > KILL_BEATS) thread.kill('it hung and was killed')
       this.#beat(thread)
     }
     this.#reportWalErrors()
@@ -100,7 +100,7 @@ export class DataThreads implements Part {
     if (moves.length > 0) void this.#carryOut(moves)
   }
 
-  /** As of the last beat, by thread number. */
+  /** The measurements from the last heartbeat, by thread number. */
   get measures(): [thread: number, measure: ThreadMeasure][] {
     return [
       [0, this.#mainLoad],
@@ -124,7 +124,7 @@ export class DataThreads implements Part {
     this.#probe(thread)
   }
 
-  /** A node dials a port as soon as it hears of it. Earlier versions ignore this. */
+  /** Announces the thread's port, because a node dials a port as soon as it learns of it. Earlier versions ignore this. */
   #probe(thread: RemoteThread): void {
     const { links } = this.#options
     if (thread.isReached || thread.raftRoute === undefined) return
@@ -155,15 +155,15 @@ export class DataThreads implements Part {
     }
   }
 
-  /** Undefined: the thread can neither give nor take replicas now. */
+  /** Returns undefined if the thread cannot take part in moves now. */
   #loadOf(number: number): ThreadLoad | undefined {
     if (number === 0) return this.#mainLoad
     const thread = this.#threads.get(number)
     if (thread?.isOver === false) return this.#isUsable(thread) ? thread.report : undefined
     const failedMs = this.#failures.get(number)?.atMs ?? Number.NEGATIVE_INFINITY
-    // Where one port is closed to the other nodes, the next one is too.
-    const isInVain = this.#running.some((other) => !this.#isReached(other))
-    return isInVain || this.#options.machine.nowMs() < failedMs + RESTART_MS ? undefined : UNSTARTED
+    // If other nodes cannot reach one thread's port, they will not reach the next either.
+    const isBlocked = this.#running.some((other) => !this.#isReached(other))
+    return isBlocked || this.#options.machine.nowMs() < failedMs + RESTART_MS ? undefined : UNSTARTED
   }
 
   #isReached(thread: RemoteThread): boolean {
@@ -174,7 +174,7 @@ export class DataThreads implements Part {
     return thread.isUp && thread.missedBeats <= LATE_BEATS && this.#isReached(thread)
   }
 
-  /** Asking the system takes time, so it is done only while a thread is busy. */
+  /** Querying the operating system is slow, so it is done only while a thread is busy. */
   #idleCores(threads: readonly (ThreadLoad | undefined)[]): number {
     const { machine } = this.#options
     const before = this.#idle
@@ -182,7 +182,7 @@ export class DataThreads implements Part {
     this.#idle = isBusy ? { atMs: machine.nowMs(), idleMs: machine.idleMs() } : undefined
     if (before === undefined || this.#idle === undefined) return 0
     const idle = (this.#idle.idleMs - before.idleMs) / (this.#idle.atMs - before.atMs)
-    // A core that is three quarters idle counts.
+    // A core counts as idle if it is at least three quarters idle.
     return Math.max(Math.floor(idle + 1 / 4), 0)
   }
 
@@ -208,10 +208,10 @@ export class DataThreads implements Part {
     const { machine, settings } = this.#options
     const known = this.#threads.get(number)
     const thread = known === undefined || known.isOver ? this.#start(number) : known
-    const waitUntil = async (isSo: () => boolean, withinMs: number): Promise<void> => {
+    const waitUntil = async (condition: () => boolean, withinMs: number): Promise<void> => {
       const endMs = machine.nowMs() + withinMs
-      while (!isSo() && !thread.isOver && !this.#isStopping && machine.nowMs() < endMs)
-        await pause(machine, REACH_LOOK_MS)
+      while (!condition() && !thread.isOver && !this.#isStopping && machine.nowMs() < endMs)
+        await pause(machine, REACH_POLL_MS)
     }
     await waitUntil(() => thread.isUp, START_MS)
     this.#probe(thread)
@@ -225,15 +225,16 @@ export class DataThreads implements Part {
   }
 
   #start(number: number): RemoteThread {
-    const { machine, system, settings, directory, hello, user, chores, cold, appends, connections } = this.#options
+    const { machine, system, settings, directory, hello, user, maintenanceUser, cold, appends, connections } =
+      this.#options
     const { raftThreadPort = 0, clientThreadPort = 0 } = settings
     const portFrom = (first: number): number => (first === 0 ? 0 : first + number - 1)
-    // A port that no operator has chosen is not published at the advertised address.
+    // A randomly chosen port would not be reachable at the advertised address.
     const isHidden = settings.clientAdvertise !== undefined && clientThreadPort === 0
     const thread = new RemoteThread({
       machine,
       system,
-      args: { thread: number, threads: this.#count, directory, hello, user, chores, cold },
+      args: { thread: number, threads: this.#count, directory, hello, user, maintenanceUser, cold },
       refused: (message) => this.#options.security.log(message, 'warn'),
       security: () => this.#options.security.state,
       raft: { host: settings.raftHost, port: portFrom(raftThreadPort) },
@@ -262,12 +263,12 @@ export class DataThreads implements Part {
     const { machine, settings } = this.#options
     const before = this.#failures.get(thread)
     this.#failures.set(thread, { message, atMs: machine.nowMs() })
-    // A replay that fails is repeated each second.
+    // A failed replay is retried every second, so suppress repeats.
     const isRepeated = before?.message === message && machine.nowMs() < before.atMs + RESTART_MS
     if (!isRepeated) settings.onEvent?.({ type: 'thread-failed', thread, message })
   }
 
-  /** See `WriteHold`. Resolves when the threads' ports hold their writes too. */
+  /** See `WriteHold`. Resolves once the threads' ports hold their writes too. */
   async holdWrites(id: number, ms: number): Promise<void> {
     const nowMs = this.#options.machine.nowMs()
     this.#holds.set(id, nowMs + ms)
@@ -275,7 +276,7 @@ export class DataThreads implements Part {
     await Promise.all(this.#running.map((thread) => thread.holdWrites(id, ms, HOLD_MS)))
   }
 
-  /** Of the further threads' ports, as of the last beat. */
+  /** The reports of the additional threads' ports, as of the last heartbeat. */
   portReports(kind: keyof PortReports): AdmissionReport[] {
     const reports = [...this.#threads.values()].flatMap(({ isUp, report: { ports } }) =>
       ports === undefined ? [] : isUp ? ports[kind] : onlyRefusals(ports[kind]),
@@ -283,12 +284,12 @@ export class DataThreads implements Part {
     return kind === 'clients' ? [...reports, this.#ofFormerThreads] : reports
   }
 
-  /** Resolves when the threads have the state, or hang. */
+  /** Resolves once the threads have the state, or are considered hung. */
   async secure(state: SecurityState): Promise<void> {
     await Promise.all(this.#running.map((thread) => thread.secure(state)))
   }
 
-  /** Thread 0, and the others that run. */
+  /** Thread 0 and all other running threads. */
   statuses(): ThreadStatus[] {
     const { main, replicas } = this.#options
     const statusOf = (host: ReplicaHost, load: number): ThreadStatus => {
@@ -322,7 +323,7 @@ export class DataThreads implements Part {
     return { ...status, nodes }
   }
 
-  /** The node is stopping: nothing moves any more, and the threads' ports take no more clients. */
+  /** Call when the node is stopping. Ends all moves, and closes the threads' client ports. */
   stop(): void {
     this.#isStopping = true
     for (const thread of this.#running) thread.closeClientPort()
@@ -336,5 +337,5 @@ export class DataThreads implements Part {
 
 const onlyRefusals = ({ refusals }: AdmissionReport): AdmissionReport => ({ ...noConnections(), refusals })
 
-/** The group coordinator runs in thread 0, and uses the cursors' replica directly. */
+/** The group coordinator runs on thread 0, and uses the cursor partition's replica directly. */
 const mayMove = (partition: string): boolean => !isOwnTopic(partitionOf(partition).topic)

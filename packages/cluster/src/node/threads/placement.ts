@@ -1,9 +1,9 @@
 // Decides which replicas move to which data thread. Pure: loads and the time are passed in.
 
-/** One thread's work during one round, as shares of that round's time. */
+/** One thread's work during one round, as fractions of the round's duration. */
 export interface ThreadLoad {
   load: number
-  /** Time in each replica's own calls. */
+  /** The time spent in each replica's own calls. */
   costs: [partition: string, cost: number][]
   /** The replicas whose syncs were mostly served by the thread's write-ahead log. */
   sharing?: string[]
@@ -13,7 +13,7 @@ export interface ThreadLoad {
 
 export interface Round {
   nowMs: number
-  /** By thread number. Undefined: the thread cannot be used now. */
+  /** By thread number. An entry is undefined if the thread cannot be used now. */
   threads: readonly (ThreadLoad | undefined)[]
   /** How many cores the host has to spare. */
   idleCores: number
@@ -25,46 +25,46 @@ export interface Move {
   to: number
 }
 
-/** Above this load a thread gives replicas away. */
+/** Above this load, replicas are moved off a thread. */
 export const BUSY = 0.7
-/** A short burst moves nothing. */
+/** Prevents a short burst from causing moves. */
 const BUSY_ROUNDS = 2
 export const STAY_MS = 60_000
-/** After a move that was cancelled. If the next one is too, the replica stays. */
+/** The delay after a cancelled move. If the next move is cancelled too, the replica stays for `STAY_MS`. */
 const RETRY_MS = 5000
-/** Costs are estimates. For this long after a move, half the load is enough for a correction among the running threads. */
+/** Costs are estimates, so for this long after a move, half of `BUSY` is enough to trigger a correction among the running threads. */
 export const CORRECTION_MS = 10_000
-/** A replica with more than this share of its thread would only take the load along. */
+/** Moving a replica with more than this fraction of its thread's cost would only move the overload. */
 const DOMINANT = 2 / 3
-/** A replica is small below this share of its thread, or while it shares syncs. Apart, small replicas lose their shared syncs and messages. */
+/** A replica is small below this fraction of its thread's cost, or while it shares syncs. Moving it loses shared syncs and messages. */
 const SMALL = 1 / 20
-/** A replica's own calls are about half of its work, and sockets are the rest. Load beyond this multiple has other causes. */
+/** A replica's own calls are about half of its work, and socket I/O is the rest. Load beyond this multiple has other causes. */
 const LOAD_PER_COST_MAX = 4
-/** A move costs more than it gains below this load. */
+/** Below this load, a move costs more than it gains. */
 const WEIGHT_MIN = 0.001
 const MOVES_MAX = 32
 
-/** A thread's latest busy rounds in a row. */
+/** A thread's current run of consecutive busy rounds. */
 interface Streak {
   rounds: number
   costs: Map<string, number>
-  /** In how many of the last rounds each replica was not small. One round says little: a pause of the thread counts for whichever replica ran. */
+  /** Each replica's consecutive rounds as a large one. One round is unreliable: a pause is charged to whichever replica was running. */
   largeRounds: Map<string, number>
 }
 
 /**
- * All replicas begin in thread 0. A thread that stays busy spreads its large replicas evenly over all threads, in one step. It gives small
- * ones away only until it is no longer busy, and only to as many threads as the host has idle cores.
+ * All replicas start on thread 0. A thread that stays busy spreads its large replicas evenly over all threads, in one step. It sheds small
+ * replicas only until it is no longer busy, and only to as many threads as the host has idle cores.
  *
  * Invariant: a replica that has moved stays for `STAY_MS`.
  */
 export class Placement {
   readonly #streaks = new Map<number, Streak>()
-  /** The last move of each replica, for `STAY_MS`. */
+  /** The last move of each replica, kept for `STAY_MS`. */
   readonly #recent = new Map<string, { endedMs: number; staysMs: number }>()
   #movedMs = Number.NEGATIVE_INFINITY
 
-  /** Call once a round, except while moves are under way. */
+  /** Call once per round, except while moves are in progress. */
   plan(round: Round): Move[] {
     const { nowMs, threads } = round
     for (const [partition, { endedMs }] of this.#recent) if (nowMs >= endedMs + STAY_MS) this.#recent.delete(partition)
@@ -74,12 +74,12 @@ export class Placement {
     const moves: Move[] = []
     for (const [thread, { rounds }] of this.#streaks)
       if (rounds >= BUSY_ROUNDS) this.#relieve(thread, round, loads, moves)
-    // What was measured before these moves says nothing about the time after them.
+    // These moves invalidate the earlier measurements.
     if (moves.length > 0) this.#streaks.clear()
     return moves
   }
 
-  /** A planned move has ended. */
+  /** Records the outcome of a planned move. */
   ended(partition: string, hasMoved: boolean, nowMs: number): void {
     const staysMs = hasMoved || this.#recent.has(partition) ? STAY_MS : RETRY_MS
     this.#recent.set(partition, { endedMs: nowMs, staysMs })
@@ -108,7 +108,7 @@ export class Placement {
     })
   }
 
-  /** Adds to `moves`, and changes `loads` to what they will be afterwards. */
+  /** Adds to `moves`, and updates `loads` to their expected values after the moves. */
   #relieve(from: number, { nowMs, threads, idleCores, mayMove }: Round, loads: number[], moves: Move[]): void {
     const { largeRounds, costs: averages } = this.#streaks.get(from)!
     const costs = [...averages].sort(([, one], [, other]) => other - one)
@@ -124,7 +124,7 @@ export class Placement {
       if (isSmall && loads[from] <= BUSY) continue
       if (cost > total * DOMINANT || this.#stays(partition, nowMs) || !mayMove(partition)) continue
       const [to] = (isSmall ? onIdleCores : all).toSorted((one, other) => compare(loads[one], loads[other]))
-      // The busier of the two has to gain.
+      // The move must reduce the higher of the two loads.
       if (to === undefined || loads[to] + weight > loads[from] - weight / 2) continue
       loads[from] -= weight
       loads[to] += weight

@@ -1,4 +1,4 @@
-// Brings a replica to a standstill, so that another thread can open its files. Runs in the replica's own thread.
+// Quiesces a replica, so that another thread can open its files. Runs on the replica's own thread.
 
 import { type Machine, pause } from '../../machine.js'
 import type { Replica } from '../../replication/replica.js'
@@ -8,14 +8,14 @@ import type { Released } from '../replica-host.js'
 /** The successor reads the open segment while clients wait, so a larger one is rolled first. */
 const OPEN_BYTES_MAX = 4 * 1024 * 1024
 const SEAL_MS_MAX = 3000
-const SEAL_LOOK_MS = 10
+const SEAL_POLL_MS = 10
 /** If the records in flight are not synced and committed by then, the move is cancelled. */
 const PAUSE_MS_MAX = 1000
-const PAUSE_LOOK_MS = 2
+const PAUSE_POLL_MS = 2
 
 /**
- * A lease has only one leader, so a leader that moves ends its lease. It names its own node for the next one, with the same replicas, and
- * the move therefore changes nothing for the other nodes' share of the work.
+ * A lease has only one leader, so a leader that moves ends its lease. The next lease names the same node and the same replicas, so the move
+ * does not affect the load of other nodes.
  */
 export async function releaseReplica(machine: Machine, replica: LocalReplica): Promise<Released | undefined> {
   const { partition } = replica
@@ -27,7 +27,7 @@ export async function releaseReplica(machine: Machine, replica: LocalReplica): P
       replica.freeze()
       return releasedOf(partition)
     }
-    await pause(machine, PAUSE_LOOK_MS)
+    await pause(machine, PAUSE_POLL_MS)
   }
   replica.setPaused(false)
   return undefined
@@ -42,14 +42,14 @@ async function sealLargeSegment(machine: Machine, replica: LocalReplica): Promis
   const endMs = machine.nowMs() + SEAL_MS_MAX
   while (log.rolled.length > 0 && !replica.isOver() && machine.nowMs() < endMs) {
     replica.wake()
-    await pause(machine, SEAL_LOOK_MS)
+    await pause(machine, SEAL_POLL_MS)
   }
 }
 
 function isAtRest(partition: Replica): boolean {
   const { log } = partition
   if (partition.failure !== undefined || log.isSyncing || log.synced < log.next) return false
-  // A lease begins with records that a majority has.
+  // A lease must begin at an offset that a majority has reached.
   if (partition.isHolding && partition.committed < log.next) return false
   return log.loan.reclaim() && partition.leaveWal()
 }

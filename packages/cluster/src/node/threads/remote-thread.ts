@@ -1,4 +1,4 @@
-// One further data thread as the main thread sees it: starts it, forwards to its replicas, and cleans up after its end.
+// The main thread's handle for one additional data thread: starts it, forwards to its replicas, and cleans up after it exits.
 
 import { type ActorRef, defineActor } from '@walrus-log/actors'
 import { freeBytes, WalrusError } from '@walrus-log/core'
@@ -25,19 +25,19 @@ export interface RemoteThreadOptions extends Pick<DataThreadUser, 'settle' | 're
   raft: Address
   client: Address | null
   isClosed: () => boolean
-  /** It takes calls now, and has no ports yet. */
+  /** Called once the thread accepts calls, before it has opened its ports. */
   onSpawned: () => void
-  /** The thread has ended, did not start, or has left files that cannot be replayed yet. */
+  /** Called if the thread has exited, failed to start, or left files that cannot be replayed yet. */
   onFailed: (message: string) => void
 }
 
 const MAILBOX = { bytes: 16 * 1024 * 1024 }
-const PATIENT = { timeout: Number.POSITIVE_INFINITY }
-/** By then the main thread's actors have handled the last messages of a thread that has ended. */
+const NO_TIMEOUT = { timeout: Number.POSITIVE_INFINITY }
+/** Long enough for the main thread's actors to handle the last messages of a thread that has exited. */
 const DRAIN_MS = 50
-const REPLAY_AGAIN_MS = 1000
+const REPLAY_RETRY_MS = 1000
 
-/** Invariant: its replicas count as ended only when the thread can write no more, and its write-ahead log is replayed. */
+/** Invariant: its replicas count as ended only once the thread can no longer write and its write-ahead log has been replayed. */
 export class RemoteThread implements ReplicaHost {
   readonly thread: number
   raftRoute: Route | undefined
@@ -45,11 +45,11 @@ export class RemoteThread implements ReplicaHost {
   isOver = false
   /** Another node has greeted at its port. */
   isReached = false
-  /** The node's heartbeats since it last answered one. */
+  /** Heartbeats since the thread last answered one. */
   missedBeats = 0
-  /** The latest one, without its waits. */
+  /** The latest report, without its latency samples. */
   report: ThreadReport = { load: 0, costs: [], waitsMs: [], bytes: 0 }
-  /** A thread that does not take calls yet gets the newest state with `listen`. */
+  /** A thread that does not accept calls yet gets the newest state with `listen`. */
   readonly secure: (state: SecurityState) => Promise<void>
   readonly #options: RemoteThreadOptions
   readonly #ends = new Map<string, (end: { error?: Error | undefined }) => void>()
@@ -62,11 +62,11 @@ export class RemoteThread implements ReplicaHost {
   constructor(options: RemoteThreadOptions) {
     this.thread = options.args.thread
     this.#options = options
-    this.secure = stateSender(options.machine, (state) => this.#ref?.ask.with(PATIENT).secure(state))
+    this.secure = stateSender(options.machine, (state) => this.#ref?.ask.with(NO_TIMEOUT).secure(state))
     this.#over = this.#run()
   }
 
-  /** Whether it has its ports, and has not been told to end. */
+  /** Whether the thread has opened its ports and has not been killed. */
   get isUp(): boolean {
     return this.raftRoute !== undefined
   }
@@ -96,14 +96,14 @@ export class RemoteThread implements ReplicaHost {
     if (isClosed()) return
     onFailed(this.#killedFor ?? message)
     await pause(machine, DRAIN_MS)
-    while (!isClosed() && !this.#replay()) await pause(machine, REPLAY_AGAIN_MS)
+    while (!isClosed() && !this.#replay()) await pause(machine, REPLAY_RETRY_MS)
     if (isClosed()) return
     void system.stop(main).catch(() => {})
     this.isOver = true
     for (const partition of [...this.#ends.keys()]) this.#ended(partition, undefined)
   }
 
-  /** Resolves, or rejects, with the reason when the thread has ended. */
+  /** Resolves or rejects with the reason once the thread has exited. */
   async #live(main: ActorRef<DataThreadUser>): Promise<string> {
     const { system, args, raft, client, security, onSpawned } = this.#options
     const ref = await system.spawn<typeof import('./data-thread.actor.js')>(
@@ -119,7 +119,7 @@ export class RemoteThread implements ReplicaHost {
     const ended = system.watch(ref)
     onSpawned()
     const routes = await ref.ask
-      .with(PATIENT)
+      .with(NO_TIMEOUT)
       .listen(raft, client, security())
       .catch((error: Error) => error.message)
     if (typeof routes === 'string') this.kill(routes)
@@ -144,7 +144,7 @@ export class RemoteThread implements ReplicaHost {
     this.#ends.delete(partition)
   }
 
-  /** A thread that is stuck in a system call ends only when that returns. */
+  /** A thread that is stuck in a system call exits only when the call returns. */
   kill(reason: string): void {
     if (this.#ref === undefined || this.#killedFor !== undefined) return
     this.#killedFor = reason
@@ -152,12 +152,12 @@ export class RemoteThread implements ReplicaHost {
     void this.#options.system.kill(this.#ref).catch(() => {})
   }
 
-  /** Resolves to the waits that the thread reports. Only one beat is open at a time. */
+  /** Resolves to the thread's latency samples. Only one heartbeat is in flight at a time. */
   async beat(news: NodeNews): Promise<number[]> {
     if (this.#ref === undefined || this.#isBeating) return []
     this.#isBeating = true
     const report = await this.#ref.ask
-      .with(PATIENT)
+      .with(NO_TIMEOUT)
       .beat(news)
       .catch(() => undefined)
     this.#isBeating = false
@@ -167,7 +167,7 @@ export class RemoteThread implements ReplicaHost {
     return report.waitsMs
   }
 
-  /** Resolves when the thread holds its writes too, or has not answered in time. */
+  /** Resolves once the thread holds its writes too, or after the timeout. */
   async holdWrites(id: number, ms: number, timeout: number): Promise<void> {
     await this.#ref?.ask
       .with({ timeout })
@@ -182,12 +182,12 @@ export class RemoteThread implements ReplicaHost {
 
   async start(start: ReplicaStart): Promise<StartedReplica> {
     const { key } = start
-    const thread = this.#ref?.ask.with(PATIENT)
+    const thread = this.#ref?.ask.with(NO_TIMEOUT)
     const ended = new Promise<{ error?: Error | undefined }>((resolve) => this.#ends.set(key, resolve))
     const ref = await thread?.start(start).catch(() => undefined)
     if (thread === undefined || ref === undefined) {
-      // The replica may have started, and written.
-      this.kill('it has not answered a call')
+      // The replica may already have started and written to its files.
+      this.kill('it did not answer a call')
       await this.#over
       throw new WalrusError('ACTOR_STOPPED', `thread ${this.thread} has ended; retry`)
     }
@@ -208,7 +208,7 @@ function inletOf(ref: ActorRef<ReplicaProtocol>): ReplicaInlet {
     trim,
     configure,
     setNodes,
-    // What does not fit is said again.
+    // If the mailbox is full, the message is dropped and its sender repeats it.
     receive(node, message) {
       ref.tell.receive(node, message)
       if (message.type === 'feed') freeBytes(message.batches)

@@ -1,4 +1,4 @@
-// Gives the idle replicas of one data thread their turns with a single timer, so that a node with thousands of them sleeps.
+// Polls the idle replicas of one data thread with a single timer, so that a node with thousands of them can sleep.
 
 import type { Machine } from '../../machine.js'
 
@@ -6,30 +6,30 @@ const REST_MS = 1000
 
 export class RestingReplicas {
   readonly #machine: Pick<Machine, 'after'>
-  readonly #looks = new Set<() => void>()
+  readonly #polls = new Set<() => void>()
   #isDue = false
 
   constructor(machine: Pick<Machine, 'after'>) {
     this.#machine = machine
   }
 
-  /** Calls `look` about once a second, until it is deleted. */
-  add(look: () => void): void {
-    this.#looks.add(look)
-    this.#lookLater()
+  /** Calls `poll` about once a second, until it is deleted. */
+  add(poll: () => void): void {
+    this.#polls.add(poll)
+    this.#schedule()
   }
 
-  delete(look: () => void): void {
-    this.#looks.delete(look)
+  delete(poll: () => void): void {
+    this.#polls.delete(poll)
   }
 
-  #lookLater(): void {
-    if (this.#isDue || this.#looks.size === 0) return
+  #schedule(): void {
+    if (this.#isDue || this.#polls.size === 0) return
     this.#isDue = true
     this.#machine.after(REST_MS, () => {
       this.#isDue = false
-      for (const look of this.#looks) look()
-      this.#lookLater()
+      for (const poll of this.#polls) poll()
+      this.#schedule()
     })
   }
 }

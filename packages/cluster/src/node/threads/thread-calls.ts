@@ -1,4 +1,4 @@
-// The calls between a node's main thread and a further data thread: `listen` once, then a `beat` with each of the node's heartbeats.
+// The calls between a node's main thread and an additional data thread: `listen` once, then `beat` with each of the node's heartbeats.
 
 import type { ActorRef } from '@walrus-log/actors'
 import type { WalCounts } from '@walrus-log/core'
@@ -18,82 +18,79 @@ import type { ThreadLoad } from './placement.js'
 
 export interface DataThreadArgs {
   thread: number
-  /** How many the node may have. */
+  /** The node's maximum number of data threads. */
   threads: number
-  /** Of the node's log. */
+  /** The node's log directory. */
   directory: string
   hello: Hello
-  /** As it was when the thread was started. */
+  /** The state when the thread was started. */
   security: SecurityState
   main: ActorRef<DataThreadUser>
   user: ActorRef<ReplicaUser>
-  chores: ActorRef<MaintenanceUser>
-  /** Undefined: the node has no object store. */
+  maintenanceUser: ActorRef<MaintenanceUser>
+  /** Undefined if the node has no object store. */
   cold: ActorRef<ColdReader> | undefined
 }
 
-/** The main thread, as it answers a `read` of an offset that the replica does not have any more. */
+/** Lets the main thread answer a `read` of an offset that the replica no longer has. */
 export interface ColdReader {
   read(partition: string, from: number, bytesMax?: number): Promise<Batches | null>
 }
 
 export interface DataThreadProtocol {
-  /** `client` is null if clients cannot be told of the thread's port. Returns the reason if a port cannot be opened. */
+  /** `client` is null if the thread's port cannot be advertised to clients. Returns the reason if a port cannot be opened. */
   listen(
     raft: Address,
     client: Address | null,
     security: SecurityState,
   ): Promise<{ raft: Route; client: Route | undefined } | string>
-  /** Returns when the connections that are no longer admitted have been ended. */
+  /** Returns once the connections that are no longer allowed have been closed. */
   secure(state: SecurityState): void
   beat(news: NodeNews): ThreadReport
-  /** Returns the reason if the replica fails to start. Otherwise `DataThreadUser.ended` follows some day. */
+  /** Returns the reason if the replica fails to start. Otherwise `DataThreadUser.ended` is called when it ends. */
   start(start: ReplicaStart): Promise<ActorRef<ReplicaProtocol> | string>
   release(partition: string): Promise<Released | undefined>
-  /** See `WriteHold`. */
   holdWrites(id: number, ms: number): void
-  /** The node is stopping. */
   closeClientPort(): void
 }
 
-/** What only the main thread knows. */
+/** The state that the main thread sends with each heartbeat. */
 export interface NodeNews {
   places: Places
   /** Nodes that do not answer. */
   silent: number[]
-  /** The thread's partitions that cannot commit anything, and why. */
+  /** The thread's partitions that cannot commit, and the reason. */
   stuck: { partitions: string[]; message: string } | undefined
-  /** What clients have in flight in the node's other threads. */
+  /** The clients' bytes in flight on the node's other threads. */
   bytesElsewhere: number
 }
 
-/** What each data thread measures, also thread 0. Load and costs cover the time since the last beat. */
+/** The measurements of a data thread, including thread 0. Load and costs cover the time since the last heartbeat. */
 export interface ThreadMeasure extends ThreadLoad {
-  /** Totals of its write-ahead log, how many replicas use it now, and its last error. */
+  /** The totals of its write-ahead log, the number of replicas that use it, and its last error. */
   wal?: WalCounts & { tickets: number; error: string | undefined }
 }
 
 export interface ThreadReport extends ThreadMeasure {
-  /** How long each append at the thread's port has waited. */
+  /** The latency of each append at the thread's port. */
   waitsMs: number[]
-  /** Left out until its first beat. */
+  /** Omitted until the first heartbeat. */
   ports?: PortReports
-  /** What its clients have in flight now. */
+  /** Its clients' bytes in flight. */
   bytes: number
 }
 
-/** What a data thread tells the main thread. */
 export interface DataThreadUser extends Pick<ReplicaOutlet, 'settle'> {
   /** Another node has greeted at the thread's port. */
   reached(): void
   ended(partition: string, error: string | undefined): void
-  /** A follower's answer to a replica that has left the thread. */
+  /** Forwards a follower's answer to a replica that has moved off the thread. */
   passOn(from: number, partition: string, message: Fed): void
-  /** A line for the log about a refused connection. */
+  /** Logs a refused connection. */
   refused(message: string): void
   /** The partition's batches are slowly arriving at another node. */
   replicating(partition: string): void
 }
 
-/** A replica gets appends from its own thread and from the main thread, which number their calls apart. This undoes itself. */
+/** A replica gets appends from its own thread and from the main thread, so forwarded calls get negative numbers. This function is its own inverse. */
 export const forwardedCall = (call: number): number => -1 - call

@@ -1,4 +1,4 @@
-// The replicas of one data thread, with the storage that they share. Each data thread has one, and is its only caller.
+// The replicas of one data thread, and the storage that they share. Each data thread has one instance, which only it calls.
 
 import type { ActorDefinition, ActorRef } from '@walrus-log/actors'
 import { BoundedFileSystem } from '@walrus-log/core'
@@ -17,7 +17,7 @@ import { releaseReplica } from './release.js'
 import { RestingReplicas } from './resting-replicas.js'
 import type { ThreadMeasure } from './thread-calls.js'
 
-/** The replicas' actor, and the node's limit on their open files. A simulation has its own. */
+/** The replica actor, and the node's limit on the replicas' open files. Simulations supply their own. */
 export interface ReplicaSetup {
   definition: ActorDefinition<ReplicaProtocol, ReplicaOptions>
   filesMax: number
@@ -32,7 +32,7 @@ export interface ThreadReplicasOptions extends Omit<ReplicaThread, 'storage' | '
   machine: NodeMachine
   setup: ReplicaSetup
   thread: number
-  /** How many the node may have. */
+  /** The node's maximum number of data threads. */
   threads: number
   /** Starts and watches actors in this thread. */
   actors: {
@@ -46,13 +46,13 @@ export interface ThreadReplicasOptions extends Omit<ReplicaThread, 'storage' | '
 
 interface HostedReplica extends StartedReplica {
   local: LocalReplica
-  /** Its counts at the last measurement. */
+  /** The replica's counters at the last measurement. */
   seen: { syncs: number; sharedSyncs: number }
 }
 
-/** Some pieces of a large partition, which come as fast as a disk takes them. */
+/** Room for several chunks of a large partition, which arrive as fast as the disk can write them. */
 const MAILBOX_BYTES = 16 * 1024 * 1024
-/** A new incarnation is another replica: it must not continue in a lease of the one before. */
+/** A failed replica is stopped instead of restarted, because a new incarnation must not continue its predecessor's lease. */
 const SPAWNING = { mailbox: { bytes: MAILBOX_BYTES }, supervision: { onFailure: 'stop' } } as const
 
 export class ThreadReplicas implements ReplicaHost {
@@ -66,7 +66,7 @@ export class ThreadReplicas implements ReplicaHost {
   #measured: { atMs: number; busyMs: number }
 
   constructor(options: ThreadReplicasOptions) {
-    const { machine, setup, thread, threads, directory, node, generation, outlet, user, chores } = options
+    const { machine, setup, thread, threads, directory, node, generation, outlet, user, maintenanceUser } = options
     const filesMax = filesMaxOfThread(setup.filesMax, thread, threads)
     const onWalError = (error: unknown): void => {
       this.#walError = String((error as Error).message)
@@ -75,7 +75,7 @@ export class ThreadReplicas implements ReplicaHost {
     const resting = new RestingReplicas(machine)
     this.thread = thread
     this.#options = options
-    this.#shared = { machine, directory, node, generation, outlet, user, chores, storage, resting }
+    this.#shared = { machine, directory, node, generation, outlet, user, maintenanceUser, storage, resting }
     this.#measured = { atMs: machine.nowMs(), busyMs: machine.busyMs() }
   }
 
@@ -83,7 +83,7 @@ export class ThreadReplicas implements ReplicaHost {
     return this.#running.get(partition)
   }
 
-  /** One after the other, with a turn of the event loop between them: each reads its open segment, and the sockets wait meanwhile. */
+  /** Starts replicas one at a time, with a turn of the event loop between them, because each blocks the sockets while it reads its open segment. */
   start(start: ReplicaStart): Promise<StartedReplica> {
     const started = this.#starts.then(() => this.#spawn(start))
     const nextTurn = (): Promise<void> => new Promise((resolve) => this.#options.machine.soon(resolve))

@@ -1,4 +1,4 @@
-// Deletes the objects that no partition uses: trimmed ones, those of deleted topics, and uploads that the metadata never took.
+// Deletes the objects that no partition uses: trimmed ones, those of deleted topics, and uploads that were never committed to the metadata.
 
 import { backoffMs, systemErrorCode } from '@walrus-log/core'
 import type { ObjectName } from '@walrus-log/store/internal/tier/names.js'
@@ -6,24 +6,24 @@ import { storedKey, topicId } from '../../metadata/catalog.js'
 import type { Ownership } from './ownership.js'
 import { isForeign, storedPartition, THE_STORE, type TierParts } from './tier-parts.js'
 
-const AGAIN_MS_MIN = 1000
-const AGAIN_MS_MAX = 30_000
+const RETRY_MS_MIN = 1000
+const RETRY_MS_MAX = 30_000
 const WHOLE_BUCKET = ''
 
 /**
- * The live node with the lowest id collects. Several may at once, with metadata of any age, because an object that one version of an entry
- * has ruled out is ruled out for good. What is pending is only in memory: each new collector sweeps the whole bucket.
+ * The live node with the lowest id is the collector. It is safe for several to run at once, even with stale metadata, because an object
+ * that one version of an entry excludes stays excluded. Pending work is kept only in memory, so each new collector sweeps the whole bucket.
  */
 export class Collector {
   readonly #parts: TierParts
   readonly #ownership: Ownership
-  /** Prefixes of partitions' keys, each with the offset up to which its objects are looked at. */
+  /** Key prefixes to sweep, each with the highest offset to examine. */
   readonly #pending = new Map<string, number>()
   /** The first object of each partition, as last seen. */
   readonly #firsts = new Map<string, string | undefined>()
-  /** Undefined while another node collects. */
+  /** Undefined while another node is the collector. */
   #sweepAtMs: number | undefined
-  #againAtMs = 0
+  #retryAtMs = 0
   #failures = 0
   #isBusy = false
 
@@ -62,7 +62,7 @@ export class Collector {
       this.#sweepAtMs = nowMs + sweepMs
       this.#want(WHOLE_BUCKET)
     }
-    if (!this.#isBusy && this.#pending.size > 0 && nowMs >= this.#againAtMs) void this.#run()
+    if (!this.#isBusy && this.#pending.size > 0 && nowMs >= this.#retryAtMs) void this.#run()
   }
 
   async #run(): Promise<void> {
@@ -75,7 +75,7 @@ export class Collector {
         this.#failures = 0
       } catch (error) {
         this.#want(prefix, until)
-        this.#againAtMs = machine.nowMs() + backoffMs(this.#failures++, AGAIN_MS_MIN, AGAIN_MS_MAX)
+        this.#retryAtMs = machine.nowMs() + backoffMs(this.#failures++, RETRY_MS_MIN, RETRY_MS_MAX)
         if (!/^(STORE_UNAVAILABLE|STORE_FENCED|CLOSED)$/.test(systemErrorCode(error)))
           onFailed(THE_STORE, (error as Error).message)
         break
@@ -84,7 +84,7 @@ export class Collector {
     this.#isBusy = false
   }
 
-  /** Keys begin with their offset, so trimmed objects are listed first. What a server lists out of order waits for the next whole sweep. */
+  /** Keys begin with their offset, so trimmed objects are listed first. Objects that a server lists out of order wait for the next full sweep. */
   async #sweep(prefix: string, until: number): Promise<void> {
     const { binding } = this.#parts
     let from: string | undefined
@@ -105,14 +105,14 @@ export class Collector {
     const { catalog, metadata, onFailed } = this.#parts
     if (this.#ownership.wasTakenOver && isWholeSweep) await this.#collectForeign(partition, objects)
     const { version } = storedPartition(this.#parts, partition)
-    // An upload for this version is under way, or was abandoned. A new version rules it out, and its leader repeats it at worst.
+    // An upload for this version is in progress or was abandoned. A new version invalidates it; at worst, the leader uploads it again.
     if (isWholeSweep && catalog.chains.has(partition) && objects.some((object) => object.version === version)) {
       const key = storedKey(partition)
       await metadata.change({ expected: [[key, version]], set: [[key, catalog.stored(partition)]] })
     }
     const stored = storedPartition(this.#parts, partition)
     await this.#ownership.collect(stored, objects).catch((error) => {
-      // A damaged page keeps its partition's objects, but not those of the others.
+      // A corrupt index page blocks collection only for its own partition.
       if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
       if (storedPartition(this.#parts, partition).version !== stored.version) this.#want(`${partition}/`)
       else onFailed(partition, error.message)

@@ -1,5 +1,5 @@
-// Backs up the folder of a tiered node without its cluster. The node's Raft log has the index of the bucket, which has the records that
-// have left the disk. Together they stand in for the cluster, so the result is an ordinary cluster backup.
+// Backs up a tiered node's folder without its cluster. The node's Raft log has the index of the bucket, which holds the records that are no
+// longer on disk. Together they substitute for the cluster, so the result is an ordinary cluster backup.
 
 import path from 'node:path'
 import {
@@ -43,20 +43,20 @@ type Bucket = Pick<TierTasks, 'identify' | 'survivors' | 'read' | 'producersAt'>
 export interface NodeBackupOptions extends Omit<ClusterBackupOptions, 'cluster' | 'caveat'> {
   /** The node's folder, which is only read. */
   directory: string
-  /** Go on without the records that cannot be had, and mark the backup as incomplete. */
+  /** Continue without the unavailable records, and mark the backup as incomplete. */
   partial: boolean
   /** Called at most once, and only if the node's files lack records. */
   openBucket(store: StoreNote): Bucket
 }
 
-/** Where one partition's records come from. */
+/** The sources of one partition's records. */
 interface Sources extends Ends {
   replica: PartitionView | undefined
-  /** Its root has only objects that exist. */
+  /** Its root lists only objects that exist. */
   stored: StoredPartition
 }
 
-/** The operator can mend these, so not even a partial backup goes on without the store. */
+/** The operator can fix these faults, so even a partial backup fails on them. */
 const WRONG_SETTINGS = ['credentials', 'permission', 'region']
 const OMISSIONS_LISTED_MAX = 8
 
@@ -68,7 +68,7 @@ export async function backupTieredNode(options: NodeBackupOptions): Promise<Back
   await node.prepare()
   const omitted = node.omitted
   if (omitted !== undefined && !partial) {
-    const message = `a backup of ${directory} would lack ${omitted}; restore the missing objects, or go on without these records with --partial`
+    const message = `a backup of ${directory} would lack ${omitted}; restore the missing objects, or pass --partial to continue without these records`
     throw new WalrusError('SEGMENT_CORRUPT', message)
   }
   const isOfStoppedNode = !partial && !nodeFolderOf(machine.fs, directory)!.isAlone
@@ -97,7 +97,7 @@ class TieredNode implements BackupSource {
   readonly #topics = new Map<string, { config: TopicConfig; partitions: Sources[]; histories: History[] | undefined }>()
   readonly #readers = new Map<Sources, ReplicaReader>()
   readonly #omissions: string[] = []
-  /** Topics that only the bucket has. */
+  /** Topics that exist only in the bucket. */
   readonly #withoutReplica: string[] = []
   #bucket: Promise<Bucket | undefined> | undefined
 
@@ -109,7 +109,7 @@ class TieredNode implements BackupSource {
     this.#note = store!
   }
 
-  /** What the cluster had in its store, and the backup will not have. */
+  /** Describes the records in the cluster's store that the backup will lack. */
   get omitted(): string | undefined {
     const more = this.#omissions.length - OMISSIONS_LISTED_MAX
     const listed = this.#omissions.slice(0, OMISSIONS_LISTED_MAX).join(', ') + (more > 0 ? ` and ${more} more` : '')
@@ -138,7 +138,7 @@ class TieredNode implements BackupSource {
         const partition = catalog.keyOf(name, number)
         const stored = { partition, version: versionOf(storedKey(partition)), root: catalog.stored(partition).root }
         const replica = missing.has(`${name}/${number}`) ? undefined : views[number]
-        // This replica may lack the copies that were made for the trim.
+        // This replica may lack the records that were copied forward before the trim.
         const trimmed = isCopiedForward(config, true) ? 0 : catalog.trimmed(partition)
         partitions.push(await this.#sourcesOf(`${name}/${number}`, replica, stored, trimmed))
       }
@@ -149,7 +149,7 @@ class TieredNode implements BackupSource {
     }
   }
 
-  /** Applies the whole Raft log, because the node does not store how much of it was committed. */
+  /** Applies the whole Raft log, because the node does not store its commit index. */
   #loadMetadata(): { catalog: Catalog; versionOf(key: string): number } {
     const { machine, directory, partial } = this.#options
     const unused = (): Promise<never> => Promise.reject(new Error('a backup changes no metadata'))
@@ -165,7 +165,7 @@ class TieredNode implements BackupSource {
     } catch (cause) {
       const reason = `the folder raft, which has their index, cannot be read (${(cause as Error).message})`
       if (!partial) {
-        const message = `a backup of ${directory} would lack the records in the object store ${this.#note.url}, because ${reason}; back up another node, or go on without them with --partial`
+        const message = `a backup of ${directory} would lack the records in the object store ${this.#note.url}, because ${reason}; back up another node, or pass --partial to continue without them`
         throw new WalrusError('SEGMENT_CORRUPT', message, { cause })
       }
       this.#omissions.push(`all, because ${reason}`)
@@ -184,7 +184,7 @@ class TieredNode implements BackupSource {
     const needsBucket = storedNext > trimmed && (offsetFirst > trimmed || offset < storedNext)
     const root = needsBucket ? await this.#survivors(stored, trimmed, offsetFirst) : []
     let [first, next] = [offsetFirst, offset]
-    // The objects are of no use if a trim by hand has left a gap after them.
+    // The objects are useless if a manual trim has left a gap after them.
     if (root.length > 0 && root.at(-1)!.next >= offsetFirst) {
       first = root[0].first > offset ? root[0].first : Math.min(root[0].first, offsetFirst)
       next = Math.max(offset, root.at(-1)!.next)
@@ -207,7 +207,7 @@ class TieredNode implements BackupSource {
     return earlier.length > 0 ? earlier : root
   }
 
-  /** Undefined: a partial backup goes on without the store. */
+  /** Resolves to undefined if a partial backup continues without the store. */
   async #open(): Promise<Bucket | undefined> {
     const { directory, partial, openBucket } = this.#options
     const { id, url } = this.#note
@@ -216,9 +216,9 @@ class TieredNode implements BackupSource {
       if ((await bucket.identify()) === id) return bucket
       throw new WalrusError('STORE_UNAVAILABLE', "the prefix does not have this cluster's object 'cluster'")
     } catch (cause) {
-      const isMendable = WRONG_SETTINGS.includes((cause as { fault?: string }).fault ?? '')
-      if (partial && !isMendable) return undefined
-      const lastResort = isMendable ? '' : '. If the store is lost, --partial goes on without its records'
+      const isFixable = WRONG_SETTINGS.includes((cause as { fault?: string }).fault ?? '')
+      if (partial && !isFixable) return undefined
+      const lastResort = isFixable ? '' : '. If the store is lost, --partial continues without its records'
       const message = `older records of ${directory} are in the object store ${url}, which cannot be read (${(cause as Error).message}); run the backup with the node's AWS_ variables in the environment${lastResort}`
       throw new WalrusError('STORE_UNAVAILABLE', message, { cause })
     }
@@ -281,7 +281,7 @@ class TieredNode implements BackupSource {
   }
 }
 
-/** As `RaftStore.stored`, which would write to the folder. */
+/** Like `RaftStore.stored`, but without writing to the folder. */
 function* raftWrites({ fs }: Machine, directory: string): Generator<Write> {
   const readable = findReadable({ fs, directory, partition: 0, watermark: undefined, isLive: false, skip: false })
   const reader = new ReplicaReader(fs, directory)

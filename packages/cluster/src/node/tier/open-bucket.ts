@@ -21,15 +21,15 @@ export function openBucket(settings: StoreSettings): OpenBucket {
   }
 }
 
-/** The keys and the region come from the environment. So does the endpoint, if it is set there, because the store may have moved. */
+/** The keys and the region come from the environment. An endpoint in the environment also takes precedence, because the store may have moved. */
 export function settingsOf({ url, endpoint }: StoreNote): StoreSettings {
   const settings = storeSettings(url)
   return settings.endpoint === undefined ? storeSettings({ url, endpoint }) : settings
 }
 
-/** A new folder may get a deleted one's inode, but not its birth time. A cloned disk has both, but is often mounted at another path. */
+/** A new folder may reuse a deleted one's inode, but not its birth time. A cloned disk keeps both, but is often mounted at another path. */
 export function folderId(directory: string): string {
   const { ino, birthtimeNs, ctimeNs } = statSync(directory, { bigint: true })
-  // Where the system has no birth time, Node reports the time of the last change.
+  // If the system has no birth time, Node reports the time of the last change.
   return `${ino} ${birthtimeNs === ctimeNs ? 0 : birthtimeNs} ${realpathSync(directory)}`
 }

@@ -1,5 +1,5 @@
-// Decides whether this node may write to the bucket. Copies of a cluster's directories have its id and its store, and only one of them may.
-// packages/store/src/tier/README.md has the design.
+// Decides whether this node may write to the bucket. Copies of a cluster's directories share its id and its store, but only one copy may
+// write. See packages/store/src/tier/README.md for the design.
 
 import { backoffMs, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { ObjectName } from '@walrus-log/store/internal/tier/names.js'
@@ -8,13 +8,13 @@ import type { Activity } from './store-binding.js'
 import { isForeign, THE_STORE, type TierParts } from './tier-parts.js'
 
 const OWNER_KEY = 'settings/store-owner'
-/** Between two claims. A snapshot of running nodes is recognized once it is this old. */
+/** The interval between claims. A snapshot of running nodes is detected once it is this old. */
 const RENEW_MS = 30_000
-const AGAIN_MS_MIN = 500
-const AGAIN_MS_MAX = 10_000
-/** How long a node on a new folder waits for a claim before it reports that, if no live node can make one. */
-const PATIENCE_MS = 5000
-/** Old claims that stay, so that a listing which overlaps a renewal shows one. */
+const RETRY_MS_MIN = 500
+const RETRY_MS_MAX = 10_000
+/** How long a node on a new folder waits before it reports that no live node can claim the store for it. */
+const GRACE_MS = 5000
+/** Old claims are kept so that a listing which overlaps a renewal still shows one. */
 const CLAIMS_KEPT = 2
 /** Ownership is checked again after this many deletions. */
 const DELETES_PER_CHECK = 128
@@ -29,13 +29,13 @@ type Incarnations = Record<number, Incarnation>
 
 /** The register. Its property names are part of the metadata's format. */
 interface OwnerEntry {
-  /** Of the cluster's last claim in the bucket; 0 before the first. */
+  /** The number of the cluster's last claim in the bucket, or 0 before the first. */
   number: number
   /** The nodes that had started before that claim. Only they may write. */
   nodes: Incarnations
   /** Nodes that have started since. */
   waiting: Incarnations
-  /** The following claim, which may be in the bucket already. */
+  /** The next claim, which may already be in the bucket. */
   next?: { token: string; nodes: Incarnations }
   wasTakenOver?: boolean
 }
@@ -48,25 +48,25 @@ const REASONS = {
 }
 
 /**
- * Invariants: a node writes only after a claim that began after its start, and only a node on its recorded folder makes a claim. Each upload
- * and each deletion follows a listing in which this cluster's claim was the highest.
+ * Invariants: a node writes only after a claim that began after its start, and only a node on its recorded folder makes a claim. Each
+ * upload and each deletion follows a listing in which this cluster's claim was the highest.
  */
 export class Ownership {
   readonly #parts: TierParts
   readonly #onGranted: () => void
   #folder: string | undefined
-  /** The entry's number when the bucket last had a rival's claim. */
+  /** The entry's number when a rival's claim was last found in the bucket. */
   #supersededAt: number | undefined
   #seenNumber = 0
   #renewAtMs = 0
-  #againAtMs = 0
+  #retryAtMs = 0
   #failures = 0
   #waitingSinceMs: number | undefined
   #couldWrite = false
   #isBusy = false
   #isClosed = false
 
-  /** `onGranted`: this node may write now, and could not before. */
+  /** `onGranted` is called when this node gains write access. */
   constructor(parts: TierParts, onGranted: () => void) {
     this.#parts = parts
     this.#onGranted = onGranted
@@ -85,7 +85,7 @@ export class Ownership {
     return nodes?.[node]?.generation === binding.generation && nodes[node].folder === this.#folder
   }
 
-  /** As far as is known without a request. */
+  /** Based on the metadata and the last check, without a request to the store. */
   get mayWrite(): boolean {
     const { number, nodes } = this.#entry
     return this.#isAmong(nodes) && this.#supersededAt !== number
@@ -101,7 +101,7 @@ export class Ownership {
     throw new WalrusError('STORE_FENCED', "this cluster does not own its store; see 'walrus cluster takeover'")
   }
 
-  /** Deletes those of the listed objects that are garbage. A later owner's objects are not among them, because the check follows the listing. */
+  /** Deletes the listed objects that are garbage. They cannot include a later owner's objects, because the check follows the listing. */
   async collect(stored: StoredPartition, objects: readonly ObjectName[]): Promise<void> {
     const { binding } = this.#parts
     const garbage = await binding.use('deletions', (tasks) => tasks.garbage(stored, objects))
@@ -122,7 +122,7 @@ export class Ownership {
     if (highest >= before && highest <= number) return claims
     const isNext = next !== undefined && highest === number + 1
     if (isNext && (await binding.use(activity, (tasks) => tasks.isOwner(highest, next.token)))) return claims
-    // This cluster may have moved on, and deleted that claim.
+    // This cluster may have made a newer claim and deleted that one.
     await metadata.refresh()
     if (this.#entry.number !== number) return this.#check(activity)
     this.#superseded()
@@ -131,7 +131,7 @@ export class Ownership {
 
   #superseded(): void {
     this.#supersededAt = this.#entry.number
-    this.#againAtMs = this.#parts.machine.nowMs() + RENEW_MS
+    this.#retryAtMs = this.#parts.machine.nowMs() + RENEW_MS
     this.#report('superseded')
   }
 
@@ -146,12 +146,12 @@ export class Ownership {
     const nowMs = machine.nowMs()
     if (this.#entry.number !== this.#seenNumber) {
       this.#seenNumber = this.#entry.number
-      // The first node whose time is up renews for all.
+      // The first node whose timer expires renews the claim for all.
       this.#renewAtMs = nowMs + RENEW_MS * (1 - machine.random() / 4)
-      this.#againAtMs = 0
+      this.#retryAtMs = 0
     }
     this.#noteGrant()
-    if (!this.#isBusy && nowMs >= this.#againAtMs) void this.#run()
+    if (!this.#isBusy && nowMs >= this.#retryAtMs) void this.#run()
   }
 
   #noteGrant(): void {
@@ -168,7 +168,7 @@ export class Ownership {
       this.#failures = 0
       this.#noteGrant()
     } catch (error) {
-      this.#againAtMs = machine.nowMs() + backoffMs(this.#failures++, AGAIN_MS_MIN, AGAIN_MS_MAX)
+      this.#retryAtMs = machine.nowMs() + backoffMs(this.#failures++, RETRY_MS_MIN, RETRY_MS_MAX)
       if (!/^(STORE_UNAVAILABLE|CLOSED)$/.test(systemErrorCode(error))) onFailed(THE_STORE, (error as Error).message)
     } finally {
       this.#isBusy = false
@@ -179,7 +179,7 @@ export class Ownership {
     const { machine, node } = this.#parts
     await this.#identify()
     const { number, nodes, waiting, next } = this.#entry
-    // Before the first claim, nothing tells a copy from its original.
+    // Before the first claim, a copy is indistinguishable from its original.
     const known = number === 0 ? (next?.nodes ?? this.#self) : nodes
     const isOriginal = known[node]?.folder === this.#folder
     if (!isOriginal) return this.#wait()
@@ -192,7 +192,7 @@ export class Ownership {
     this.#folder ??= await this.#parts.binding.tasks.folderId(this.#parts.directory)
   }
 
-  /** A new or moved node is admitted by another node's next claim. In a copy of the whole cluster, no node makes one. */
+  /** A new or moved node is admitted by another node's next claim. In a copy of the whole cluster, no node can make one. */
   async #wait(): Promise<void> {
     const { machine, node, isAlive, onFailed } = this.#parts
     const { nodes, waiting, next } = this.#entry
@@ -202,14 +202,14 @@ export class Ownership {
     const claimants = Object.keys({ ...nodes, ...next?.nodes })
       .map(Number)
       .filter((id) => waiting[id] === undefined && id !== node)
-    const patienceMs = claimants.some((id) => isAlive(id)) ? 2 * RENEW_MS : PATIENCE_MS
-    if (machine.nowMs() < this.#waitingSinceMs + patienceMs) return
+    const graceMs = claimants.some((id) => isAlive(id)) ? 2 * RENEW_MS : GRACE_MS
+    if (machine.nowMs() < this.#waitingSinceMs + graceMs) return
     if (claimants.length === 0) return this.#report('copied')
     const message = `this node is new or has moved, and uploads once one of the nodes ${claimants.join(', ')} has claimed the store for it; start or upgrade them, and let them reach the store. If they are lost, or this cluster is a restored backup, run 'walrus cluster takeover'`
     onFailed(THE_STORE, message)
   }
 
-  /** The token is in the metadata before it is in the bucket, so that any node can finish the claim after a crash. */
+  /** The token is written to the metadata before the bucket, so that any node can finish the claim after a crash. */
   async #renew(): Promise<void> {
     const { machine, binding } = this.#parts
     const before = this.#entry
@@ -231,7 +231,7 @@ export class Ownership {
     await binding.use('deletions', (tasks) => tasks.removeOwners(claims.slice(0, -CLAIMS_KEPT)))
   }
 
-  /** An earlier release makes no claims. Its uploads still show that it has gone on since this cluster was copied from it. */
+  /** An earlier release makes no claims, but its uploads show that it has kept running since this cluster was copied from it. */
   async #hasForeignObjects(): Promise<boolean> {
     const { binding, metadata } = this.#parts
     let from: string | undefined
@@ -244,7 +244,7 @@ export class Ownership {
     return false
   }
 
-  /** Fences all other copies of the cluster, runs `repair`, and only then lets this one write. An owner only repairs. */
+  /** Fences all other copies of the cluster, runs `repair`, and only then lets this copy write. If it is already the owner, it only repairs. */
   async takeOver(repair: () => Promise<void>): Promise<void> {
     const { machine, binding } = this.#parts
     await this.#identify()
@@ -253,9 +253,9 @@ export class Ownership {
     let number = 0
     for (let isClaimed = false; ; ) {
       const highest = (await binding.use('uploads', (tasks) => tasks.owners())).at(-1) ?? 0
-      // A number is also free once the owner has passed it and deleted that claim.
+      // Check again after claiming, because a number is also free once the owner has passed it and deleted that claim.
       if (isClaimed && highest === number) break
-      // Above a claim that this cluster may have under way.
+      // Skip the number of any claim that this cluster has in progress.
       number = Math.max(highest, this.#entry.number + 1) + 1
       isClaimed = await binding.use('uploads', (tasks) => tasks.claimOwner(number, token))
     }

@@ -1,4 +1,4 @@
-// Binds a node to its cluster's store: checks the prefix at the start, claims it, and activates the tier when all members have it.
+// Binds a node to its cluster's store: checks the prefix at startup, claims it, and activates the tier once all members use it.
 
 import { decodeError, type Remote, remoteOf, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { TierTasks } from '@walrus-log/store/internal/tier/tier-tasks.js'
@@ -11,15 +11,15 @@ import type { FilledNodeOptions } from '../options.js'
 
 export type Activity = 'uploads' | 'reads' | 'deletions'
 
-/** How long a node that knows its store waits for it at the start. */
+/** How long a node that already knows its store waits for it at startup. */
 const START_MS = 3000
-/** These faults come from the node's settings, so no waiting mends them. */
+/** These faults come from the node's settings, so retrying does not help. */
 const WRONG_SETTINGS = ['credentials', 'permission', 'bucket', 'region']
 
 /** Invariant: no object is written, read or deleted before this incarnation has seen the cluster's claim in the prefix. */
 export class StoreBinding {
   readonly thread: TierThread
-  /** For the tasks that need no store. */
+  /** For tasks that do not access the store. */
   readonly tasks: Remote<TierTasks>
   readonly #machine: NodeMachine
   readonly #options: FilledNodeOptions
@@ -43,16 +43,16 @@ export class StoreBinding {
     })
   }
 
-  /** Rejects if the node cannot use this store. `belong` makes the node a member of its cluster. */
-  async start(belong: () => Promise<void>): Promise<void> {
-    await this.#bind(belong)
-    // A backup of this folder asks the running node for the bucket's records. Otherwise a node notes its address only once it has peers.
+  /** Rejects if the node cannot use this store. `join` makes the node a member of its cluster. */
+  async start(join: () => Promise<void>): Promise<void> {
+    await this.#bind(join)
+    // A backup of this folder needs the node's address to request the bucket's records. A node without peers would not store it.
     const { node, generation, places } = this.#membership.identity
     if (Object.keys(places).every((id) => Number(id) === node))
       this.#membership.remember({ places: { [node]: { generation, ...this.#membership.at! } } })
   }
 
-  async #bind(belong: () => Promise<void>): Promise<void> {
+  async #bind(join: () => Promise<void>): Promise<void> {
     const { identity } = this.#membership
     const { url, endpoint } = this.thread
     if (identity.cluster !== '' && identity.store?.url === url && identity.store.endpoint === endpoint) {
@@ -61,14 +61,14 @@ export class StoreBinding {
         this.#report('reads', error)
       })
       await Promise.race([verified, pause(this.#machine, START_MS)])
-      return belong()
+      return join()
     }
     this.#note(await this.tasks.identify())
-    await belong().catch(async (error) => {
+    await join().catch(async (error) => {
       if (error.field !== 'store' || this.#membership.identity.store !== undefined) throw error
       // The cluster may have claimed the prefix a moment ago.
       this.#note(await this.tasks.identify())
-      await belong()
+      await join()
     })
     const { cluster, store } = this.#membership.identity
     const wanted = `${cluster}.${this.#machine.randomBytes(8).toString('hex')}`
@@ -76,7 +76,7 @@ export class StoreBinding {
     this.#verified = Promise.resolve()
   }
 
-  /** Notes the prefix's claim in `node.json`, unless the node must refuse it. */
+  /** Records the prefix's claim in `node.json`. Throws if the node must not use that prefix. */
   #note(id: string | undefined): void {
     const { cluster, store } = this.#membership.identity
     const { url, endpoint } = this.thread
@@ -111,7 +111,6 @@ export class StoreBinding {
     return this.#membership.identity.store?.id
   }
 
-  /** Counts the node's starts. */
   get generation(): number {
     return this.#membership.identity.generation
   }
@@ -120,7 +119,7 @@ export class StoreBinding {
     return this.#failing.has(activity)
   }
 
-  /** Runs work that needs the store. The log gets a line when an activity begins to fail, and one when it works again. */
+  /** Runs work that needs the store. Logs one line when an activity starts failing, and one when it recovers. */
   async use<Result>(activity: Activity, work: (tasks: Remote<TierTasks>) => Promise<Result>): Promise<Result> {
     try {
       await this.#verify()
@@ -140,7 +139,7 @@ export class StoreBinding {
     this.#options.onEvent?.({ type: 'store-failed', activity, message: error?.message ?? null })
   }
 
-  /** To be called with each heartbeat, once the node has registered. */
+  /** Call with each heartbeat, once the node has registered. */
   beat(catalog: Catalog, metadata: Metadata): void {
     const { store } = this.#membership.identity
     if (store === undefined || store.isActive || this.#isActivating) return
@@ -150,7 +149,7 @@ export class StoreBinding {
       this.#options.onEvent?.({ type: 'store-waiting', url: store.url, nodes: lacking })
     this.#awaited = lacking.join()
     if (lacking.length > 0) return
-    // A member that restarts without the store either prevents this, or learns of it before it registers.
+    // A member that restarts without the store either makes this change fail, or learns of it before it registers.
     const members = [...catalog.nodes.keys()].map(nodeKey)
     const expected = members.map((key): [string, number] => [key, metadata.registers.versionOf(key)])
     const entry: StoreEntry = { id: store.id, url: store.url }
@@ -163,14 +162,14 @@ export class StoreBinding {
       })
   }
 
-  /** From now on the node starts only with this store, and no earlier release starts in its folder. */
+  /** From now on the node starts only with this store, and earlier releases cannot start in its folder. */
   #noteActive(catalog: Catalog): void {
     const { store } = this.#membership.identity
     if (store === undefined || store.isActive || catalog.store?.id !== store.id) return
     try {
       this.#membership.remember({ store: { ...store, isActive: true } })
     } catch {
-      // The disk fails. The next heartbeat tries again, and the other nodes refuse this one without its store anyway.
+      // The write failed. The next heartbeat retries, and the other nodes would refuse this one without its store anyway.
       return void this.#membership.assume({ store })
     }
     this.#options.onEvent?.({ type: 'store-active', url: store.url })

@@ -1,4 +1,4 @@
-// `walrus cluster takeover`: makes a restored or moved cluster the owner of its store, and brings its index in line with the bucket.
+// `walrus cluster takeover`: makes a restored or moved cluster the owner of its store, and reconciles its index with the bucket.
 
 import { isDeepEqual, WalrusError } from '@walrus-log/core'
 import { partitionOf, type StoredEntry, storedKey, trimmedKey } from '../../metadata/catalog.js'
@@ -7,7 +7,7 @@ import type { Takeover } from '../../net/calls/node-calls.js'
 import type { Ownership } from './ownership.js'
 import { storedPartition, type TierParts } from './tier-parts.js'
 
-/** Partitions that are listed at once. */
+/** The number of partitions that are listed concurrently. */
 const AUDITS_AT_ONCE = 8
 
 type Loss = Takeover['lost'][number]
@@ -21,7 +21,7 @@ export async function takeOver(parts: TierParts, ownership: Ownership, acceptsLo
   const expected = acceptsLoss ? [] : await auditAll(parts, () => false)
   if (expected.length > 0) return { url, isDone: false, lost: expected }
   let lost: Loss[] = []
-  // The former owner may delete more until it is fenced.
+  // The former owner may delete more objects until it is fenced.
   await ownership.takeOver(async () => {
     lost = await auditAll(parts, (loss) => acceptsLoss || loss === undefined)
     if (acceptsLoss || lost.length === 0) return
@@ -47,7 +47,7 @@ async function auditAll(parts: TierParts, mayRepair: (loss: Loss | undefined) =>
         const found = await audit(parts, partition)
         if (found === undefined) break
         const { change, loss } = found
-        // Objects are rightly missing if the entry has changed since.
+        // If the entry has changed since, the objects may have been deleted legitimately.
         await (mayRepair(loss) ? metadata.change(change) : metadata.refresh())
         const isCurrent = change.expected!.every(([key, version]) => metadata.registers.versionOf(key) === version)
         const isRepaired = change.set.every(([key, value]) => isDeepEqual(metadata.registers.get(key)?.value, value))
@@ -60,7 +60,7 @@ async function auditAll(parts: TierParts, mayRepair: (loss: Loss | undefined) =>
   return lost.sort((one, other) => one.topic.localeCompare(other.topic) || one.partition - other.partition)
 }
 
-/** Undefined: the bucket has all that the partition's index names. */
+/** Resolves to undefined if the bucket has every object in the partition's index. */
 async function audit(parts: TierParts, partition: string): Promise<{ change: Change; loss?: Loss } | undefined> {
   const { catalog, metadata, binding } = parts
   const stored = storedPartition(parts, partition)

@@ -4,14 +4,13 @@ import { storedKey } from '../../metadata/catalog.js'
 import type { Needs } from '../part.js'
 import type { StoreBinding } from './store-binding.js'
 
-/** What the tier needs of its node. */
 export interface TierParts extends Needs<'catalog' | 'metadata' | 'topics' | 'replicas' | 'isAlive'> {
   binding: StoreBinding
-  /** A failure other than the store's. */
+  /** Reports a failure other than an unavailable store. */
   onFailed(partition: string, message: string): void
 }
 
-/** Stands for the partition in a failure that concerns all of them. */
+/** Replaces the partition's name in a failure that concerns all partitions. */
 export const THE_STORE = 'the store'
 
 /** Whether no node of this cluster can have uploaded the object. Exact only if the metadata was refreshed after the object was listed. */
@@ -20,7 +19,7 @@ export function isForeign({ catalog, metadata }: TierParts, { partition, version
   return !catalog.chains.has(partition) || version > metadata.registers.versionOf(storedKey(partition))
 }
 
-/** Nothing of a deleted topic is in use, whichever version it was uploaded for. */
+/** A deleted topic uses no objects, whichever version they were uploaded for. */
 export function storedPartition({ catalog, metadata }: TierParts, partition: string): StoredPartition {
   if (catalog.isDeleted(partition)) return { partition, version: Number.POSITIVE_INFINITY, root: [] }
   const version = metadata.registers.versionOf(storedKey(partition))

@@ -1,5 +1,5 @@
-// The cluster's object store as a node's other parts see it: it answers for the offsets that have left the replicas. Used only by thread 0.
-// packages/store/src/tier/README.md has the design.
+// The node's interface to the cluster's object store. It serves the offsets that the replicas no longer have. Used only by thread 0. See
+// packages/store/src/tier/README.md for the design.
 
 import {
   type OpenPlace,
@@ -22,21 +22,21 @@ import { takeOver } from './takeover.js'
 import { storedPartition, type TierParts } from './tier-parts.js'
 import { Uploader } from './uploader.js'
 
-/** A client's connection is not read while 16 reads wait on it, so fewer may wait for the store in the whole node. */
+/** A client's connection is paused while it has 16 pending reads, so the whole node's limit on cold reads is lower than that. */
 const COLD_READS_MAX = 12
-/** Less than a client waits for an answer. */
+/** Shorter than a client's timeout. */
 const COLD_READ_MS = 8000
 
 /**
- * A replica is told `Catalog.localFirst` as if it were a trim, and knows nothing of the bucket. So wherever a replica says where its
- * partition begins, that is replaced here by the metadata's word.
+ * A replica receives `Catalog.localFirst` as if it were a trim, and knows nothing of the bucket. Wherever a replica reports its partition's
+ * first offset, this class substitutes the one from the metadata.
  */
 export class Tier implements Part {
   readonly #parts: TierParts
   readonly #ownership: Ownership
   readonly #uploader: Uploader
   readonly #collector: Collector
-  /** Partitions for which `fetchProducers` is under way. */
+  /** Partitions for which `fetchProducers` is in progress. */
   readonly #fetching = new Set<string>()
   #coldReads = 0
   #overdueReads = 0
@@ -51,7 +51,6 @@ export class Tier implements Part {
     this.#collector = new Collector(parts, this.#ownership)
   }
 
-  /** These registers have changed, and these partitions have new leases. */
   changed(keys: readonly string[], leased: Iterable<string>): void {
     const { catalog } = this.#parts
     const topics = new Set<string>()
@@ -68,7 +67,7 @@ export class Tier implements Part {
     for (const partition of leased) this.#uploader.look(partition)
   }
 
-  /** This node's replica has sealed a segment. */
+  /** Call when this node's replica has sealed a segment. */
   sealed(partition: string): void {
     this.#uploader.look(partition)
   }
@@ -87,29 +86,29 @@ export class Tier implements Part {
     takeOverStore: (acceptsLoss: boolean) => takeOver(this.#parts, this.#ownership, acceptsLoss),
   }
 
-  /** A leader asks for a trim by what its own files show: for retention, or because no replica has the earlier records (`isLost`). */
+  /** Handles a trim that a leader requests based on its own files: for retention, or because no replica has the earlier records (`isLost`). */
   async trim(partition: string, lease: number, before: number, isLost: boolean): Promise<void> {
     const { machine, catalog, topics, onFailed } = this.#parts
     if (isLost) await topics.refresh()
     const { root, next, local } = catalog.stored(partition)
     if (isLost && next > catalog.trimmed(partition)) {
       if (before <= next) return this.#uploader.look(partition)
-      const message = `no replica has offsets ${next} to ${before - 1}, so their readers and all uploads wait; give them up, together with the earlier records in the store, with 'walrus trim --before ${before} --cluster'`
+      const message = `no replica has offsets ${next} to ${before - 1}, so their readers and all uploads wait; discard them, together with the earlier records in the store, with 'walrus trim --before ${before} --cluster'`
       return onFailed(partition, message)
     }
-    // Records may carry any time, so the bucket can have younger ones than the files.
+    // Timestamps are arbitrary, so the bucket may have newer records than the files.
     const { ms } = catalog.configOf(partitionOf(partition).topic)?.retention ?? {}
     const mayBeYounger =
       ms !== undefined && root.some((one) => one.first < local && one.latestMs + ms > machine.dateMs())
     if (isLost || !mayBeYounger) await topics.trim(partition, lease, before)
   }
 
-  /** Where the partition begins, for a leader that has committed up to `next`. */
+  /** The partition's first offset, for a leader that has committed up to `next`. */
   first(partition: string, next: number): number {
     return Math.min(this.#parts.catalog.trimmed(partition), next)
   }
 
-  /** A leader's status, counting the bucket as a part of its files. */
+  /** A leader's status, with the bucket counted as part of its files. */
   status(partition: string, status: ReplicaStatus): ReplicaStatus {
     const { catalog } = this.#parts
     const first = catalog.trimmed(partition)
@@ -117,7 +116,7 @@ export class Tier implements Part {
     return { ...status, first, firstHere: firstHere <= catalog.localFirst(partition) ? first : firstHere }
   }
 
-  /** Reads from the bucket if the replicas may have dropped the offset, and else with `readHere`. */
+  /** Reads from the bucket if the replicas may have dropped the offset, and otherwise calls `readHere`. */
   async read(
     partition: string,
     from: number,
@@ -141,7 +140,7 @@ export class Tier implements Part {
     throw new WalrusError('OFFSET_OUT_OF_RANGE', message, { first, offset: from })
   }
 
-  /** `found`: the answer by the leader's files, whose replica had forgotten the records before `forgotten` by then. */
+  /** `found` is the result from the leader's files, which began at `forgotten` at the time of the search. */
   async offsetOfTime(partition: string, timestampMs: number, found: number, forgotten: number): Promise<number> {
     const { catalog } = this.#parts
     const [from, local] = [catalog.trimmed(partition), catalog.localFirst(partition)]
@@ -153,7 +152,7 @@ export class Tier implements Part {
     return earlier < end ? earlier : found
   }
 
-  /** The bucket's objects, each as a segment, and what only the replicas have. Needs no request. Undefined: the bucket has nothing. */
+  /** Adds the bucket's objects, each counted as a segment, to the local tail. Makes no request. Undefined if the bucket has no records. */
   async size(partition: string, directory: string, open: OpenPlace): Promise<PartitionSize | undefined> {
     const { machine, catalog, binding } = this.#parts
     const { root, next: from } = catalog.stored(partition)
@@ -169,14 +168,14 @@ export class Tier implements Part {
     )
   }
 
-  /** Undefined: the bucket does not have that offset. */
+  /** Resolves to undefined if the bucket does not have that offset. */
   async producersAt(partition: string, offset: number): Promise<StoredProducer[] | undefined> {
     const { root, next } = this.#parts.catalog.stored(partition)
     if (root.length === 0 || offset < root[0].first || offset >= next) return undefined
     return this.#cold(partition, (tasks, stored) => tasks.producersAt(stored, offset))
   }
 
-  /** Tells this node's replica, which is to start over at `offset`, the bucket's producers there. It asks until it has them. */
+  /** Sends the bucket's producer table at `offset` to the local replica, which must start over there. The replica retries until it gets the table. */
   async fetchProducers(partition: string, offset: number): Promise<void> {
     const { catalog, replicas, onFailed } = this.#parts
     if (offset !== catalog.localFirst(partition) || this.#fetching.has(partition)) return
@@ -189,7 +188,7 @@ export class Tier implements Part {
       const replica = await replicas.existing(partition)
       replica?.tell.takeStoredProducers(offset, producers)
     } catch (error) {
-      // `#explain` has reported damage.
+      // `#explain` has already reported any corruption.
       if (/^(SEGMENT_CORRUPT|ASK_TIMEOUT|ACTOR_\w+)$/.test(systemErrorCode(error)) || catalog.isDeleted(partition))
         return
       const message = `the only replica continues at offset ${offset} once it has read its producers' sequences from the object store (${systemErrorCode(error)}); make the store readable for this node`
@@ -199,7 +198,7 @@ export class Tier implements Part {
     }
   }
 
-  /** A read keeps its place until the tier thread is done with it, also if its caller was answered long before. */
+  /** A read occupies its slot until the tier thread finishes it, even if its caller timed out long before. */
   #cold<Result>(
     partition: string,
     work: (tasks: Remote<TierTasks>, stored: StoredPartition) => Promise<Result>,
@@ -212,7 +211,7 @@ export class Tier implements Part {
     }
     if (this.#coldReads >= COLD_READS_MAX) {
       if (this.#overdueReads > 0 || binding.isFailing('reads')) throw unavailable()
-      throw retry('too many reads of this node wait for the object store')
+      throw retry('too many reads on this node are waiting for the object store')
     }
     this.#coldReads++
     return new Promise((resolve, reject) => {
@@ -235,7 +234,7 @@ export class Tier implements Part {
     })
   }
 
-  /** An object that is missing may have been collected rightly, after a trim that this node has not heard of. */
+  /** A missing object may have been collected legitimately, after a trim that this node has not seen yet. */
   async #explain({ partition, root }: StoredPartition, error: Error): Promise<never> {
     const { topics, onFailed } = this.#parts
     if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
@@ -246,7 +245,6 @@ export class Tier implements Part {
     throw error
   }
 
-  /** For the metrics. */
   measure(): { lagBytes: number; lagMs: number; requests: Record<string, number> } {
     const { machine, binding } = this.#parts
     const { bytes, sinceMs } = this.#uploader.lag

@@ -1,4 +1,4 @@
-// Moves the partitions that this node leads into the bucket, and applies `retention` and `localRetention` to what is there.
+// Uploads the partitions that this node leads to the bucket, and applies `retention` and `localRetention` to the uploaded records.
 
 import { backoffMs, type OpenPlace, systemErrorCode, type TopicConfig, TopicStore } from '@walrus-log/core'
 import type { LocalTail, StoredPartition, TailSurvey } from '@walrus-log/store/internal/tier/types.js'
@@ -7,24 +7,24 @@ import { isOwnTopic } from '../topics.js'
 import type { Ownership } from './ownership.js'
 import { storedPartition, type TierParts } from './tier-parts.js'
 
-/** Each one holds an object in memory. */
+/** Each upload holds an object in memory. */
 const UPLOADS_MAX = 4
-const AGAIN_MS_MIN = 500
-const AGAIN_MS_MAX = 10_000
-/** A failure that is most often passing is reported when it has come this many times without a step that succeeds. */
-const PASSING_FAILURES_MAX = 5
+const RETRY_MS_MIN = 500
+const RETRY_MS_MAX = 10_000
+/** A failure that is usually transient is reported after this many occurrences without a successful step. */
+const TRANSIENT_FAILURES_MAX = 5
 const NEVER = Number.POSITIVE_INFINITY
 
 interface Led {
   dueMs: number
   isBusy: boolean
   failures: number
-  /** Those of them that have not been reported at once, nor by the binding. */
+  /** The failures that were neither reported immediately nor by the binding. */
   passingFailures: number
   lag: TailSurvey['lag']
 }
 
-/** What one step goes by. It was all true at one moment. */
+/** A consistent snapshot of the state that one step works from. */
 interface Step {
   stored: StoredPartition
   entry: StoredEntry
@@ -32,13 +32,13 @@ interface Step {
   topicVersion: number
   lease: number
   tail: LocalTail
-  /** Where the leader's files begin. */
+  /** The first offset in the leader's files. */
   firstHere: number
 }
 
 /**
- * A partition takes one step at a time, and each step makes at most one change of its entry, which expects the version that the step began
- * with. So two nodes that both take themselves for the leader waste an upload, and no more.
+ * A partition runs one step at a time. Each step makes at most one change to its entry, conditional on the version that the step began
+ * with. So if two nodes both believe that they lead, the only cost is a wasted upload.
  *
  * Invariants of an entry: `local <= next`; `root` has every offset from `trimmed` up to `next`, and only committed ones.
  */
@@ -55,7 +55,7 @@ export class Uploader {
     this.#ownership = ownership
   }
 
-  /** Something has happened that may give the partition work. */
+  /** Schedules a step, because the partition may have new work. */
   look(partition: string): void {
     const known = this.#led.get(partition)
     if (known !== undefined) {
@@ -78,7 +78,7 @@ export class Uploader {
     }
   }
 
-  /** Sealed bytes that wait for their upload, and since which date the oldest of them does. */
+  /** The sealed bytes that await upload, and the time since which the oldest of them has waited. */
   get lag(): { bytes: number; sinceMs: number } {
     const lag = { bytes: 0, sinceMs: NEVER }
     for (const [partition, led] of this.#led) {
@@ -100,7 +100,7 @@ export class Uploader {
         led.dueMs = Math.min(led.dueMs, machine.nowMs() + waitMs)
       }
     } catch (error) {
-      led.dueMs = machine.nowMs() + backoffMs(led.failures++, AGAIN_MS_MIN, AGAIN_MS_MAX)
+      led.dueMs = machine.nowMs() + backoffMs(led.failures++, RETRY_MS_MIN, RETRY_MS_MAX)
       if (!this.#isClosed) this.#report(partition, led, error as Error)
     } finally {
       led.isBusy = false
@@ -112,9 +112,9 @@ export class Uploader {
     const code = systemErrorCode(error)
     // The binding and the ownership report these.
     if (code === 'STORE_UNAVAILABLE' || code === 'STORE_FENCED') return
-    // These mean that the replica or its files have changed under the step, unless they persist.
+    // Unless they persist, these mean that the replica or its files changed during the step.
     if (!/^(ENOENT|OFFSET_OUT_OF_RANGE|ASK_TIMEOUT|ACTOR_\w+)$/.test(code)) onFailed(partition, error.message)
-    else if (++led.passingFailures === PASSING_FAILURES_MAX)
+    else if (++led.passingFailures === TRANSIENT_FAILURES_MAX)
       onFailed(partition, `uploads keep failing, so the records stay on the replicas' disks: ${error.message}`)
   }
 
@@ -122,19 +122,19 @@ export class Uploader {
   async #step(partition: string, led: Led): Promise<number> {
     const { machine, binding, catalog, topics } = this.#parts
     const step = await this.#begin(partition)
-    if (step === undefined) return AGAIN_MS_MIN
+    if (step === undefined) return RETRY_MS_MIN
     const { stored, entry, config, tail } = step
     const trimmed = catalog.trimmed(partition)
     const isTiered = config.cleanup !== 'compact'
     const survey = isTiered ? await binding.tasks.survey(tail, config.localRetention) : undefined
     led.lag = survey?.lag
-    // A copy also keeps its local records, because the owner may have deleted their objects.
-    if (!this.#ownership.mayWrite) return AGAIN_MS_MAX
+    // A copy of the cluster also keeps its local records, because the owner may have deleted their objects.
+    if (!this.#ownership.mayWrite) return RETRY_MS_MAX
     const local = Math.min(entry.next, Math.max(survey?.localFirst ?? 0, step.firstHere))
     const isReleaseDue = local > catalog.localFirst(partition) && this.#canAllRead()
     if (isReleaseDue && (await this.#release(step, local))) return 0
-    // A missing object may be put back.
-    if (isReleaseDue) led.dueMs = Math.min(led.dueMs, machine.nowMs() + AGAIN_MS_MAX)
+    // Check again later, because a missing object may be restored.
+    if (isReleaseDue) led.dueMs = Math.min(led.dueMs, machine.nowMs() + RETRY_MS_MAX)
     if (entry.root.length > 0 && entry.root[0].next <= trimmed) {
       const root = await binding.use('deletions', (tasks) => tasks.prune(stored, trimmed))
       await this.#commit(step, { ...entry, root })
@@ -142,19 +142,19 @@ export class Uploader {
     }
     if (survey === undefined) return NEVER
     const expiry = await this.#planExpiry(step, survey, tail.open)
-    if (expiry.before > trimmed) return (await topics.trim(partition, step.lease, expiry.before)) ? 0 : AGAIN_MS_MIN
-    // A leader that was trimmed by hand lacks the next records, and hands its lease over.
+    if (expiry.before > trimmed) return (await topics.trim(partition, step.lease, expiry.before)) ? 0 : RETRY_MS_MIN
+    // A leader that was trimmed manually lacks the next records, and will hand over its lease.
     if (survey.lag !== undefined && step.firstHere <= tail.from) {
       await this.#inTurn(() => this.#upload(step))
       return 0
     }
-    if (survey.isCommitting) return AGAIN_MS_MIN
-    return Math.max(Math.min(survey.dueMs ?? NEVER, expiry.dueMs ?? NEVER) - machine.dateMs(), AGAIN_MS_MIN)
+    if (survey.isCommitting) return RETRY_MS_MIN
+    return Math.max(Math.min(survey.dueMs ?? NEVER, expiry.dueMs ?? NEVER) - machine.dateMs(), RETRY_MS_MIN)
   }
 
   /**
-   * Lets the replicas drop the records before `local`, as far as the bucket still has them. The index is cut at an object that has
-   * vanished, so that its records are uploaded again. False: this replica lacks some of those, so nothing can be done.
+   * Lets the replicas drop the records before `local`, as far as the bucket still has them. If an object is missing, the index is truncated
+   * there, so that its records are uploaded again. Resolves to false if this replica lacks some of those records.
    */
   async #release(step: Step, local: number): Promise<boolean> {
     const { binding, catalog, metadata, onFailed } = this.#parts
@@ -166,12 +166,12 @@ export class Uploader {
       await this.#commit(step, { ...entry, local: next })
       return true
     }
-    // It is rightly missing if the entry has changed since.
+    // If the entry has changed since, the object may have been deleted legitimately.
     await metadata.refresh()
     if (!this.#isCurrent(step)) return true
     const lost = `the object ${missing.key} is missing from the cluster's store`
     if (Math.max(missing.first, trimmed) < Math.max(from, firstHere)) {
-      const message = `${lost}, and the leader no longer has all its records, so the replicas drop no more; put it back, or give up its records and all earlier ones with 'walrus trim --before ${missing.next} --cluster'`
+      const message = `${lost}, and the leader no longer has all its records, so the replicas drop no more; put it back, or discard its records and all earlier ones with 'walrus trim --before ${missing.next} --cluster'`
       onFailed(partition, message)
       return false
     }
@@ -181,7 +181,7 @@ export class Uploader {
     return true
   }
 
-  /** Undefined: the replica does not lead now. */
+  /** Resolves to undefined if the replica is not the leader. */
   async #begin(partition: string): Promise<Step | undefined> {
     const { machine, directory, catalog, metadata, replicas } = this.#parts
     const replica = await replicas.existing(partition)
@@ -242,7 +242,7 @@ export class Uploader {
     const { root, next, objects } = await binding
       .use('uploads', (tasks) => tasks.upload(stored, { ...tail, compression: config.compression }))
       .catch(async (error) => {
-        // The replica finds the damage too, gives up its lease, and is fetched again.
+        // Make the replica find the corruption too, so that it gives up its lease and is repaired from other replicas.
         if (systemErrorCode(error) === 'SEGMENT_CORRUPT')
           await (await replicas.find(partition))?.read(error.offset ?? tail.from)
         throw error
@@ -258,8 +258,8 @@ export class Uploader {
   }
 
   /**
-   * Committed records are the same under every later lease, so a step outlasts a change of leader, unless a rescue has given some of
-   * its records up. False may also follow a change that took effect: see `Metadata.change`.
+   * Committed records are the same under every later lease, so a step survives a leader change unless a rescue has discarded some of its
+   * records. The result may be false even if the change took effect; see `Metadata.change`.
    */
   async #commit(step: Step, entry: StoredEntry): Promise<boolean> {
     const { catalog, metadata } = this.#parts
