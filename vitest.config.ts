@@ -1,7 +1,7 @@
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
-/** Without times of an earlier run, large files come first. These are small and take long, and would run alone at the end. */
+/** Without timings from an earlier run, Vitest starts large files first. These files are small but slow, and would run alone at the end. */
 const LONG = /\/(test\/face|examples)\//
 
 class LongFirst extends BaseSequencer {
@@ -38,7 +38,7 @@ const RESOURCES = [
   'packages/cluster/test/{replication/rules,world/outage}.test.ts',
 ]
 
-/** Set by scripts/test.mjs. Without it, the files that are named on the command line run, whichever tier has them. */
+/** Set by scripts/test.mjs. If it is unset, the files named on the command line run regardless of their tier. */
 const tier = process.env['WALRUS_TEST_TIER'] ?? 'all'
 
 export default defineConfig({
@@ -47,20 +47,20 @@ export default defineConfig({
     exclude: ['**/node_modules/**', '**/dist/**', ...(tier === 'full' ? QUICK : [])],
     globalSetup: 'scripts/vitest-setup.mjs',
     setupFiles: 'scripts/vitest-globals.mjs',
-    // Tests start worker threads and wait for them with a blocked thread, so they run in processes. Files share these, because a process
-    // takes as long to start as many files to run: whoever changes a global puts it back.
+    // Tests block their thread while they wait for workers, so they run in processes. Files share processes, because starting one takes as
+    // long as running many files. A test that changes a global must restore it.
     pool: 'forks',
     isolate: false,
-    // Each file keeps several threads busy, and waits at times: then the third one has the cores. More would only wait for each other.
+    // Each file keeps several threads busy but sometimes waits, and a third worker fills those gaps. More would only contend.
     maxWorkers: 3,
     sequence: { sequencer: LongFirst },
-    // Only against what never ends: how long a test takes says nothing on a machine that others use too.
+    // This only catches hangs. On a shared machine, a test's duration means nothing.
     testTimeout: process.env['WALRUS_EXHAUSTIVE'] ? 0 : 180_000,
     hookTimeout: 60_000,
     expect: { poll: { timeout: 120_000 } },
     reporters: ['default', 'json'],
     outputFile: { json: process.env['WALRUS_TEST_RESULTS'] ?? 'node_modules/.cache/vitest-results.json' },
-    // What is tested is what is published: Node itself loads the built files, once per process, in tests as in workers.
+    // Test the published code: Node itself loads the built files once per process, in both tests and workers.
     server: { deps: { external: [/\/dist\//] } },
   },
 })

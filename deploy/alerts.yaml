@@ -9,7 +9,7 @@ groups:
         for: 2m
         annotations:
           summary: "{{ $labels.instance }} is down. Another failure may stop topics. Start or replace the node."
-      # A pod that is deleted or pending leaves DNS, so its `up` ends instead of becoming 0. These two notice that.
+      # A deleted or pending pod is removed from DNS, so its `up` series disappears instead of becoming 0. The next two alerts cover that.
       - alert: WalrusMembersMissing
         expr: max by (job) (walrus_members_missing) > 0
         for: 2m
@@ -74,7 +74,7 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $value }} reminders of {{ $labels.topic }} are overdue. See 'Reminders fail or are overdue' in docs/operating/runbook.md."
-      # The count outlasts restarts, and moves with the group coordinator. So it is compared across instances.
+      # This counter survives restarts and moves with the group coordinator, so take the maximum across instances.
       - alert: WalrusDeadLetters
         expr: increase((max by (job, topic, group) (walrus_group_dead_letters_total))[1h:1m]) > 0
         annotations:

@@ -30,7 +30,7 @@ spec:
   ports:
     - { name: clients, port: 8080 }
 ---
-# A second barrier beside the tokens: admits only pods with the label `walrus: client`. Prometheus needs that label too.
+# Defense in depth, in addition to tokens: admits only pods with the label `walrus: client`. Prometheus needs that label too.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,5 +1,5 @@
-// Runs the bank of packages/cluster/test/bank on real processes: a cluster under signals (`npm run chaos -- --seconds 1200`), or one host
-// with an object store, which is lost again and again (`npm run chaos -- --losses 50`).
+// Runs the bank workload (packages/cluster/test/bank) on real processes: either a cluster that receives random signals (`npm run chaos --
+// --seconds 1200`), or a host with an object store that is repeatedly destroyed (`npm run chaos -- --losses 50`).
 
 import { createHash } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -10,17 +10,17 @@ import { readOptions } from './options.mjs'
 import { prepare } from './prepare.mjs'
 
 const { values } = readOptions(
-  'Runs a bank on three nodes and three applications on loopback, under SIGKILL, SIGSTOP and SIGTERM, and checks its books.',
+  'Runs a bank workload on three nodes and three applications on loopback, sends them SIGKILL, SIGSTOP and SIGTERM, and checks the balances.',
   {
-    seconds: { type: 'number', default: '60', help: 'for how long signals are sent' },
+    seconds: { type: 'number', default: '60', help: 'how long to keep sending signals' },
     losses: {
       type: 'number',
-      help: "instead: one host with SeaweedFS on loopback, lost with its disk so often, first with durability 'store' and then with 'disk'",
+      help: "instead, run one host with SeaweedFS on loopback and destroy it and its disk N times, first with durability 'store', then 'disk'",
     },
     seed: {
       type: 'number',
       default: String(Date.now() % 1e9),
-      help: 'chooses the signals, but not the timing of processes',
+      help: 'determines the signals, but not process timing',
     },
   },
 )

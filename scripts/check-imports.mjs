@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, posix, sep } from 'node:path'
 import { parseSync, Visitor } from 'rolldown/utils'
 
-/** @typedef {Record<string, Record<string, string>>} ImportRules By package, then by folder or file: what it may import. */
+/** @typedef {Record<string, Record<string, string>>} ImportRules The allowed imports, by package and then by folder or file. */
 /** @typedef {{ rank: number, allowed: string[] }} Row */
 
 const TABLE = 'scripts/import-rules.mjs'
@@ -24,7 +24,7 @@ export function readSources(root) {
 }
 
 /**
- * One line for each forbidden import, each source without a row, and each name in the table without a source.
+ * Returns one line for each forbidden import, each source file without a row, and each table entry without a source file.
  * @param {ImportRules} rules
  * @param {Record<string, string>} sources
  */
@@ -64,7 +64,7 @@ function whyNotFile(rows, row, path, specifier) {
 
 /** @param {string[]} packages @param {string} name @param {Row} row @param {string} specifier */
 function whyNotModule(packages, name, row, specifier) {
-  if (specifier.startsWith('#')) return 'names built files, which is for tests; use a relative path'
+  if (specifier.startsWith('#')) return 'refers to built files, which only tests may import; use a relative path'
   const target = OUR_PACKAGE.exec(specifier)?.[1]
   if (target === undefined) return undefined
   if (!packages.slice(0, packages.indexOf(name)).includes(target)) return `is not a lower package; see ${TABLE}`
@@ -104,7 +104,7 @@ const rowOf = (rows, path) => rows.get(path) ?? rows.get(posix.dirname(path))
 const matches = (pattern, folder) =>
   pattern.endsWith('**') ? `${folder}/`.startsWith(pattern.slice(0, -2)) : pattern === folder
 
-/** `a b/{c,d}` gives `a`, `b/c` and `b/d`. @param {string} text */
+/** Expands `a b/{c,d}` to `a`, `b/c` and `b/d`. @param {string} text */
 function expand(text) {
   return (text.match(/\S+/g) ?? []).flatMap((word) => {
     const [, before, choices, after] = /^(.*)\{(.+)\}(.*)$/.exec(word) ?? []

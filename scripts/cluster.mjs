@@ -4,10 +4,10 @@ import { prepare, root } from './prepare.mjs'
 import { runCommand } from './run-command.mjs'
 
 const { values } = readOptions(
-  'Three nodes take flights in, while one of them is killed and comes back, and another one loses its disk and is replaced.',
+  'Writes flight records to three nodes while one node is killed and restarted, and another loses its disk and is replaced.',
   {
-    records: { type: 'number', default: '60000', help: 'flights that are taken in' },
-    json: { type: 'boolean', help: 'prints a summary for programs, and nothing else' },
+    records: { type: 'number', default: '60000', help: 'number of flight records to write' },
+    json: { type: 'boolean', help: 'print only a JSON summary' },
   },
 )
 await prepare()

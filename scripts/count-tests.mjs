@@ -1,5 +1,5 @@
-// Names the tests that failed in the last runs of both tiers, and prints `N passed, N failed`. The first argument is the number of checks
-// that failed beside the tests, the second the tiers' exit code: a red run never prints `0 failed`.
+// Lists the tests that failed in the last run of each tier, and prints `N passed, N failed`. The first argument is the number of other
+// checks that failed. The second is the tiers' exit code, so that a failed run never prints `0 failed`.
 
 import { existsSync } from 'node:fs'
 import { readJson, resultsFileOf } from './prepare.mjs'
@@ -17,7 +17,7 @@ for (const resultsFile of ['quick', 'full'].map(resultsFileOf).filter(existsSync
   const results = readJson(resultsFile)
   passed += results.numPassedTests
   failed += results.numFailedTests
-  // A file that could not be loaded has no tests to count, and is a failure all the same.
+  // A file that failed to load has no tests to count, but is still a failure.
   for (const file of results.testResults) {
     if (file.status === 'failed' && file.assertionResults.length === 0) {
       failed++

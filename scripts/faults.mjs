@@ -1,25 +1,31 @@
-// Faults on real files and with all threads, in numbers that the tests of every day leave out:
-// `npm run faults -- --kills 500 --damaged 1000 --stories 200`. What is left out is not run.
+// Runs the fault tests with real files and threads, for more iterations than the regular test run:
+// `npm run faults -- --kills 500 --damaged 1000 --stories 200`. A campaign runs only if its option is given.
 
 import { buildEarlier, LAST_RELEASE } from './bench/earlier-build.mjs'
 import { readOptions } from './options.mjs'
 import { commandFile, prepare, runNode } from './prepare.mjs'
 
-/** What is asked for, the variable that says how often, and the test that reads it. @type {Record<string, [string, string]>} */
+/** For each option, the variable that sets the iteration count and the test that reads it. @type {Record<string, [string, string]>} */
 const CAMPAIGNS = {
   kills: ['WALRUS_KILLS', 'packages/actors/test/log/crash.test.ts'],
   damaged: ['WALRUS_DAMAGED_VARIANTS', 'packages/actors/test/log/damaged-directory.test.ts'],
   stories: ['WALRUS_MODEL_RUNS', 'packages/actors/test/model/whole-log.test.ts'],
   upgrades: ['WALRUS_UPGRADES', 'packages/cluster/test/released/upgrade.test.ts'],
 }
-const { values } = readOptions('Runs the faults on real files, with all threads, as often as is asked for.', {
-  kills: { type: 'number', help: 'how often a process that writes is killed' },
-  damaged: { type: 'number', help: 'how many damaged variants of a directory are opened, in each mode of recovery' },
-  stories: { type: 'number', help: 'how many stories of commands are compared with the model' },
-  upgrades: { type: 'number', help: 'how often three nodes under load go from an earlier build to this one, and back' },
-  earlier: { type: 'string', default: LAST_RELEASE, help: 'the version or commit of that build' },
-  seed: { type: 'number', default: String(Date.now() % 1e9), help: 'the seed of the random choices' },
-})
+const { values } = readOptions(
+  'Runs the fault tests with real files and threads, for the given number of iterations.',
+  {
+    kills: { type: 'number', help: 'number of times to kill a writing process' },
+    damaged: { type: 'number', help: 'number of corrupted directories to open in each recovery mode' },
+    stories: { type: 'number', help: 'number of random command sequences to compare with the model' },
+    upgrades: {
+      type: 'number',
+      help: 'number of times to upgrade three nodes under load from an earlier build, and roll back',
+    },
+    earlier: { type: 'string', default: LAST_RELEASE, help: 'version or commit of the earlier build' },
+    seed: { type: 'number', default: String(Date.now() % 1e9), help: 'random seed' },
+  },
+)
 /** @type {NodeJS.ProcessEnv} */
 const env = { ...process.env, WALRUS_TEST_SEED: values.seed }
 const files = ['packages/actors/test/log/places.test.ts']

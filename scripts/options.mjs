@@ -1,15 +1,15 @@
-// The options of the scripts that take some. They are read before anything is installed, so by Node alone.
+// Parses the scripts' command-line options. This runs before dependencies are installed, so it uses only Node's built-ins.
 
 import { parseArgs } from 'node:util'
 
 /**
- * `number` is a whole one, and stays a string, as the environment of the tests takes it.
+ * A `number` must be a non-negative integer. It stays a string, because it is passed to the tests in an environment variable.
  *
  * @typedef {{ type: 'number' | 'string' | 'boolean', default?: string, help: string }} Option
  */
 
 /**
- * Ends the script with this line and code 2.
+ * Prints the message and exits with code 2.
  *
  * @param {string} message
  * @returns {never}
@@ -20,13 +20,14 @@ export function refuse(message) {
 }
 
 /**
- * What the script was asked for. `--help` ends it with code 0, what it does not know with code 2.
+ * Parses the command line. Exits with code 0 after `--help`, and with code 2 on an unknown option.
  *
  * @template {Record<string, Option>} T
  * @param {string} about what the script does, in a sentence or two
  * @param {T} options
- * @param {string} [rest] what comes without a name, where a script takes that
- * @returns {{ positionals: string[], values: { [Name in keyof T]: T[Name]['type'] extends 'boolean' ? boolean : T[Name] extends { default: string } ? string : string | undefined } }}
+ * @param {string} [rest] help text for the positional arguments, if the script accepts any
+ * @returns {{ positionals: string[], values: { [Name in keyof T]: T[Name]['type'] extends 'boolean' ? boolean : T[Name] extends { default:
+ * string } ? string : string | undefined } }}
  */
 export function readOptions(about, options, rest) {
   /** @type {Record<string, string | boolean | undefined>} */
@@ -50,12 +51,12 @@ export function readOptions(about, options, rest) {
     for (const [name, option] of Object.entries(options)) {
       const value = given[name] ?? option.default
       if (option.type === 'number' && value !== undefined && !/^\d+$/.test(String(value)))
-        throw new Error(`--${name} takes a whole number, not '${value}'`)
+        throw new Error(`--${name} must be a non-negative integer; got '${value}'`)
       values[name] = option.type === 'boolean' ? value === true : value
     }
     return /** @type {any} */ ({ values, positionals: parsed.positionals })
   } catch (error) {
-    // Node's words go on with advice, in lines of their own.
+    // Keep only the first sentence of Node's message; the rest is several lines of advice.
     const [reason] = (error instanceof Error ? error.message : String(error)).split(/\.\s/)
     refuse(`${reason}; --help lists the options`)
   }

@@ -1,5 +1,5 @@
-// What every script needs before its own work: dependencies installed, packages built. Neither says a word when there is
-// nothing to do, and both speak on standard error only, so that a command's own output stays clean.
+// Installs dependencies and builds the packages before a script runs. Both steps are silent when there is nothing to do, and write only to
+// standard error, so that the command's own output stays clean.
 
 import { createHash } from 'node:crypto'
 import { closeSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,32 +14,32 @@ import { EXIT_INTERRUPTED, runChild } from './child.mjs'
 export const root = fileURLToPath(new URL('..', import.meta.url))
 export const cacheDirectory = join(root, 'node_modules/.cache')
 
-/** Where scripts/test.mjs leaves the results of a tier. @param {string} tier */
+/** The file in which scripts/test.mjs stores a tier's results. @param {string} tier */
 export const resultsFileOf = (tier) => join(cacheDirectory, `vitest-results-${tier}.json`)
 
-/** Pinned here, since a machine needs npm alone to run the scripts; the lockfile is this version's. */
+/** Pinned here so that the scripts need only npm. The lockfile was written by this version. */
 const packageManager = 'pnpm@12.21.0'
 
 const stampFile = join(root, 'node_modules/.walrus-installed')
 const isWindows = process.platform === 'win32'
 
-/** How often a process looks whether another one has built. */
-const LOOK_MS = 50
+/** How often to retry the build lock while another process holds it. */
+const LOCK_RETRY_MS = 50
 
 const NOTHING_WAS_RUN = 'Interrupted; nothing was run\n'
 
 /** @param {string} file */
 export const readJson = (file) => JSON.parse(readFileSync(file, 'utf8'))
 
-/** Folders with a package of ours in them, `bench` included. */
+/** The folders of all workspace packages, including `bench`. */
 export function packageFolders() {
   const folders = readdirSync(join(root, 'packages')).map((name) => join(root, 'packages', name))
   return [...folders, join(root, 'bench')].filter((folder) => existsSync(join(folder, 'package.json')))
 }
 
 /**
- * The JavaScript file behind a dependency's command. Started with process.execPath it runs on the Node that runs us, on
- * every platform, which a shim in node_modules/.bin does not promise.
+ * The JavaScript file that implements a dependency's command. Running it with process.execPath guarantees the same Node version on every
+ * platform, which a shim in node_modules/.bin does not.
  *
  * @param {string} packageName
  * @param {string} [commandName]
@@ -51,41 +51,41 @@ export function commandFile(packageName, commandName = packageName) {
 }
 
 /**
- * Runs a step to its end and returns its exit code. Where a signal has asked us to stop meanwhile, nothing follows it.
+ * Runs a step to completion and returns its exit code. If a signal arrives meanwhile, exits instead of returning.
  *
  * @param {string} file
  * @param {string[]} commandArguments
  * @param {import('node:child_process').SpawnOptions} options
- * @param {string} lastWords what is said then
+ * @param {string} interruptMessage printed before exiting on a signal
  */
-async function runStep(file, commandArguments, options, lastWords) {
+async function runStep(file, commandArguments, options, interruptMessage) {
   const { status, isStopped } = await runChild(file, commandArguments, options)
-  // The step may have had the signal, and have ended of it, before we have had our own.
+  // The step may exit because of the signal before this process receives it.
   if (isStopped || status === EXIT_INTERRUPTED) {
-    process.stderr.write(lastWords)
+    process.stderr.write(interruptMessage)
     process.exit(EXIT_INTERRUPTED)
   }
   return status
 }
 
 /**
- * Runs a dependency's command to its end and returns its exit code.
+ * Runs a dependency's command to completion and returns its exit code.
  *
  * @param {string} file
  * @param {string[]} commandArguments
- * @param {{ isQuiet?: boolean, env?: NodeJS.ProcessEnv, lastWords?: string }} [options] quiet: its standard output goes to
- *   standard error; last words: what is said where a signal ends it
+ * @param {{ isQuiet?: boolean, env?: NodeJS.ProcessEnv, interruptMessage?: string }} [options] `isQuiet` redirects standard output to
+ *   standard error; `interruptMessage` is printed if a signal ends the command
  */
-export function runNode(file, commandArguments, { isQuiet = false, env = process.env, lastWords = '' } = {}) {
+export function runNode(file, commandArguments, { isQuiet = false, env = process.env, interruptMessage = '' } = {}) {
   /** @type {import('node:child_process').StdioOptions} */
   const stdio = isQuiet ? ['ignore', 2, 2] : 'inherit'
-  return runStep(process.execPath, [file, ...commandArguments], { cwd: root, env, stdio }, lastWords)
+  return runStep(process.execPath, [file, ...commandArguments], { cwd: root, env, stdio }, interruptMessage)
 }
 
 function installStamp() {
   const hash = createHash('sha256')
   for (const name of ['pnpm-lock.yaml', 'pnpm-workspace.yaml']) hash.update(readFileSync(join(root, name)))
-  // Native parts are chosen by platform at install, so a tree that moved to another one is a new tree.
+  // Native addons are selected at install time, so a tree that was moved to another platform must be reinstalled.
   return `${hash.digest('hex')} ${process.platform}-${process.arch}\n`
 }
 
@@ -93,12 +93,12 @@ export async function install() {
   const stamp = installStamp()
   if (existsSync(stampFile) && readFileSync(stampFile, 'utf8') === stamp) return
   process.stderr.write(`Installing dependencies with ${packageManager}\n`)
-  // An install that is broken off leaves neither the old tree nor the new one.
+  // An interrupted install leaves the tree in an unknown state.
   rmSync(stampFile, { force: true })
   const status = await runStep(
     'npx',
-    // The log level undoes .npmrc's: an install that fails has to say why.
-    // Our own `prepare`, which may be what runs here, is a script of the install.
+    // Override the log level in .npmrc, so that a failed install prints its reason.
+    // Skip lifecycle scripts, because they include our own `prepare`, which may be the caller.
     [
       ...['--yes', '--loglevel=error', packageManager],
       ...['install', '--frozen-lockfile', '--ignore-scripts', '--reporter=append-only'],
@@ -114,11 +114,11 @@ export async function install() {
   writeFileSync(stampFile, stamp)
 }
 
-/** The compiler's own account of what it has written. */
+/** The compiler's record of the files that it has emitted. */
 const BUILD_INFO = '.tsbuildinfo'
 
-// Tests and workers load dist, so a file whose source was renamed or deleted would go on answering from there. The compiler
-// goes by its account alone: what has been lost beside that is written again only where the account is gone too.
+// Tests and workers load dist, so the output of a renamed or deleted source must be removed. The compiler trusts its build info, so it
+// re-emits a missing file only if the build info is deleted too.
 export function removeStaleOutput(folders = packageFolders()) {
   for (const folder of folders) {
     const dist = join(folder, 'dist')
@@ -128,7 +128,7 @@ export function removeStaleOutput(folders = packageFolders()) {
       if (isLost) rmSync(join(dist, BUILD_INFO), { force: true })
     }
     for (const entry of readdirSync(dist, { recursive: true, encoding: 'utf8' })) {
-      // Its files have no sources of their own; who makes them removes them.
+      // Bundles have no source files of their own; bundle.mjs removes the stale ones.
       if (dirname(entry) === SHARED_FOLDER) continue
       const source = entry.replace(/(\.d\.ts|(\.bundle)?\.js)(\.map)?$/, '')
       if (source !== entry && !existsSync(join(folder, 'src', `${source}.ts`))) rmSync(join(dist, entry))
@@ -137,8 +137,8 @@ export function removeStaleOutput(folders = packageFolders()) {
 }
 
 /**
- * One process builds at a time: another one waits, and then finds nothing to do. The lock is the kernel's, and ends with the
- * process or the returned descriptor. `core/storage/file-lock.ts` says why the library's native part is loaded by its path.
+ * Lets only one process build at a time; the others wait, and then find nothing to do. The kernel releases the lock when the process exits
+ * or the returned descriptor is closed. `core/storage/file-lock.ts` explains why the addon is loaded by path.
  */
 async function lockBuild() {
   const native = `fs-native-extensions/prebuilds/${process.platform}-${process.arch}/fs-native-extensions.node`
@@ -151,7 +151,7 @@ async function lockBuild() {
       return lock
     } catch (error) {
       if (/** @type {NodeJS.ErrnoException} */ (error).code !== 'EAGAIN') throw error
-      await setTimeout(LOOK_MS)
+      await setTimeout(LOCK_RETRY_MS)
     }
   }
 }
@@ -159,7 +159,10 @@ async function lockBuild() {
 export async function build() {
   const lock = await lockBuild()
   removeStaleOutput()
-  const status = await runNode(commandFile('typescript', 'tsc'), ['-b'], { isQuiet: true, lastWords: NOTHING_WAS_RUN })
+  const status = await runNode(commandFile('typescript', 'tsc'), ['-b'], {
+    isQuiet: true,
+    interruptMessage: NOTHING_WAS_RUN,
+  })
   if (status !== 0) {
     process.stderr.write('The build failed; nothing was run\n')
     process.exit(status)

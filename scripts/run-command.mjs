@@ -1,18 +1,18 @@
-// Runs one of our programs as if it had been started directly: its streams, its signals, its exit code.
+// Runs one of our programs as if it had been started directly, with the same streams, signals and exit code.
 
 import { runChild } from './child.mjs'
 
 /**
- * Ends the process with the program.
+ * Exits with the program's exit code.
  *
  * @param {string} file
  * @param {string[]} commandArguments
- * @param {{ notBegun?: string }} [options] what is said of a program that an interrupt has ended before it could listen for one
+ * @param {{ interruptMessage?: string }} [options] printed if a signal kills the program before it has installed its handlers
  */
-export async function runCommand(file, commandArguments, { notBegun = '' } = {}) {
-  // npm starts scripts in the root; a path that somebody typed counts from where they stand.
+export async function runCommand(file, commandArguments, { interruptMessage = '' } = {}) {
+  // npm runs scripts in the repository root, but the user's paths are relative to the directory that npm was started in.
   const cwd = process.env['INIT_CWD'] ?? process.cwd()
   const { status, signal } = await runChild(process.execPath, [file, ...commandArguments], { cwd, stdio: 'inherit' })
-  if (signal === 'SIGINT' || signal === 'SIGTERM') process.stderr.write(notBegun)
+  if (signal === 'SIGINT' || signal === 'SIGTERM') process.stderr.write(interruptMessage)
   process.exit(status)
 }

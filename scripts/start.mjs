@@ -5,6 +5,7 @@ import { runCommand } from './run-command.mjs'
 const commandArguments = process.argv.slice(2)
 await prepare()
 await runCommand(join(root, 'packages/command/dist/main.js'), commandArguments, {
-  // An ingest listens before it reads: one that dies of an interrupt had not come to that.
-  notBegun: commandArguments[0] === 'ingest' ? 'interrupted before anything was read; nothing was written\n' : '',
+  // Ingest installs its signal handlers before it reads, so if a signal killed it, it had not read anything.
+  interruptMessage:
+    commandArguments[0] === 'ingest' ? 'interrupted before anything was read; nothing was written\n' : '',
 })

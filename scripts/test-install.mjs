@@ -1,4 +1,4 @@
-// Installs the package from the last commit here into an empty folder elsewhere, as `npm install git+URL` does, and uses it there.
+// Installs the package from the last commit into an empty temporary folder, as `npm install git+URL` does, and exercises it there.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,11 +13,11 @@ const run = (command, ...commandArguments) =>
   execFileSync(command, commandArguments, { cwd: app, stdio: ['ignore', 'pipe', 'inherit'], encoding: 'utf8' })
 /** @param {string} found @param {string} wanted */
 const expect = (found, wanted) => {
-  if (found !== wanted) throw new Error(`${JSON.stringify(wanted)} is wanted, not ${JSON.stringify(found)}`)
+  if (found !== wanted) throw new Error(`the output must be ${JSON.stringify(wanted)}; got ${JSON.stringify(found)}`)
 }
 
 try {
-  // npm 12 takes packages from repositories only where it is told to; older ones do not know the option.
+  // npm 12 installs from Git only with --allow-git. Older versions ignore the option.
   run('npm', 'install', '--prefix', app, '--allow-git=root', '--loglevel=error', `git+${pathToFileURL(root).href}`)
   writeFileSync(join(app, 'trips.ndjson'), '{"from":"SFO"}\n')
   run('npx', 'walrus', 'ingest', 'trips.ndjson')

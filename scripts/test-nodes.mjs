@@ -1,4 +1,4 @@
-// Runs the tests once on each line of Node that Walrus supports.
+// Runs the tests once on each supported major version of Node.
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -8,12 +8,12 @@ import { cacheDirectory, commandFile, prepare, readJson, root } from './prepare.
 import { fetchNode, majorsSupported } from './tools/fetch-node.mjs'
 
 const { values, positionals } = readOptions(
-  'Runs the tests on each line of Node that Walrus supports.',
+  'Runs the tests on each supported major version of Node.',
   {
-    only: { type: 'string', default: majorsSupported.join(), help: 'some lines of Node' },
-    update: { type: 'boolean', help: 'fetches the newest version of each anew' },
+    only: { type: 'string', default: majorsSupported.join(), help: 'major versions to test, separated by commas' },
+    update: { type: 'boolean', help: 'download the latest release of each version again' },
   },
-  'what vitest takes, such as the names of files',
+  'arguments for Vitest, such as file names',
 )
 const majors = values.only.split(',').map((major) => major.trim())
 for (const major of majors) {
@@ -34,7 +34,7 @@ function testOn(major) {
     maxBuffer: 1 << 30,
     env: {
       ...process.env,
-      // A test that starts plain `node` means this one too.
+      // Tests that spawn plain `node` must get this version too.
       PATH: `${dirname(file)}${delimiter}${process.env['PATH'] ?? ''}`,
       WALRUS_TEST_RESULTS: resultsFile,
     },

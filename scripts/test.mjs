@@ -1,4 +1,4 @@
-// Installs, builds, and runs one tier of the tests (vitest.config.ts), or the files that are named: `npm test -- packages/core`.
+// Installs, builds, and runs one test tier (see vitest.config.ts) or the given files: `npm test -- packages/core`.
 
 import { rmSync } from 'node:fs'
 import { buildEarlier, hasCommit, LAST_RELEASE } from './bench/earlier-build.mjs'
@@ -10,7 +10,7 @@ const hasFiles = vitestArguments.some((word) => !word.startsWith('-'))
 /** @type {NodeJS.ProcessEnv} */
 const env = { ...process.env, WALRUS_TEST_TIER: hasFiles ? undefined : tier, WALRUS_TEST_RESULTS: resultsFileOf(tier) }
 
-// Old results must not pass for those of a run that never got to its tests.
+// Delete old results, so that they are not mistaken for those of a run that fails before its tests start.
 await install()
 rmSync(resultsFileOf(tier), { force: true })
 await prepare()

@@ -1,9 +1,10 @@
-// Runs seeded stories of a log on a simulated disk, and of Raft peers, a partition's copies and whole clusters on a simulated network:
-// `npm run torture -- --seeds 20000 --from 1`. What is checked is in packages/core/test/simulation/story.ts, packages/core/test/model,
-// packages/actors/test/simulation/writer-story.ts, packages/cluster/test/raft/simulation/checks.ts,
-// packages/cluster/test/replication/partition-story.ts and packages/cluster/test/world/checks.ts; a failing seed is printed with the command
-// that runs it again. With `--exhaustive`:
-// what a run of all tests tries at some places, or in few rounds, at every place and in many.
+// Runs seeded simulations of a log on a simulated disk, and of Raft peers, partition replicas and whole clusters on a simulated network:
+// `npm run torture -- --seeds 20000 --from 1`. A failing seed is printed with the command that replays it. With `--exhaustive`, tests that
+// normally sample a few fault points or rounds try every point and run many rounds.
+//
+// The checks are in packages/core/test/simulation/story.ts, packages/core/test/model, packages/actors/test/simulation/writer-story.ts,
+// packages/cluster/test/raft/simulation/checks.ts, packages/cluster/test/replication/partition-story.ts and
+// packages/cluster/test/world/checks.ts.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,18 +12,18 @@ import { readOptions, refuse } from './options.mjs'
 import { commandFile, prepare, root, runNode } from './prepare.mjs'
 
 const { values } = readOptions(
-  'Runs seeded stories of a log on a simulated disk, with faults and crashes at any call, and of a cluster on a simulated network.',
+  'Runs seeded simulations of a log on a simulated disk, with faults and crashes at any call, and of a cluster on a simulated network.',
   {
-    seeds: { type: 'number', default: '2000', help: 'how many stories' },
-    from: { type: 'number', default: '1', help: 'the seed of the first one; the others follow it' },
+    seeds: { type: 'number', default: '2000', help: 'number of seeds to run' },
+    from: { type: 'number', default: '1', help: 'first seed; the rest are consecutive' },
     only: {
       type: 'string',
       default: '',
-      help: 'the simulations with this in their path, such as raft, partition or world',
+      help: 'run only simulations whose path contains this, such as raft, partition or world',
     },
     exhaustive: {
       type: 'boolean',
-      help: 'instead, each fault and each damage at every place, and random stories of threads and kills in many rounds',
+      help: 'instead, inject every fault and corruption at every point, and run many rounds of the random thread and kill tests',
     },
   },
 )
@@ -50,7 +51,7 @@ const files = values.exhaustive
       'packages/cluster/test/programs/programs.test.ts',
       'packages/cluster/test/programs/group-admin.test.ts',
       'packages/cluster/test/kafka/cursors.test.ts',
-      'packages/cluster/test/world/keeping.test.ts',
+      'packages/cluster/test/world/topic-admin.test.ts',
       'packages/cluster/test/world/tier.test.ts',
       'packages/cluster/test/applications/bank.test.ts',
       'packages/cluster/test/world/securing.test.ts',

@@ -1,9 +1,9 @@
-// Test files share processes. A global that one file leaves replaced would fail a later one, and only in some orders. So the file that
-// leaves it fails instead.
+// Test files share processes, so a global that one file fails to restore would break a later file, depending on the order. This check fails
+// the offending file instead.
 
 import { afterAll } from 'vitest'
 
-/** What tests and simulations replace. @type {Record<string, [owner: object, keys: string[]]>} */
+/** The globals that tests and simulations replace. @type {Record<string, [owner: object, keys: string[]]>} */
 const REPLACED = {
   globalThis: [globalThis, ['Date', 'performance', 'setTimeout', 'setInterval', 'setImmediate', 'fetch']],
   process: [process, ['emitWarning', 'nextTick', 'exit', 'kill']],

@@ -3,16 +3,16 @@ import { prepare } from './prepare.mjs'
 import { shareS3Server } from './tools/s3-server.mjs'
 
 /**
- * Tests run against `dist/`, so vitest builds before them, and before each time that it repeats them.
+ * Tests run against `dist/`, so build before the first run and before each rerun.
  *
  * @param {import('vitest/node').TestProject} project
  */
 export default async function setup(project) {
   await prepare()
   project.onTestsRerun(prepare)
-  // With it Node 20 reads all certificates at each start, which takes twice as long as the start itself. No test needs them.
+  // With this variable set, Node 20 reads all certificates at startup, which triples the startup time. No test needs them.
   delete process.env['NODE_EXTRA_CA_CERTS']
-  // No test may find the user's AWS account, or ask a cloud's metadata service for one.
+  // No test may use the user's AWS credentials, or request any from a cloud metadata service.
   for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name]
   process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
   process.env['AWS_SHARED_CREDENTIALS_FILE'] = process.env['AWS_CONFIG_FILE'] = devNull

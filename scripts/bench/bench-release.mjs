@@ -9,24 +9,24 @@ import { RATIO_MIN, Ratios } from './release-ratios.mjs'
 
 const PLACES = ['host', 'cluster']
 const WARM_UP_ROUNDS = 2
-/** Two processes of one build can differ by a third for their whole lives. So a slow workload is measured in this many sets of processes. */
+/** Two processes running the same build can differ in speed by a third, so a slow workload is measured in this many sets of processes. */
 const SETS_IF_SLOW = 3
 
 const { values, positionals } = readOptions(
-  `Prints this build's rates divided by those of each release that has the workload, on one host and on three nodes: the median of the rounds, and their range. Exits with 1 if a median is below ${RATIO_MIN}.`,
+  `Compares this build's throughput with each release's, on one host and on three nodes. Prints the median and the range of the per-round ratios. Exits with 1 if a median is below ${RATIO_MIN}.`,
   {
-    rounds: { type: 'number', default: '9', help: 'how often each build runs each workload' },
+    rounds: { type: 'number', default: '9', help: 'number of runs per build and workload' },
     earlier: {
       type: 'string',
       help: 'versions or commits to compare with instead of all releases, separated by commas',
     },
     place: { type: 'string', default: PLACES.join(), help: 'where the workloads run' },
   },
-  'the names of workloads; all if left out',
+  'workload names (default: all)',
 )
 const places = values.place.split(',')
 if (places.some((place) => !PLACES.includes(place)))
-  refuse(`--place takes ${PLACES.join(', ')} or both, not '${values.place}'`)
+  refuse(`--place must be ${PLACES.join(', ')} or both; got '${values.place}'`)
 if (Number(values.rounds) === 0) refuse('--rounds must be at least 1')
 await prepare()
 const earlier = values.earlier?.split(',') ?? Object.keys(RELEASES)
@@ -37,7 +37,7 @@ const builds = [root, ...earlier.map((name) => (name === LAST_RELEASE && prebuil
 const answerOf = async (driver) => (await once(driver, 'message'))[0]
 
 /**
- * Starts a process for each build, and yields each wanted workload's name with the rates of its rounds, by build.
+ * Starts a process for each build, and yields each selected workload's name with its per-round rates, by build.
  *
  * @param {string} place
  * @param {string[]} wanted empty for all
@@ -85,7 +85,7 @@ for (const place of places) {
     if (ratios.isSlow) slow.set(name, ratios)
   }
   if (slow.size === 0) continue
-  process.stdout.write(`With the rounds of ${SETS_IF_SLOW - 1} more sets of processes:\n`)
+  process.stdout.write(`After ${SETS_IF_SLOW - 1} more sets of processes:\n`)
   for (let set = 1; set < SETS_IF_SLOW; set++)
     for await (const [name, rates] of measure(place, [...slow.keys()])) slow.get(name)?.add(rates)
   for (const [name, ratios] of slow) {
@@ -94,4 +94,4 @@ for (const place of places) {
   }
 }
 if (unmeasured.size > 0)
-  refuse(`No workload is named ${[...unmeasured].join(' or ')}; scripts/bench/release-workloads.mjs lists them`)
+  refuse(`Unknown workload ${[...unmeasured].join(' or ')}; scripts/bench/release-workloads.mjs lists them`)

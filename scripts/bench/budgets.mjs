@@ -1,4 +1,4 @@
-// Prints what one operation of each hot path costs beside its budget, and exits with 1 if it is over: `npm run budgets`.
+// Prints the per-operation cost of each hot path, and exits with 1 if any is over budget: `npm run budgets`.
 
 import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'
@@ -8,11 +8,11 @@ import { BUDGETS, costsOf, overBudget } from './hot-path-budgets.mjs'
 const names = Object.keys(BUDGETS)
 const { values, positionals } = readOptions(
   'Counts what one operation costs, such as function calls, allocated bytes and promises, and compares that with the budgets.',
-  { earlier: { type: 'string', help: 'a version or commit to count instead of this build' } },
-  `the names of workloads (${names.join(', ')}); all if left out`,
+  { earlier: { type: 'string', help: 'a version or commit to measure instead of this build' } },
+  `workload names: ${names.join(', ')} (default: all)`,
 )
 const unknown = positionals.find((name) => !names.includes(name))
-if (unknown !== undefined) refuse(`No workload is named ${unknown}; choose from ${names.join(', ')}`)
+if (unknown !== undefined) refuse(`Unknown workload ${unknown}; choose from ${names.join(', ')}`)
 if (values.earlier === undefined) await prepare()
 const build = values.earlier === undefined ? root : buildEarlier(values.earlier)
 

@@ -19,19 +19,19 @@ export const [LAST_RELEASE] = Object.keys(RELEASES).slice(-1)
 /** @param {string} earlier a release's version, or a commit */
 const commitOf = (earlier) => (Object.hasOwn(RELEASES, earlier) ? RELEASES[earlier] : earlier)
 
-/** False in a shallow clone, and outside of a repository. @param {string} earlier */
+/** False in a shallow clone or outside a repository. @param {string} earlier */
 export const hasCommit = (earlier) =>
   spawnSync('git', ['cat-file', '-e', commitOf(earlier)], { cwd: root }).status === 0
 
 /**
- * Ends the process where the commit cannot be built. The build is gone when the process ends.
+ * Exits if the commit cannot be built. The build is deleted when the process exits.
  *
  * @param {string} earlier a release's version, or a commit
- * @returns {string} the root of its tree
+ * @returns {string} the root of the built tree
  */
 export function buildEarlier(earlier) {
-  const place = mkdtempSync(join(tmpdir(), 'walrus-earlier-'))
-  process.on('exit', () => rmSync(place, { recursive: true, force: true }))
+  const directory = mkdtempSync(join(tmpdir(), 'walrus-earlier-'))
+  process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
   /** @param {string} cwd @param {string} file @param {string[]} commandArguments */
   const run = (cwd, file, ...commandArguments) => {
     if (spawnSync(file, commandArguments, { cwd, stdio: ['ignore', 2, 2] }).status === 0) return
@@ -41,8 +41,8 @@ export function buildEarlier(earlier) {
     process.exit(1)
   }
   process.stderr.write(`Building ${earlier}\n`)
-  run(root, 'git', 'archive', '--output', join(place, 'tree.tar'), commitOf(earlier))
-  run(place, 'tar', '-xf', 'tree.tar')
-  run(place, process.execPath, 'scripts/build.mjs')
-  return place
+  run(root, 'git', 'archive', '--output', join(directory, 'tree.tar'), commitOf(earlier))
+  run(directory, 'tar', '-xf', 'tree.tar')
+  run(directory, process.execPath, 'scripts/build.mjs')
+  return directory
 }

@@ -1,18 +1,18 @@
-// What one operation of each hot path may cost. The budgets are absolute, so small additions count towards one sum.
-// A change that needs more has to show with `npm run bench:release` that it costs no speed, or save it elsewhere.
+// The per-operation budget of each hot path. Budgets are absolute, so small regressions add up.
+// A change that needs more must either save it elsewhere, or show with `npm run bench:release` that it is no slower.
 
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
 /**
- * `calls`: of the package's functions. `bytes`: allocated on the heap by unoptimized code. `lookups`: calls of maps and sets.
- * `messages`: to other threads, and wake-ups. `fileCalls`: reads, writes, syncs and other calls of the file system.
+ * `calls`: calls to the package's functions. `bytes`: heap allocation by unoptimized code. `lookups`: Map and Set operations.
+ * `messages`: messages and wake-ups sent to other threads. `fileCalls`: reads, writes, syncs and other file system calls.
  *
  * @typedef {Record<'calls' | 'bytes' | 'promises' | 'lookups' | 'clockReads' | 'messages' | 'fileCalls', number>} Costs
  */
 
-/** Calls have 3 % of slack, and bytes 5 %. A small count has a fraction of one. @type {Record<string, Costs>} */
+/** The slack is 3 % for calls, 5 % for bytes, and less than one for small counts. @type {Record<string, Costs>} */
 export const BUDGETS = {
   send: { calls: 11.7, bytes: 8, promises: 0.01, lookups: 0.01, clockReads: 0.03, messages: 0.01, fileCalls: 0.01 },
   append: { calls: 56.5, bytes: 1420, promises: 2.2, lookups: 1.2, clockReads: 0.03, messages: 0.01, fileCalls: 0.02 },

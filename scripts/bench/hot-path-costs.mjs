@@ -1,7 +1,7 @@
-// Counts what one operation of each hot path costs in a build, and prints that as JSON: `node hot-path-costs.mjs BUILD WORKLOAD`.
+// Counts the per-operation cost of a hot path in one build, and prints it as JSON: `node hot-path-costs.mjs BUILD WORKLOAD`.
 //
-// No count depends on the machine's speed. The log is written by this thread, so no other one decides where a batch ends. The monotonic
-// clock advances by a fixed step whenever it is read. And hot-path-budgets.mjs turns off the optimizing compilers, which remove allocations.
+// No count depends on the machine's speed. This thread writes the log, so batch boundaries are deterministic. The monotonic clock advances
+// by a fixed step on each read. hot-path-budgets.mjs disables the optimizing compilers, which would eliminate allocations.
 
 import fs from 'node:fs'
 import { Session } from 'node:inspector/promises'
@@ -18,7 +18,7 @@ const KEYS = 1_000
 const CALLERS = 500
 const VALUE = new Uint8Array(100)
 const CLOCK_STEP_MS = 0.005
-/** Timers from this delay on are periodic work, such as publishing statistics. They would count only on a slow machine, so they never fire. */
+/** Timers at least this long are periodic work, such as publishing statistics. They are disabled, as they would fire only on slow machines. */
 const PERIODIC_MS = 100
 const NEVER_MS = 2 ** 30
 
@@ -96,7 +96,11 @@ const counter = {
 const openCounters = () => walrus.entities(defineJournaledActor(counter), { topic: 'counters', partitions: 1 })
 let groups = 0
 
-/** Each prepares its workload, and returns what performs `OPERATIONS` operations. @type {Record<string, () => Promise<() => Promise<unknown>>>} */
+/**
+ * Each sets up its workload, and returns a function that performs `OPERATIONS` operations.
+ *
+ * @type {Record<string, () => Promise<() => Promise<unknown>>>}
+ */
 const workloads = {
   async send() {
     const producer = (await walrus.topic('sink')).producer()
@@ -128,7 +132,7 @@ const workloads = {
     await fill()
     const counters = await openCounters()
     return async () => {
-      // Polling the statistics would count too, and more often on a slow disk.
+      // Polling the statistics would add to the counts, especially on a slow disk.
       const delivered = new Promise((resolve) => {
         let left = OPERATIONS
         onApplied = () => --left === 0 && resolve(undefined)
@@ -140,14 +144,14 @@ const workloads = {
   },
 }
 
-/** Calls of the build's functions since the last time. */
+/** The number of calls to the build's functions since the previous sample. */
 async function takeCalls() {
   const { result } = await session.post('Profiler.takePreciseCoverage')
   const own = result.filter(({ url }) => url.startsWith(`${buildUrl}/`) && url !== import.meta.url)
   return own.flatMap(({ functions }) => functions).reduce((sum, { ranges }) => sum + ranges[0].count, 0)
 }
 
-/** Unoptimized code allocates only here. The other spaces hold compiled code too, and report their use in steps of up to a page. */
+/** Unoptimized code allocates only in these spaces. The others also hold compiled code, and report usage in steps of up to a page. */
 const YOUNG_SPACES = ['new_space', 'new_large_object_space']
 
 /** @param {{ spaceName: string, spaceUsedSize: number }[]} spaces */
@@ -159,7 +163,7 @@ const youngBytesNow = () =>
     getHeapSpaceStatistics().map((space) => ({ spaceName: space.space_name, spaceUsedSize: space.space_used_size })),
   )
 
-/** What the young generation has gained between the collections. @param {() => Promise<unknown>} run */
+/** The bytes allocated in the young generation during `run`, summed across collections. @param {() => Promise<unknown>} run */
 async function allocatedBytes(run) {
   const profiler = new GCProfiler()
   profiler.start()
@@ -177,7 +181,7 @@ await run()
 await takeCalls()
 const bytes = await allocatedBytes(run)
 const calls = await takeCalls()
-// Only now, because counting allocates.
+// Install these counters last, because counting allocates.
 for (const method of ['get', 'has', 'set', 'delete']) countCalls(Map.prototype, method, 'lookups')
 for (const method of ['has', 'add', 'delete']) countCalls(Set.prototype, method, 'lookups')
 countCalls(Date, 'now', 'clockReads')

@@ -1,6 +1,6 @@
-// The arithmetic of bench-release.mjs.
+// Computes the ratios that bench-release.mjs prints.
 
-/** Below this share of a release's rate, a workload is too slow. */
+/** A workload is too slow if it runs below this fraction of a release's rate. */
 export const RATIO_MIN = 0.9
 
 /** One workload's rates in this build divided by those in each earlier one, round by round. */
@@ -8,7 +8,7 @@ export class Ratios {
   /** @type {number[][]} */
   #sorted = []
 
-  /** @param {number[][]} rates of each round: first this build's, then each earlier one's, which has none if it lacks the workload */
+  /** @param {number[][]} rates per round: this build's first, then each earlier build's (empty if that build lacks the workload) */
   add([own, ...earlier]) {
     this.#sorted = earlier.map((rates, build) =>
       [...(this.#sorted[build] ?? []), ...rates.map((rate, round) => own[round] / rate)].sort((a, b) => a - b),

@@ -1,4 +1,4 @@
-// One build's side of bench-release.mjs. It sends the names of its workloads, and then answers each name with a rate.
+// Runs one build's workloads for bench-release.mjs. It sends the workload names, and then replies to each name with a measured rate.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url'
 import { readJson } from '../prepare.mjs'
 
 const [build, place] = process.argv.slice(2)
-// The first release was a workspace without a package of its own, and without nodes.
+// The first release had no top-level package and no cluster.
 const { main = 'packages/actors/dist/index.js', bin } = readJson(join(build, 'package.json'))
 /** @type {typeof import('../../dist/index.js')} */
 const { Cluster, Walrus, defineJournaledActor } = await import(pathToFileURL(join(build, main)).href)
@@ -19,7 +19,7 @@ const { Cluster, Walrus, defineJournaledActor } = await import(pathToFileURL(joi
 const RUN_MS = 1000
 const VALUE = new Uint8Array(727)
 const KEYS = 2000
-/** Records of the workloads with a fixed size, which take about `RUN_MS` too. */
+/** The record count for fixed-size workloads, chosen so that they also take about `RUN_MS`. */
 const RECORDS = place === 'host' ? 300_000 : 100_000
 const SUBSCRIBED = RECORDS / 10
 
@@ -49,13 +49,13 @@ async function startNodes() {
   return ports.map(([client]) => Number(client))
 }
 
-/** @param {() => Promise<number>} run resolves to how much it has done */
+/** @param {() => Promise<number>} run resolves to the number of operations performed */
 async function rateOf(run) {
   const startMs = performance.now()
   return (await run()) / (performance.now() - startMs)
 }
 
-/** Each client awaits one call after the other. @param {number} clients @param {(client: number, calls: number) => Promise<unknown>} call */
+/** Each client makes sequential calls. @param {number} clients @param {(client: number, calls: number) => Promise<unknown>} call */
 const awaited = (clients, call) => async () => {
   const endMs = performance.now() + RUN_MS
   let calls = 0
@@ -100,7 +100,7 @@ async function addLogWorkloads(walrus) {
         for await (const batch of source.read()) for (const { value } of batch) if (value >= 0) records++
       return records
     })
-  // One release brought both `each` and entities.
+  // `each` and entities were added in the same release.
   if (!('entities' in walrus)) return
   workloads['each'] = () =>
     rateOf(async () => {

@@ -1,12 +1,12 @@
-// The package `walrus-log`, which people install: what the eight packages have built, in one. Their names become paths.
+// Assembles the published `walrus-log` package from the build output of the eight packages. Imports by package name become relative paths.
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, posix } from 'node:path'
 
-/** Of core and actors the bundles do, and what threads load beside them; their other modules are in these. */
+/** The code to ship. For core and actors, only the bundles and the few files that threads load separately are needed. */
 const PROGRAM =
   /^(core\/index\.bundle|actors\/(bundle\/.+|.+\.bundle|runtime\/threads\/(typescript-.+|start-thread|thread-flags))|(ingest|store|kafka|cluster|console|command)\/.+)\.js$|^console\/bundle\/page\.css$/
-/** The command has no types, and kafka, the cluster and the console only those of their public API. */
+/** The declarations to ship. The command has none; kafka, cluster and console ship only those of their public API. */
 const TYPES =
   /^((core|actors|ingest)\/.+|kafka\/(index|embedded\/(listen-kafka|options))|console\/(index|schema|records\/(find|filter|search|search\.scan|shown)|server\/(handler|listen-types))|cluster\/(index|ingest|schema|client\/cluster(-options)?))\.d\.ts$/
 /** @type {Record<string, string>} */
@@ -14,8 +14,8 @@ const BUNDLES = { core: 'index.bundle.js', actors: 'bundle/index.js' }
 const NAME = /(["'])@walrus-log\/(\w+)(?:\/internal\/([\w./-]+))?\1/g
 const SOURCE_MAP = /^\/\/# sourceMappingURL=.*\n?/m
 
-/** Each thread that uses the package loads its entry, so that is what actors begin with, and the code of these comes when they are called. */
-const CALLED = `
+/** Every thread that uses the package loads its entry point, so the entry contains only actors and loads these functions lazily. */
+const LAZY_EXPORTS = `
 globalThis[Symbol.for('walrus-log.cluster-backup')] = new URL('./cluster/client/backup-task.js', import.meta.url).href
 
 // Never true. A tracer follows the import.
@@ -44,10 +44,10 @@ export async function listenKafka(walrus, options) {
 `
 
 /**
- * Jest runs CommonJS in a context of its own, and cannot require an ES module there. So Node loads the package in the main context,
- * and the test kit is told whose `Date` to replace.
+ * Jest runs CommonJS in its own context, where it cannot require an ES module. So this loads the package in the main context, and tells the
+ * test kit which context's `Date` to replace.
  */
-const REQUIRED = `const main = require('node:vm').runInThisContext('globalThis')
+const COMMONJS_ENTRY = `const main = require('node:vm').runInThisContext('globalThis')
 if (main === globalThis) module.exports = require('./index.js')
 else {
   main[Symbol.for('walrus-log.caller-realm')] = new WeakRef(globalThis)
@@ -56,14 +56,14 @@ else {
 `
 
 /**
- * A module that names what is loaded by computed paths, so that tracers such as `@vercel/nft` ship it. It never runs.
+ * Generates a module that lists the files loaded by computed paths, so that tracers such as `@vercel/nft` ship them. It never runs.
  *
  * @param {string[]} files
  */
 function tracedFiles(files) {
   const own = files.filter((file) => PROGRAM.test(file) && !file.includes('command/')).map((file) => `./${file}`)
   const required = ['piscina', 'lz4-wasm-nodejs', '@bokuweb/zstd-wasm', '@node-rs/crc32']
-  // A bundler does not follow `require.resolve`, and so meets no addon.
+  // Bundlers do not follow `require.resolve`, so they never encounter a native addon.
   const lines = [...own, ...required].map((name) => `require.resolve('${name}')`)
   return `${[...lines, ...ADDONS].join('\n')}\n`
 }
@@ -78,18 +78,18 @@ const ADDONS = ['linux', 'darwin', 'win32']
   .map((file) => `try { require.resolve('${file}') } catch {}`)
 
 /**
- * The file that an import of a package, or of one of its modules, stands for. A module of actors must be an entry of their bundle, or
- * be shipped by itself.
+ * Resolves an import of a package, or of one of its modules, to a shipped file. An actors module must either be a bundle entry or be
+ * shipped separately.
  *
  * @param {string} name
  * @param {string | undefined} module
  */
-function programOf(name, module) {
+function shippedFileOf(name, module) {
   if (module === undefined) return BUNDLES[name] ?? 'index.js'
   return name === 'actors' && !PROGRAM.test(`actors/${module}`) ? `bundle/${posix.basename(module)}` : module
 }
 
-/** The console's entry loads its parts by itself, so it becomes a part of the package's. @param {string} root */
+/** The console's entry already loads its parts lazily, so it is inlined into the package's entry. @param {string} root */
 function consoleEntry(root) {
   return readFileSync(join(root, 'packages/console/dist/index.js'), 'utf8')
     .replace(SOURCE_MAP, '')
@@ -98,12 +98,12 @@ function consoleEntry(root) {
     .replace("'@walrus-log/actors'", "'./actors/bundle/shared.js'")
 }
 
-/** A member's comment and declaration. tsc indents the inner lines of a declaration, so it ends at the first `;` of its own level. */
+/** Matches a member's comment and declaration. tsc indents continuation lines, so a declaration ends at the first `;` at its own level. */
 const INTERNAL_MEMBER = /^( +)\/\*\*(?:(?!\*\/)[\s\S])*@internal\b[\s\S]*?\*\/\n((?:.*\n)*?\1\S.*;\n)/gm
 
 /**
- * Removes the `@internal` members, which the packages need to compile against each other. Whole types were released and so must stay,
- * and become deprecated. A class keeps a constructor, or it would get a public one without parameters.
+ * Removes the `@internal` members, which the packages need only to compile against each other. Internal types that were already released
+ * must stay, and are marked deprecated. An internal constructor becomes protected, or the class would get a public default one.
  *
  * @param {string} declarations
  */
@@ -131,19 +131,22 @@ export function assemble(root) {
   const library = readFileSync(join(root, 'packages/actors/dist/bundle/index.js'), 'utf8')
   /** @type {Map<string, string>} */
   const files = new Map([
-    // Both kinds of modules share one library, and its types. These are declared for CommonJS, to which TypeScript before 5.8 refuses others.
+    // ESM and CommonJS share one library and one set of types. The types are CommonJS, as TypeScript before 5.8 cannot require ESM types.
     ['types/package.json', '{ "type": "commonjs" }\n'],
     [
       'types/index.d.ts',
       ['actors', 'kafka', 'cluster', 'console'].map((name) => `export * from './${name}/index.js'\n`).join(''),
     ],
     ['index.d.ts', "export * from './types/index.js'\n"],
-    ['index.js', library.replace(SOURCE_MAP, '').replaceAll('"./', '"./actors/bundle/') + CALLED + consoleEntry(root)],
-    // Released scripts and service files may name the command by this path.
+    [
+      'index.js',
+      library.replace(SOURCE_MAP, '').replaceAll('"./', '"./actors/bundle/') + LAZY_EXPORTS + consoleEntry(root),
+    ],
+    // Existing scripts and service files may refer to the command by this path.
     ['cluster/command/main.js', "#!/usr/bin/env node\nimport '../../command/main.js'\n"],
-    ['index.cjs', REQUIRED],
+    ['index.cjs', COMMONJS_ENTRY],
   ])
-  /** By imported module: a module that imports it. @type {Map<string, string>} */
+  /** Maps each imported module to one of its importers. @type {Map<string, string>} */
   const importers = new Map()
   for (const { file, path } of built(join(root, 'packages'))) {
     const kind = PROGRAM.test(file) ? 'program' : TYPES.test(file) ? 'types' : undefined
@@ -154,7 +157,8 @@ export function assemble(root) {
     files.set(
       target,
       text.replace(NAME, (_, quote, name, module) => {
-        const file = kind === 'types' ? `types/${name}/${module ?? 'index.js'}` : `${name}/${programOf(name, module)}`
+        const file =
+          kind === 'types' ? `types/${name}/${module ?? 'index.js'}` : `${name}/${shippedFileOf(name, module)}`
         if (kind === 'program') importers.set(file, target)
         const entry = posix.relative(posix.dirname(target), file)
         return quote + (entry.startsWith('.') ? entry : `./${entry}`) + quote
@@ -163,7 +167,9 @@ export function assemble(root) {
   }
   for (const [file, importer] of importers)
     if (!files.has(file))
-      throw new Error(`${importer} imports ${file}, which the package lacks; see SHARING in scripts/build/bundle.mjs`)
+      throw new Error(
+        `${importer} imports ${file}, which is not shipped; see SHARED_ENTRIES in scripts/build/bundle.mjs`,
+      )
   files.set('traced.cjs', tracedFiles([...files.keys()]))
   mkdirSync(dist, { recursive: true })
   for (const entry of readdirSync(dist, { recursive: true, withFileTypes: true })) {
@@ -172,7 +178,7 @@ export function assemble(root) {
   }
   for (const [file, text] of files) {
     const path = join(dist, file)
-    // Tests and processes may be running on it.
+    // Leave unchanged files alone, since running tests and processes may be using them.
     if (existsSync(path) && readFileSync(path, 'utf8') === text) continue
     mkdirSync(dirname(path), { recursive: true })
     writeFileSync(path, text)

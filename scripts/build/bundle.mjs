@@ -1,6 +1,6 @@
-// Puts what many modules make up into few files, since a hundred modules take five times as long to load, and as much memory, in each
-// thread anew: core, which is what its package's name stands for; what the log's own threads begin with (see
-// packages/actors/src/runtime/threads/bundle.ts); and actors, with the threads that load modules of the user's, which share its classes with them.
+// Bundles modules into a few files, because a hundred separate modules take five times the load time and memory in every thread. It bundles
+// core, the entry points of the log's own threads (see packages/actors/src/runtime/threads/bundle.ts), and actors together with the threads
+// that load user modules, which must share its classes.
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
@@ -14,8 +14,8 @@ const THREADS = [
   'actors/dist/log/forward/forwarding.actor.js',
   'actors/dist/log/pool/tasks.js',
 ]
-/** What the package's name stands for, the threads that load modules of the user's, and what a node imports: they have their parts in common. */
-const SHARING = [
+/** Entry points that share chunks: the package's main entry, the threads that load user modules, and the modules that a node imports. */
+const SHARED_ENTRIES = [
   'index.js',
   'walrus/system-thread.js',
   'log/read/scan-task.js',
@@ -27,13 +27,13 @@ const SHARING = [
   'log/raw/raw-log.js',
   'log/groups/kafka-group-client.js',
 ]
-/** Joined with the modules of its own package only. That saves a sixth of the time until a new process answers Kafka's clients. */
+/** Bundled only with modules from its own package. That cuts a sixth off the time until a new process serves Kafka clients. */
 const KAFKA_THREAD = 'kafka/dist/embedded/listener.worker.js'
-/** Where these are, with their parts; in `dist`. */
+/** The folder in `dist` that holds the shared entry points and their chunks. */
 export const SHARED_FOLDER = 'bundle'
-/** By comlink's name Node finds its CommonJS, and for the names in that has a parser, which each thread compiles anew. */
+/** By default Node resolves comlink to CommonJS, and every thread would have to compile the parser that finds its export names. */
 const MODULES = { comlink: 'comlink/dist/esm/comlink.mjs' }
-/** What is put into one file with all that it imports, the library's parts too: source, and the compiler's output, which it replaces. */
+/** Modules that are bundled with the third-party library they import. The bundle of `source` replaces the compiler's output in `file`. */
 const WITH_LIBRARY = [
   { source: 'actors/src/runtime/schema.ts', file: 'actors/dist/runtime/schema.js', library: 'zod' },
   { source: 'ingest/src/schema.ts', file: 'ingest/dist/schema.js', library: 'zod' },
@@ -46,47 +46,47 @@ const WITH_LIBRARY = [
   },
   { source: 'cluster/src/packr.ts', file: 'cluster/dist/packr.js', library: 'msgpackr' },
 ]
-/** Each thread keeps the text: what is said of types is for editors, which have it beside. @type {import('rolldown').OutputOptions} */
+/** Strips JSDoc, since every thread keeps the source text in memory. @type {import('rolldown').OutputOptions} */
 const FORMAT = { format: 'esm', comments: { jsdoc: false } }
-/** Both are asked of names as they are written, and of the files that they stand for. */
+/** Both patterns are tested against import specifiers and against resolved paths. */
 const OWN = /^([./]|[a-z]:[\\/]|@walrus-log\/)/i
-const OF_PACKAGE = /^([./]|[a-z]:[\\/])/i
-const FILE_BESIDE = /new URL\('(\.[^']+)', import\.meta\.url\)/g
-/** Of a user's module, which no bundler can know: by the comment, webpack and Turbopack leave the import as it is. */
-const IMPORT_OF_USER = /\bimport\((?=[\w`])/g
-/** Text may speak of it. */
+const SAME_PACKAGE = /^([./]|[a-z]:[\\/])/i
+const RELATIVE_URL = /new URL\('(\.[^']+)', import\.meta\.url\)/g
+/** Matches a dynamic import of a user module. It gets a comment that tells webpack and Turbopack to leave it alone. */
+const USER_IMPORT = /\bimport\((?=[\w`])/g
+/** Also matches string literals that mention `import.meta.url`, so that they can be skipped. */
 const TEXT_OR_URL = /"(\\.|[^"\n\\])*import\.meta\.url(\\.|[^"\n\\])*"|import\.meta\.url/g
 
 /** @param {string} file */
 const changedMs = (file) => (existsSync(file) ? statSync(file).mtimeMs : 0)
 
 /**
- * Modules look for what is beside them (native parts, threads, other packages) from where they were. Core is asked for by its
- * name: where it is installed, and what it needs with it, is the package manager's choice. Threads whose entries are among `inputs` begin
- * with what becomes of these. `String` keeps webpack, which looks for URLs of files in the text, from copying these files one by one.
+ * A plugin that makes `import.meta.url` refer to each module's original location, because modules locate addons, threads and other packages
+ * relative to it. Core is resolved by name, since the package manager decides where it is installed. URLs of thread entries in `inputs` are
+ * redirected to their bundles. `String` stops webpack from recognizing the URLs and copying each file.
  *
  * @param {string} folder
  * @param {string} core
  * @param {string[]} [inputs]
  */
-const keepPlaces = (folder, core, inputs = []) => ({
-  name: 'keep-places',
+const keepModuleUrls = (folder, core, inputs = []) => ({
+  name: 'keep-module-urls',
   /** @param {string} source @param {string} id */
   transform(source, id) {
     if (!source.includes('import.meta.url')) return null
-    const code = source.replace(FILE_BESIDE, (found, file) =>
+    const code = source.replace(RELATIVE_URL, (found, file) =>
       inputs.includes(join(dirname(id), file)) ? `new URL('./${basename(file)}', String(import.meta['url']))` : found,
     )
-    const isOfCore = folder !== core && !relative(core, id).startsWith('..')
-    const place = JSON.stringify(relative(isOfCore ? core : folder, id).replaceAll('\\', '/'))
-    const from = isOfCore ? 'import.meta.resolve("@walrus-log/core")' : 'import.meta.url'
-    const own = `new URL(${place}, String(${from})).href`
+    const isInCore = folder !== core && !relative(core, id).startsWith('..')
+    const originalPath = JSON.stringify(relative(isInCore ? core : folder, id).replaceAll('\\', '/'))
+    const from = isInCore ? 'import.meta.resolve("@walrus-log/core")' : 'import.meta.url'
+    const own = `new URL(${originalPath}, String(${from})).href`
     return { code: code.replace(TEXT_OR_URL, (found) => (found === 'import.meta.url' ? own : found)), map: null }
   },
 })
 
 /**
- * Whole or not at all: half a file would be newer than what it was made from, and be believed.
+ * Writes atomically. A partial file would be newer than its sources, and would be considered up to date.
  *
  * @param {string} file
  * @param {string | Uint8Array} content
@@ -98,7 +98,7 @@ function publish(file, content) {
 }
 
 /**
- * In ASCII: V8 keeps a text with a single character beyond Latin-1 in twice the memory.
+ * Escapes non-ASCII characters. A single character beyond Latin-1 doubles the memory that V8 uses for the source text.
  *
  * @param {string} code
  */
@@ -106,12 +106,12 @@ const escaped = (code) =>
   code.replace(/[^\0-\x7f]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
 
 /**
- * The schemas' library and the bundler's own code go through objects with `for … in`, which also finds the names that a program has added to
- * all objects (`Object.prototype`). Here these loops learn to skip them.
+ * Zod and the bundler's runtime iterate with `for … in`, which also visits properties that an application has added to `Object.prototype`.
+ * This patches those loops to skip them.
  *
  * @param {string} code
  */
-const withoutAddedNames = (code) =>
+const skipInheritedKeys = (code) =>
   code.replace(
     /for \((?:const|var) (\w+) in (\w+)\) /g,
     '$&if ($1 in Object.prototype && !Object.hasOwn($2, $1)) continue; else ',
@@ -133,32 +133,32 @@ function publishAll(folder, output) {
   for (const part of output) {
     const isRuntime = part.fileName === 'rolldown-runtime.js'
     if (part.type === 'chunk') {
-      const code = part.code.replace(IMPORT_OF_USER, '$&/* webpackIgnore: true */ ')
-      publish(join(folder, part.fileName), escaped(isRuntime ? withoutAddedNames(code) : code))
+      const code = part.code.replace(USER_IMPORT, '$&/* webpackIgnore: true */ ')
+      publish(join(folder, part.fileName), escaped(isRuntime ? skipInheritedKeys(code) : code))
     } else publish(join(folder, part.fileName), part.source)
   }
 }
 
 /**
- * The source, not what is in the compiler's place: that may be the bundle of an older library. It comes with the library's license, which
- * asks for that.
+ * Bundles from the source, because the compiler's output may already have been replaced by a bundle of an older library version. The
+ * library's license is included, as it requires.
  *
  * @param {typeof import('rolldown').rolldown} rolldown
  * @param {string} packages
  * @param {(typeof WITH_LIBRARY)[number]} module
  */
 async function bundleLibrary(rolldown, packages, { source, file, library }) {
-  // By the condition 'browser', msgpackr's two halves come as they are, and can be given its native part.
+  // The 'browser' condition selects msgpackr's plain pack and unpack modules, into which its native addon can be injected.
   const resolve = { conditionNames: ['browser', 'import'] }
   const made = await rolldown({ input: join(packages, source), platform: 'node', resolve, logLevel: 'warn' })
   const license = readFileSync(join(packages, 'actors/node_modules', library, 'LICENSE'), 'utf8')
   const { output } = await made.generate({ ...FORMAT, codeSplitting: false, banner: `/*! ${library}\n${license}*/` })
-  publish(join(packages, file), escaped(keepingByteOrderMarks(withoutAddedNames(output[0].code))))
+  publish(join(packages, file), escaped(keepingByteOrderMarks(skipInheritedKeys(output[0].code))))
   await made.close()
 }
 
 /**
- * Actors as few files that have nothing in common. What is loaded later stays apart.
+ * Bundles actors into a few chunks without duplicating code. Lazily loaded modules stay in separate chunks.
  *
  * @param {typeof import('rolldown').rolldown} rolldown
  * @param {string} packages
@@ -166,14 +166,14 @@ async function bundleLibrary(rolldown, packages, { source, file, library }) {
 async function bundleActors(rolldown, packages) {
   const dist = join(packages, 'actors/dist')
   const folder = join(dist, SHARED_FOLDER)
-  const inputs = SHARING.map((entry) => join(dist, entry))
+  const inputs = SHARED_ENTRIES.map((entry) => join(dist, entry))
   const made = await rolldown({
     input: inputs,
     platform: 'node',
-    external: (id) => !OF_PACKAGE.test(id),
-    // Else one thread's entry may be where another one finds a part, and would run there.
+    external: (id) => !SAME_PACKAGE.test(id),
+    // Otherwise one thread could import shared code from another thread's entry, which would run that entry.
     preserveEntrySignatures: 'strict',
-    plugins: [keepPlaces(folder, join(packages, 'core/dist'), inputs)],
+    plugins: [keepModuleUrls(folder, join(packages, 'core/dist'), inputs)],
     logLevel: 'warn',
   })
   const { output } = await made.generate({
@@ -181,10 +181,10 @@ async function bundleActors(rolldown, packages) {
     ...FORMAT,
     entryFileNames: '[name].js',
     chunkFileNames: '[name].js',
-    // Names that change from build to build would have a process that runs on while its package is replaced take one function for another.
+    // Minified names change between builds, so a process that keeps running during an upgrade could import the wrong function.
     minifyInternalExports: false,
     paths: MODULES,
-    // All that the package's name needs at once.
+    // Everything that the main entry loads eagerly.
     codeSplitting: { groups: [{ name: 'shared', test: (id) => id === inputs[0] }] },
     sourcemap: true,
   })
@@ -196,10 +196,10 @@ async function bundleActors(rolldown, packages) {
   await made.close()
 }
 
-/** What the console's page has in it. Their licences stay with their code. */
+/** The libraries bundled into the console's page. Their licenses are included with the code. */
 const PAGE_LIBRARIES = ['preact', 'uplot', '@dagrejs/dagre']
 
-/** The console's page: one script and one style sheet. @param {string} folder the package's */
+/** Bundles the console's page into one script and one style sheet. @param {string} folder the console package */
 async function bundlePage(folder) {
   const [page, target] = [join(folder, 'page'), join(folder, 'dist', SHARED_FOLDER)]
   const sources = readdirSync(page, { recursive: true, encoding: 'utf8' }).map((name) => join(page, name))
@@ -244,10 +244,10 @@ export async function bundle(root) {
     const made = await rolldown({
       input,
       platform: 'node',
-      external: (id) => !(input === join(packages, KAFKA_THREAD) ? OF_PACKAGE : OWN).test(id),
-      // Not its bundle, of which a thread would get all.
+      external: (id) => !(input === join(packages, KAFKA_THREAD) ? SAME_PACKAGE : OWN).test(id),
+      // Use core's modules rather than its bundle, or each thread would include all of core.
       resolve: { alias: { '@walrus-log/core': join(packages, CORE) } },
-      plugins: [keepPlaces(dirname(input), join(packages, 'core/dist'))],
+      plugins: [keepModuleUrls(dirname(input), join(packages, 'core/dist'))],
       logLevel: 'warn',
     })
     const file = outputOf(input)

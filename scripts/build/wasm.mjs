@@ -1,5 +1,5 @@
-// Turns packages/core/src/format/xxh3.wat into the module that is imported, bytes and all, so that nothing has to be found
-// or read at run time. A test compiles the text again and compares.
+// Compiles packages/core/src/format/xxh3.wat into a module that embeds the bytes, so that no file has to be read at run time. A test
+// recompiles the text and compares the result.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

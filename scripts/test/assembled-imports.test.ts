@@ -7,8 +7,8 @@ const dist = fileURLToPath(new URL('../../dist', import.meta.url))
 const IMPORT = /^(?:import|export) (?:\{([^}]*)\} from )?['"](\.[^'"]+)['"]|\bimport\(['"](\.[^'"]+\.js)['"]\)/gm
 const BLOCK_COMMENT = /^\s*\/\*\*[\s\S]*?\*\//gm
 
-// The other tests run the workspace's packages, where every module of actors exists. The package has only their bundle.
-it('the assembled package has every module that it imports, and its bundle of actors has every name', async () => {
+// The other tests use the workspace packages, in which every actors module exists. The published package has only the bundle.
+it('the assembled package contains every imported module, and the actors bundle exports every imported name', async () => {
   const missing: string[] = []
   let imports = 0
   for (const file of readdirSync(dist, { recursive: true, encoding: 'utf8' })) {

@@ -5,5 +5,5 @@ import { root } from '../prepare.mjs'
 test.each(Object.keys(BUDGETS))('one operation of the workload %s stays within its budget', async (name) => {
   const costs = await costsOf(root, name)
   expect(overBudget(name, costs)).toEqual([])
-  expect(costs.calls, 'lower the budget, so that the gain is kept').toBeGreaterThan(0.9 * BUDGETS[name].calls)
+  expect(costs.calls, 'lower the budget, to lock in the improvement').toBeGreaterThan(0.9 * BUDGETS[name].calls)
 })

@@ -24,7 +24,7 @@ const ENTRIES = [
   'log/pool/tasks',
 ]
 
-it('a bundle finds what core needs where core is installed, and what is of a library has its license', async () => {
+it("bundles resolve core's dependencies from where core is installed, and include the licenses of bundled libraries", async () => {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'walrus-scripts-')))
   onTestFinished(() => rmSync(root, { recursive: true, force: true }))
   const write = (file: string, text: string): void => {
@@ -45,7 +45,7 @@ it('a bundle finds what core needs where core is installed, and what is of a lib
   for (const entry of ENTRIES) {
     write(`packages/actors/dist/${entry}.js`, "import { load } from '@walrus-log/core'\nconsole.log(load())\n")
   }
-  // Its parts are made once for the package's name and for the threads that load what imports it.
+  // The main entry and the threads that load user modules must share one instance of this module.
   write('packages/actors/dist/part.js', 'export const part = {}\n')
   write(
     'packages/actors/dist/index.js',
@@ -107,12 +107,12 @@ export const text = '\u2019'\n`,
   const page = (name: string): string => readFileSync(join(root, 'packages/console/dist/bundle', name), 'utf8')
   expect(page('page.js').match(/(?<=Copyright of ).*|of the page/g)).toEqual([...pageLibraries, 'of the page'])
   expect(page('page.css')).toBe('.uplot{}main{}')
-  // It shares its classes with the package, so it must not have copies of them.
+  // The listener shares classes with the actors package, so its bundle must not contain copies of them.
   const listener = readFileSync(join(root, 'packages/kafka/dist/embedded/listener.worker.bundle.js'), 'utf8')
   expect(listener).toContain('of the listener')
   expect(listener).toContain('from "@walrus-log/actors"')
 
-  // Not beside the package, but below it.
+  // Install core nested under actors, rather than next to it.
   const installed = join(root, 'app/node_modules/@walrus-log/actors')
   for (const part of ['package.json', 'dist']) {
     cpSync(join(root, 'packages/actors', part), join(installed, part), { recursive: true })

@@ -18,22 +18,25 @@ it('every template gives its nodes the secret, and none allows plain connections
     expect(read(name)).not.toContain('allow-plain')
 })
 
-it.skipIf(process.platform === 'win32')('Compose creates the secret at its first start, and then keeps it', () => {
-  const cwd = temporaryDirectory()
-  const script = /\[sh, -c, "(.*)"\]/.exec(read('compose.yaml'))![1].replaceAll('/etc/walrus/', '')
-  const start = (): string => {
-    const shell = `walrus() { "$NODE" "$COMMAND" "$@"; }; ${script}`
-    expect(
-      spawnSync('/bin/sh', ['-c', shell], { cwd, env: { NODE: process.execPath, COMMAND: commandFile } }).status,
-    ).toBe(0)
-    return fs.readFileSync(path.join(cwd, 'secret'), 'utf8')
-  }
-  const secret = start()
-  expect(secret).toMatch(/^wsk1\./)
-  expect(start()).toBe(secret)
-})
+it.skipIf(process.platform === 'win32')(
+  'Compose creates the secret on the first start, and keeps it afterwards',
+  () => {
+    const cwd = temporaryDirectory()
+    const script = /\[sh, -c, "(.*)"\]/.exec(read('compose.yaml'))![1].replaceAll('/etc/walrus/', '')
+    const start = (): string => {
+      const shell = `walrus() { "$NODE" "$COMMAND" "$@"; }; ${script}`
+      expect(
+        spawnSync('/bin/sh', ['-c', shell], { cwd, env: { NODE: process.execPath, COMMAND: commandFile } }).status,
+      ).toBe(0)
+      return fs.readFileSync(path.join(cwd, 'secret'), 'utf8')
+    }
+    const secret = start()
+    expect(secret).toMatch(/^wsk1\./)
+    expect(start()).toBe(secret)
+  },
+)
 
-it('an alert fires for a node that has left DNS, and for all of them', () => {
+it('alerts cover one node, or all nodes, disappearing from DNS', () => {
   expect(read('alerts.yaml')).toMatch(/expr: .*walrus_members_missing\) > 0/)
   expect(read('alerts.yaml')).toMatch(/expr: absent\(up\{job="walrus"\}\)/)
 })

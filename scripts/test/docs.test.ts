@@ -13,19 +13,19 @@ const pages = [
   ...sourceReadmes(),
 ]
 
-it('docs/reference/errors.md has a line for each error code, and for no other', () => {
+it('docs/reference/errors.md lists exactly the error codes that exist', () => {
   const [, type] = /type WalrusErrorCode =([^\n]*(?:\n {2}\|.*)+)/.exec(read('packages/core/src/errors.ts')) ?? ['', '']
   const codes = codesIn(type, /'([A-Z_]+)'/g)
   expect(codes).toContain('INVALID_ARGUMENT')
   expect(codesIn(read('docs/reference/errors.md'), /^\| `([A-Z_]+)` \| .+ \| .+ \|$/gm)).toEqual(codes)
 })
 
-it('each link in the pages leads to a file and a heading that are there', () => {
+it('every link in the docs points to an existing file and heading', () => {
   expect(pages.flatMap(linksOf).length).toBeGreaterThan(100)
   expect(pages.flatMap(deadLinksOf)).toEqual([])
 })
 
-it('each path in ARCHITECTURE.md leads to a file, and to no other one, or to a folder', () => {
+it('every path in ARCHITECTURE.md matches exactly one file, or a folder', () => {
   const sources = [
     'packages/core/src',
     'packages/actors/src',
@@ -45,7 +45,7 @@ it('each path in ARCHITECTURE.md leads to a file, and to no other one, or to a f
   expect(strayPathsOf(join(root, 'ARCHITECTURE.md'), root, sources)).toEqual([])
 })
 
-it('each source file that a page names by a path exists', () => {
+it('every source path mentioned in the docs exists', () => {
   const trees = packageFolders().flatMap((folder) => [join(folder, 'src'), join(folder, 'test')])
   const files = [...trees, join(root, 'scripts'), join(root, 'bench/src')]
     .filter((tree) => existsSync(tree))

@@ -1,7 +1,7 @@
 /**
- * Runs the `js` blocks of the README and of each guide. A page's blocks form one module, which has to exit by itself, with code 0 and
- * nothing on stderr. A block that begins with `// NAME.js` is a file beside that module, which imports it last if it is a `node:test`
- * file named `NAME.test.js`. A line `console.log(x) // text` has to print that text, once.
+ * Runs the `js` blocks of the README and of each guide. A page's blocks form one module, which must exit on its own with code 0 and an
+ * empty stderr. A block that begins with `// NAME.js` becomes a separate file next to that module. If it is a `node:test` file named
+ * `NAME.test.js`, the module imports it last. A line `console.log(x) // text` must print that text exactly once.
  */
 import { execFile } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -22,13 +22,13 @@ const CODE_BLOCK = /^```js\n(.*?)^```$/gms
 const PRINT_WITH_COMMENT = /console\.log\((.*?\).*?) \/\/ (.*)$/gm
 const TAGGED_LINE = /^(print#\d+) (.*)$/gm
 
-/** It has commands instead of a program, and packages/command/test/on-call.test.ts runs those. */
-const OF_COMMANDS = 'not-handled.md'
+/** This guide has shell commands instead of code. packages/command/test/on-call.test.ts runs them. */
+const COMMANDS_GUIDE = 'not-handled.md'
 
-const guides = readdirSync(join(root, 'docs/guide')).filter((name) => name.endsWith('.md') && name !== OF_COMMANDS)
+const guides = readdirSync(join(root, 'docs/guide')).filter((name) => name.endsWith('.md') && name !== COMMANDS_GUIDE)
 
 it.each(['README.md', ...guides.map((name) => `docs/guide/${name}`)])(
-  '%s prints what its comments say',
+  'the code in %s prints the output shown in its comments',
   async (page) => {
     const source = readFileSync(join(root, page), 'utf8').replace(KAFKA_PORT, String(await reservePort()))
     const { text, expected } = tagPrints(source)
@@ -45,7 +45,7 @@ it.each(['README.md', ...guides.map((name) => `docs/guide/${name}`)])(
   },
 )
 
-it('code that could reach a node other than those of the test is refused', () => {
+it('code that could connect to a node outside the test is not run', () => {
   const own = ['127.0.0.1:40001', '127.0.0.1:40002', '127.0.0.1:40003']
   expect(withAddresses("Cluster.connect(['127.0.0.1:8083'])", own)).toBe("Cluster.connect(['127.0.0.1:40003'])")
   expect(() => withAddresses("Cluster.connect(['localhost:8081'])", own)).toThrow('not run')
@@ -54,11 +54,11 @@ it('code that could reach a node other than those of the test is refused', () =>
   expect(() => withAddresses('Cluster.join({ nodeId: 4 })', own)).toThrow('not run')
 })
 
-it('code that could reach a store other than that of the test is refused', () => {
+it('code that could connect to an object store outside the test is not run', () => {
   expect(() => withStore("Walrus.open('s3://bucket/shop')", undefined)).toThrow('not run')
 })
 
-/** Makes each commented print begin with its own tag, so that the order of output between threads does not matter. */
+/** Prefixes each commented print with a unique tag, so that the order of output across threads does not matter. */
 function tagPrints(page: string): { text: string; expected: Record<string, string[]> } {
   const expected: Record<string, string[]> = {}
   const text = page.replace(CODE_BLOCK, (block) =>
@@ -99,7 +99,7 @@ function withAddresses(code: string, addresses: string[]): string {
   return replaced
 }
 
-/** Without the test's endpoint, a URL would lead to Amazon. */
+/** Without the test's endpoint, an s3:// URL would go to AWS. */
 function withStore(code: string, store: TestStore | undefined): string {
   if (store !== undefined) return code.replaceAll('s3://bucket/shop', store.options.url)
   if (code.includes('s3://')) throw new Error('the page was not run, because it could reach a store outside the test')

@@ -18,7 +18,7 @@ const SOURCES = Object.fromEntries([
 const problemsOf = (file: string, text: string): string[] =>
   importProblems(RULES, { ...SOURCES, [`packages/app/src/${file}.ts`]: text })
 
-it('the sources follow the table', () => {
+it('all source files follow the import rules', () => {
   const sources = readSources(root)
   expect(Object.keys(sources)).toContain('packages/cluster/src/raft/raft.ts')
   expect(importProblems(IMPORT_RULES, sources)).toEqual([])
@@ -79,7 +79,7 @@ it('a row cannot permit an upward import', () => {
 })
 
 it.each(['app/src/new/a.ts', 'app/src/low/new/a.ts', 'new/src/a.ts'])(
-  'a source without a row is an error: %s',
+  'a source file without a row in the table is an error: %s',
   (file) => {
     expect(importProblems(RULES, { ...SOURCES, [`packages/${file}`]: '' })).toEqual([
       `packages/${file}: its folder has no row in scripts/import-rules.mjs`,
@@ -87,7 +87,7 @@ it.each(['app/src/new/a.ts', 'app/src/low/new/a.ts', 'new/src/a.ts'])(
   },
 )
 
-it('a name in the table without a source is an error', () => {
+it('a table entry without a source file is an error', () => {
   const rules = { ...RULES, upper: { '.': '@ap typo', gone: '' } }
   expect(importProblems(rules, SOURCES)).toEqual(
     ['@ap', 'typo', 'gone'].map((name) => `scripts/import-rules.mjs: upper has no source at ${name}`),

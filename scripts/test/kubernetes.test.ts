@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 const manifest = fs.readFileSync(new URL('../../deploy/kubernetes.yaml', import.meta.url), 'utf8')
 const script = /- \|\n((?: {14}.*\n)+)/.exec(manifest)![1]
 
-/** Returns what runs the pod's script on a volume with these entries, and a `walrus` that prints its arguments. */
+/** Returns a function that runs the pod's script on a volume with these entries, using a fake `walrus` that prints its arguments. */
 function pod(hostname: string, ...entries: string[]) {
   const root = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-pod-'))
   onTestFinished(() => fs.rmSync(root, { recursive: true }))
@@ -22,22 +22,22 @@ function pod(hostname: string, ...entries: string[]) {
 }
 
 describe.skipIf(process.platform === 'win32')('a pod', () => {
-  it('has the id of its volume, and joins', () => {
+  it('takes its node id from its volume, and joins the cluster', () => {
     expect(pod('walrus-0', 'node-4')().stdout).toMatch(/--node-id 4 .* --join walrus-1\./)
     expect(pod('walrus-2', 'node-3')().stdout).toMatch(/--node-id 3 .* --join walrus-0\./)
   })
 
-  it('with an empty volume is a new node, and begins no cluster', () => {
+  it('starts as a new node on an empty volume, and does not create a cluster', () => {
     expect(pod('walrus-0')().stdout).toMatch(/--node-id \d{4,6} .* --join walrus-1\./)
   })
 
-  it('may begin a cluster at one start only', () => {
+  it('may create a cluster only on the first start after /data/begin is created', () => {
     const start = pod('walrus-0', 'node-1234', 'begin')
     expect(start().stdout).toMatch(/--node-id 1234 .* --log-format json\n/)
     expect(start().stdout).toContain('--join')
   })
 
-  it('does not choose between two nodes on its volume', () => {
+  it('refuses to start if its volume contains two nodes', () => {
     expect(pod('walrus-0', 'node-1', 'node-4')()).toMatchObject({ status: 2, stdout: '' })
   })
 })

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 
-/** Targets within the repository, of links and of pictures. */
+/** The page's link and image targets within the repository. */
 export function linksOf(page: string): string[] {
   const text = textOf(page)
   const targets = [...text.matchAll(/\]\(([^)\s]+)\)|(?:src|srcset)="([^"]+)"/g)].map(
@@ -10,15 +10,15 @@ export function linksOf(page: string): string[] {
   return targets.filter((target) => !/^[a-z]+:/.test(target))
 }
 
-/** Those that lead to no file, or to no heading. */
+/** The links whose file or heading does not exist. */
 export function deadLinksOf(page: string): string[] {
   const dead = linksOf(page).filter((link) => !leadsSomewhere(page, link))
   return dead.map((link) => `${page}: ${link}`)
 }
 
 /**
- * Paths that the page names as code, and that lead nowhere: a file's has to be the end of one path below `folders`, and a
- * folder's of one at least. `packages` and `src` may be left out.
+ * The paths in the page's code spans that do not resolve. A file path must be a suffix of exactly one path under `folders`, and a folder
+ * path of at least one. `packages` and `src` may be omitted.
  */
 export function strayPathsOf(page: string, root: string, folders: readonly string[]): string[] {
   const names = [...textOf(page).matchAll(/`([\w.-]+(?:\/[\w.-]+)*(?:\.(?:ts|mjs|wat)|\/))`/g)].map(([, name]) => name)
@@ -29,7 +29,7 @@ export function strayPathsOf(page: string, root: string, folders: readonly strin
   })
 }
 
-/** The folder and all that is in it, by paths from `root` on; folders end in a slash. */
+/** The folder and everything in it, relative to `root`. Folder paths end in a slash. */
 function pathsIn(root: string, folder: string): string[] {
   const entries = readdirSync(join(root, folder), { withFileTypes: true })
   const within = entries.flatMap((entry) => {
@@ -47,13 +47,13 @@ function leadsSomewhere(page: string, link: string): boolean {
   return existsSync(target) && (heading === undefined || anchorsOf(target).includes(heading))
 }
 
-/** The names that GitHub gives to headings. */
+/** The anchors that GitHub generates for the page's headings. */
 function anchorsOf(page: string): string[] {
   const headings = [...textOf(page).matchAll(/^#+ (.+)$/gm)].map(([, heading]) => heading.toLowerCase())
   return headings.map((heading) => heading.replace(/[^\p{L}\p{N}_\- ]/gu, '').replaceAll(' ', '-'))
 }
 
-/** Without blocks of code, in which brackets and hashes mean something else. */
+/** The page without its code blocks, in which brackets and hashes are not Markdown. */
 function textOf(page: string): string {
   return readFileSync(page, 'utf8').replace(/^ *```.*?^ *```/gms, '')
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { removeStaleOutput } from '../prepare.mjs'
 
-it('what is missing of a build is built again, and what has no source any more is removed', () => {
+it('missing build output forces a rebuild, and output without a source file is removed', () => {
   const folder = mkdtempSync(join(tmpdir(), 'walrus-scripts-'))
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   for (const name of ['src', 'dist']) mkdirSync(join(folder, name))

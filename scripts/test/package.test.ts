@@ -21,7 +21,7 @@ import ts from '../../packages/actors/node_modules/typescript-5.4/lib/typescript
 import { packageFolders, readJson, root } from '../prepare.mjs'
 import { deadLinksOf } from './links.js'
 
-/** An empty folder elsewhere, in which the tarball that `npm pack` makes was installed; its dependencies are ours, so that no registry is asked. */
+/** A temporary project with the `npm pack` tarball installed. Its dependencies are symlinked from ours, so no registry is needed. */
 const app = realpathSync(mkdtempSync(join(tmpdir(), 'walrus-app-')))
 const installed = join(app, 'node_modules/walrus-log')
 const isWindows = process.platform === 'win32'
@@ -44,15 +44,18 @@ beforeAll(() => {
 }, 180_000)
 afterAll(() => rmSync(app, { recursive: true, force: true }))
 
-it.each(['dependencies', 'optionalDependencies'])('its %s are those of the three packages in it', (kind) => {
-  const all = packageFolders()
-    .filter((folder) => dirname(folder) === join(root, 'packages'))
-    .flatMap((folder) => Object.entries<string>(readJson(join(folder, 'package.json'))[kind] ?? {}))
-  const theirs = Object.fromEntries(all.filter(([, version]) => !version.startsWith('workspace:')))
-  expect(readJson(join(root, 'package.json'))[kind]).toEqual(theirs)
-})
+it.each(['dependencies', 'optionalDependencies'])(
+  "the package's %s are the union of those of the workspace packages",
+  (kind) => {
+    const all = packageFolders()
+      .filter((folder) => dirname(folder) === join(root, 'packages'))
+      .flatMap((folder) => Object.entries<string>(readJson(join(folder, 'package.json'))[kind] ?? {}))
+    const theirs = Object.fromEntries(all.filter(([, version]) => !version.startsWith('workspace:')))
+    expect(readJson(join(root, 'package.json'))[kind]).toEqual(theirs)
+  },
+)
 
-it('each link in its pages leads to a file that it has, and so does each import in them to a name', async () => {
+it('every link in the packaged docs points to a packaged file, and every import in them names a real export', async () => {
   const files = readdirSync(installed, { recursive: true, encoding: 'utf8' })
   const pages = files.filter((file) => file.endsWith('.md')).map((file) => join(installed, file))
   expect(pages.map((page) => relative(installed, page))).toEqual(
@@ -69,7 +72,7 @@ it('each link in its pages leads to a file that it has, and so does each import 
   expect(names.filter((name) => !exported.includes(name))).toEqual([])
 })
 
-it('each import in its type declarations leads to a file that it has', () => {
+it('every import in the type declarations resolves to a packaged file', () => {
   const files = readdirSync(join(installed, 'dist'), { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.d.ts'))
     .map((file) => join(installed, 'dist', file))
@@ -83,7 +86,7 @@ it('each import in its type declarations leads to a file that it has', () => {
   expect(imported.filter((file) => !files.includes(file))).toEqual([])
 })
 
-it('a program that imports or requires the package writes and reads a log with all of its threads', () => {
+it('a program that imports or requires the package can write and read a log, using every kind of thread', () => {
   write(
     'double.actor.mjs',
     "import { defineActor } from 'walrus-log'\nexport default defineActor(() => ({ double: (n) => 2 * n }))\n",
@@ -141,14 +144,16 @@ it('a program that imports or requires the package serves a log to KafkaJS', () 
   expect(run('kafka.cjs')).toBe('2 0\n')
 })
 
-it('the library has all that the package of actors exports, and loads nothing of the command and of ingests', async () => {
+it('the package exports everything from actors, and importing it does not load the cluster code', async () => {
   const command = join(installed, 'dist/cluster')
   renameSync(command, `${command}.away`)
   const names = run('--input-type=module', '-e', "console.log(JSON.stringify(Object.keys(await import('walrus-log'))))")
   renameSync(`${command}.away`, command)
   const actors = await import(pathToFileURL(join(root, 'packages/actors/dist/bundle/index.js')).href)
-  const ofConsole = ['consoleHandler', 'findKey', 'listenConsole', 'searchTopic']
-  expect(JSON.parse(names)).toEqual([...Object.keys(actors), 'Cluster', 'ingest', 'listenKafka', ...ofConsole].sort())
+  const consoleExports = ['consoleHandler', 'findKey', 'listenConsole', 'searchTopic']
+  expect(JSON.parse(names)).toEqual(
+    [...Object.keys(actors), 'Cluster', 'ingest', 'listenKafka', ...consoleExports].sort(),
+  )
 })
 
 it.each([
@@ -156,8 +161,10 @@ it.each([
   ['node16', 'Node16'],
   ['nodenext', 'NodeNext'],
   ['bundler', 'ESNext'],
-])('TypeScript 5.4 finds the types with moduleResolution %s, from each kind of module', (moduleResolution, module) => {
-  const program = `import { type IngestOptions, ingest, listenKafka, type Topic, Walrus } from 'walrus-log'
+])(
+  'TypeScript 5.4 resolves the types with moduleResolution %s, from both ESM and CommonJS',
+  (moduleResolution, module) => {
+    const program = `import { type IngestOptions, ingest, listenKafka, type Topic, Walrus } from 'walrus-log'
     const options: IngestOptions = { files: ['trips.ndjson'], format: 'ndjson' }
     export async function run(): Promise<void> {
       const topic: Topic<{ km: number }> = await (await Walrus.open()).topic<{ km: number }>('trips')
@@ -171,40 +178,41 @@ it.each([
       // @ts-expect-error: it is a string
       address.toFixed()
     }`
-  const files = ['types.ts', 'types.mts', 'types.cts']
-  for (const file of files) write(file, program)
-  const { options } = ts.convertCompilerOptionsFromJson(
-    {
-      module,
-      moduleResolution,
-      lib: ['es2022'],
-      target: 'es2022',
-      types: ['node'],
-      strict: true,
-      esModuleInterop: true,
-    },
-    app,
-  )
-  const compiled = ts.createProgram(
-    files.map((file) => join(app, file)),
-    options,
-  )
-  // Declarations are looked at by `npm run types`, since that takes long.
-  const sources = compiled.getSourceFiles().filter(({ fileName }) => !fileName.includes('node_modules'))
-  expect(sources).toHaveLength(files.length)
-  const found = [
-    ...compiled.getOptionsDiagnostics(),
-    ...sources.flatMap((file) => compiled.getSemanticDiagnostics(file)),
-  ]
-  expect(found.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([])
-})
+    const files = ['types.ts', 'types.mts', 'types.cts']
+    for (const file of files) write(file, program)
+    const { options } = ts.convertCompilerOptionsFromJson(
+      {
+        module,
+        moduleResolution,
+        lib: ['es2022'],
+        target: 'es2022',
+        types: ['node'],
+        strict: true,
+        esModuleInterop: true,
+      },
+      app,
+    )
+    const compiled = ts.createProgram(
+      files.map((file) => join(app, file)),
+      options,
+    )
+    // Skip the declaration files, which are slow to check. `npm run types` covers them.
+    const sources = compiled.getSourceFiles().filter(({ fileName }) => !fileName.includes('node_modules'))
+    expect(sources).toHaveLength(files.length)
+    const found = [
+      ...compiled.getOptionsDiagnostics(),
+      ...sources.flatMap((file) => compiled.getSemanticDiagnostics(file)),
+    ]
+    expect(found.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([])
+  },
+)
 
-it('an example of the package runs where it is copied to', () => {
+it('a packaged example runs after it is copied elsewhere', () => {
   cpSync(join(installed, 'examples/word-count'), join(app, 'word-count'), { recursive: true })
   expect(run('word-count/main.js')).toMatch(/most often: the [\d,]+/)
 })
 
-it('the command of the package ingests a file', () => {
+it('the packaged command ingests a file', () => {
   write('trips.ndjson', '{"from":"SFO"}\n{"from":"LAX"}\n')
   const command = join(installed, readJson(join(installed, 'package.json')).bin.walrus)
   const summary = JSON.parse(run(command, 'ingest', 'trips.ndjson', '--dir', 'ingested', '--json'))
@@ -212,7 +220,7 @@ it('the command of the package ingests a file', () => {
   expect(run(command, '--version')).toBe(`${readJson(join(root, 'package.json')).version}\n`)
 })
 
-it('a program that has the package in its bundle is told how to keep the package external', async () => {
+it('bundling the package causes an error that explains how to mark it as external', async () => {
   write('opens.mjs', "import { Walrus } from 'walrus-log'\nWalrus.open('./bundled')\n")
   const bundle = await rolldown({ input: join(app, 'opens.mjs'), platform: 'node', logLevel: 'silent' })
   await bundle.write({ dir: join(app, 'esm'), format: 'esm', entryFileNames: '[name].mjs' })

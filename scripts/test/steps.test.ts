@@ -9,55 +9,55 @@ const prepareUrl = new URL('../prepare.mjs', import.meta.url)
 const stepFile = fileURLToPath(new URL('./waiting-step.mjs', import.meta.url))
 
 const targets: [string, (pid: number) => void][] = [
-  ['us alone', (pid) => process.kill(pid, 'SIGINT')],
-  ['the whole group', (pid) => process.kill(-pid, 'SIGINT')],
+  ['only the script', (pid) => process.kill(pid, 'SIGINT')],
+  ['the process group', (pid) => process.kill(-pid, 'SIGINT')],
 ]
 
-/** Runs a script, which starts the step that waits, and interrupts it there. */
+/** Runs a script that starts the waiting step, and interrupts it during that step. */
 async function interruptScript(script: string, interrupt: (pid: number) => void) {
   const child = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: 'pipe', detached: true })
-  // The step would wait for ever where an interrupt has not reached it.
+  // The step would wait forever if the interrupt did not reach it.
   onTestFinished(() => {
     try {
       process.kill(-child.pid!, 'SIGKILL')
     } catch {
-      // All have ended.
+      // The processes have already exited.
     }
   })
   await once(child.stdout, 'readable')
   interrupt(child.pid!)
-  // Standard output ends when nobody holds it any more: the step has ended too.
-  const [output, told, [code]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')])
-  return { output, told, code }
+  // Standard output ends only when every process has closed it, which proves that the step has exited too.
+  const [output, stderr, [code]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')])
+  return { output, stderr, code }
 }
 
-// A signal to the whole group reaches the step by itself too; its end may then be seen before our own signal.
+// A signal to the process group also reaches the step directly, so the script may see the step exit before its own signal arrives.
 it.each(targets)(
-  'an interrupt of %s, while a step runs, ends the step with us, and no other follows',
+  'interrupting %s during a step ends the step and the script, and no further step runs',
   async (_, interrupt) => {
     const script = `
     import { runNode } from ${JSON.stringify(prepareUrl)}
-    await runNode(${JSON.stringify(stepFile)}, [], { lastWords: 'nothing was run' })
+    await runNode(${JSON.stringify(stepFile)}, [], { interruptMessage: 'nothing was run' })
     console.log('the next step')
   `
     expect(await interruptScript(script, interrupt)).toEqual({
       output: 'waiting\n',
-      told: 'nothing was run',
+      stderr: 'nothing was run',
       code: 130,
     })
   },
 )
 
 it.each(targets)(
-  'an interrupt of %s, while a program does not listen yet, is told in its place',
+  'interrupting %s before the program handles signals prints the fallback message',
   async (_, interrupt) => {
     const script = `
     import { runCommand } from ${JSON.stringify(runCommandUrl)}
-    await runCommand(${JSON.stringify(stepFile)}, [], { notBegun: 'nothing was read' })
+    await runCommand(${JSON.stringify(stepFile)}, [], { interruptMessage: 'nothing was read' })
   `
     expect(await interruptScript(script, interrupt)).toEqual({
       output: 'waiting\n',
-      told: 'nothing was read',
+      stderr: 'nothing was read',
       code: 130,
     })
   },

@@ -45,7 +45,7 @@ export interface RunOptions {
 export class Project {
   readonly directory = temporaryDirectory()
 
-  /** `shared`: the files of `toolchains/shared` that it uses. */
+  /** `shared` lists the files from `toolchains/shared` that the project uses. */
   static async install(name: string, tarball: string, shared: string[]): Promise<Project> {
     const project = new Project()
     const { directory } = project
@@ -55,7 +55,7 @@ export class Project {
     return project
   }
 
-  /** `script` is the name of one in `package.json`, perhaps with further arguments, or else a command. It is killed when the test ends. */
+  /** `script` is a `package.json` script name with optional arguments, or a shell command. The process is killed when the test ends. */
   start(script: string, { node, env, cwd = this.directory }: RunOptions = {}) {
     const { scripts } = readJson(join(this.directory, 'package.json'))
     const command = script.replace(/^\S+/, (name) => scripts[name] ?? name)
@@ -75,7 +75,7 @@ export class Project {
       try {
         process.kill(-child.pid!, 'SIGKILL')
       } catch {
-        // It has ended.
+        // The process has already exited.
       }
       await ended
     }

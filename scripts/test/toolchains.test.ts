@@ -1,4 +1,4 @@
-// Runs an append, a group and an entity under the real tools. The full tier has the quick ones, and `npm run test:toolchains` has all.
+// Exercises an append, a group and an entity under real toolchains. The full tier runs the quick ones; `npm run test:toolchains` runs all.
 
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -29,7 +29,7 @@ const install = (name: string, ...shared: string[][]) => Project.install(name, t
 const offline = ({ directory }: Project) => ({ NODE_OPTIONS: `--require ${join(directory, 'offline.cjs')}` })
 const get = async (port: number): Promise<string> => (await fetch(`http://127.0.0.1:${port}/jobs`)).text()
 
-test('the page shows only lines of these projects', () => {
+test('every code block in docs/operating/frameworks.md comes from a toolchain project', () => {
   const files = readdirSync(join(root, 'toolchains'), { recursive: true, withFileTypes: true })
   const sources = files
     .filter((file) => file.isFile())
@@ -51,9 +51,9 @@ async function plainNode(project: Project, node?: string): Promise<void> {
   project.edit('counter.mjs', 'edited', 'counted')
 }
 
-test('node --test and node --watch', async () => plainNode(await install('node', TESTS)))
+test('the package works with node --test and node --watch', async () => plainNode(await install('node', TESTS)))
 
-test('Jest, with CommonJS and with ESM', async () => {
+test('the package works with Jest, in both CommonJS and ESM', async () => {
   const project = await install('jest', TESTS)
   for (const script of ['cjs', 'esm']) {
     const output = await project.run(`${script} --detectOpenHandles`)
@@ -72,7 +72,7 @@ async function hotReload(project: Project, env?: object): Promise<void> {
 }
 
 describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', { timeout: 600_000 }, () => {
-  test.each(majorsSupported)('Node %s', async (node) => {
+  test.each(majorsSupported)('the package works on Node %s', async (node) => {
     const project = await install('node', APP, TESTS, TYPESCRIPT)
     expect(await project.run('start', { node })).toBe(`${DONE}\n`)
     if (node !== '20') expect(await project.run('strip', { node })).toBe(`${DONE}\n`)
@@ -80,14 +80,14 @@ describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', { timeout: 600_00
     await plainNode(project, node)
   })
 
-  test('Vitest, with each pool and on each Node', async () => {
+  test('the package works with every Vitest pool, and with Vitest on every Node version', async () => {
     const project = await install('vitest', TESTS, TYPESCRIPT)
     for (const pool of ['forks', 'threads', 'vmForks', 'vmThreads'])
       expect(await project.run(`test --pool ${pool}`)).toContain('7 passed')
     for (const node of majorsSupported) expect(await project.run('test typescript', { node })).toContain('1 passed')
   })
 
-  test('tsx, on each Node', async () => {
+  test('the package works with tsx on every Node version', async () => {
     const project = await install('tsx', TYPESCRIPT)
     for (const node of majorsSupported)
       for (const script of ['start', 'import']) expect(await project.run(script, { node })).toContain(DONE)
@@ -96,18 +96,18 @@ describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', { timeout: 600_00
   test.each([
     ['tsc', TYPESCRIPT],
     ['esbuild', APP],
-  ])('%s', async (name, shared) => {
+  ])('the package works in a project built with %s', async (name, shared) => {
     const project = await install(name, shared)
     await project.run('build')
     expect(await project.run('start')).toBe(`${DONE}\n`)
   })
 
-  test('hot reload in Vite', async () => hotReload(await install('vite', RELOADED)))
+  test('the package works with hot reload in Vite', async () => hotReload(await install('vite', RELOADED)))
 
-  test('Next.js, standalone and with hot reload', async () => {
+  test('the package works with Next.js, both standalone and with hot reload', async () => {
     const project = await install('next', RELOADED)
     await project.run('build', { env: offline(project) })
-    // Away from the project, so that only the traced files are found.
+    // Copy the build out of the project, so that only the traced files can be found.
     const cwd = temporaryDirectory()
     cpSync(join(project.directory, '.next/standalone'), cwd, { recursive: true, verbatimSymlinks: true })
     const port = await reservePort()
@@ -127,7 +127,7 @@ describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', { timeout: 600_00
     expect((await app.ended).output).toBe(`${DONE}\nclosed\n`)
   })
 
-  test('pm2 reloads', async () => {
+  test('an application can be reloaded by pm2', async () => {
     const project = await install('pm2', APP, ['offline.cjs'])
     const env = { ...offline(project), PM2_HOME: join(project.directory, '.pm2') }
     const pm2 = project.start('start', { env })
@@ -142,21 +142,21 @@ describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', { timeout: 600_00
     }
   })
 
-  test('an OpenTelemetry preload that opens a port', async () => {
+  test('the package works with an OpenTelemetry preload that opens a port', async () => {
     const project = await install('opentelemetry', APP)
     expect(await project.run('start', { node: '24', env: { PORT: String(await reservePort()) } })).toContain(DONE)
   })
 
-  test('Bun', async () => {
+  test('the package works on Bun', async () => {
     const project = await install('bun', APP, TYPESCRIPT)
     for (const script of ['start', 'typescript']) expect(await project.run(script)).toBe(`${DONE}\n`)
     expect(await project.run('limits')).toBe('RESOURCE_EXHAUSTED\n0\nINVALID_ARGUMENT\n')
-    // Bun takes the lock in a way of its own.
+    // Bun uses a different locking mechanism, so check that it respects Node's lock.
     await using _walrus = await Walrus.open(join(project.directory, 'data'))
     expect(await project.start('start').ended).toEqual({ code: 1, output: expect.stringContaining('LOCKED') })
   })
 
-  test('Deno is told what to use instead', async () => {
+  test('the package fails on Deno with an error that names the supported runtimes', async () => {
     const { ended } = (await install('deno', APP)).start('start')
     expect(await ended).toEqual({ code: 1, output: expect.stringContaining('use Node, or Bun on Linux') })
   })

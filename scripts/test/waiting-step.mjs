@@ -1,4 +1,4 @@
-// A step of a script that takes as long as it is let.
+// A script step that runs until it is killed.
 
 console.log('waiting')
 setInterval(() => {}, 1000)

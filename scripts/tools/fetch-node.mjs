@@ -1,4 +1,4 @@
-// Fetches Node's binaries from the package registry. They stay in the cache.
+// Fetches Node binaries from the package registry, and caches them.
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { cacheDirectory, readJson } from '../prepare.mjs'
 export const majorsSupported = ['20', '22', '24', '26']
 const isWindows = process.platform === 'win32'
 
-// The `node` package finds these names in an install script; asking for the platform's package needs no script.
+// The `node` package picks one of these names in an install script. Installing the platform's package directly needs no script.
 function nodePackageName() {
   const platform = isWindows ? 'win' : process.platform
   const prefix = process.platform === 'darwin' && process.arch === 'arm64' ? 'node-bin' : 'node'

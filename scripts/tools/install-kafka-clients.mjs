@@ -1,4 +1,4 @@
-// Installs the Kafka clients of the full tier ahead of it, so that no test spends its time limit on a download.
+// Installs the Kafka clients before the full tier runs, so that no test times out on a download.
 
 import { readOptions } from '../options.mjs'
 import { franzGo, java, kcat, python } from './kafka-clients.mjs'

@@ -1,4 +1,4 @@
-// Starts Apache Kafka with one broker, on loopback and in a temporary directory, to compare its answers and speed with ours.
+// Starts a single Apache Kafka broker on loopback in a temporary directory, to compare its responses and speed with ours.
 
 import { execFile, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -49,7 +49,7 @@ export async function startKafkaBroker({ settings = {}, jvm, parent = os.tmpdir(
   const logFile = path.join(directory, 'server.log')
   const log = fs.openSync(logFile, 'a')
   const broker = java('kafka.Kafka', ['server.properties'], { jvm })
-  // The one line of this logger says that the broker is ready.
+  // This logger prints a single line, when the broker is ready.
   const args = ['-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info', ...broker.args]
   const child = spawn(broker.file, args, { cwd: directory, stdio: ['ignore', log, log] })
   fs.closeSync(log)
@@ -72,7 +72,7 @@ export async function startKafkaBroker({ settings = {}, jvm, parent = os.tmpdir(
     if (!hasEnded && Date.now() < untilMs) continue
     const reason = output().slice(-2000)
     await stop()
-    throw new Error(`Kafka has not started:\n${reason}`)
+    throw new Error(`Kafka failed to start:\n${reason}`)
   }
   return { address, host: HOST, port, pid: child.pid, stop }
 }

@@ -1,5 +1,5 @@
-// Finds the real Kafka clients that tests and benchmarks run, and installs or compiles each at its first use. They are kept in the
-// user's cache, under the hash of what they were made from, so that all clones share them.
+// Locates the real Kafka clients that tests and benchmarks run, and installs or compiles each on first use. They are stored in the user's
+// cache directory under a hash of their inputs, so that all clones share them.
 
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -16,7 +16,7 @@ const CHEAP_JVM = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-XX:-UsePerfD
 
 /** @typedef {{ file: string, args: string[], env?: Record<string, string> }} Command `env` adds to the caller's variables. */
 
-/** Runs a step of an installation, and returns what it printed. @param {string} file @param {string[]} args */
+/** Runs an installation step, and returns its output. @param {string} file @param {string[]} args */
 function run(file, args, cwd = SOURCES) {
   const shell = process.platform === 'win32' && file === 'mvn'
   const { error, status, stdout, stderr } = spawnSync(file, args, { cwd, encoding: 'utf8', shell })
@@ -26,7 +26,7 @@ function run(file, args, cwd = SOURCES) {
 }
 
 /**
- * The folder that `fill` has made from these inputs. It appears whole or not at all, even if several processes fill one at once.
+ * Returns the cached folder for these inputs, calling `fill` if needed. The folder appears atomically, even if several processes race.
  *
  * @param {string} name @param {(string | Buffer)[]} inputs @param {(folder: string) => void} fill
  */
@@ -56,7 +56,7 @@ function sourcesIn(folder, pattern) {
 /** kcat comes from the system's packages. @param {string[]} args @returns {Command} */
 export function kcat(args) {
   run('kcat', ['-V'])
-  // Without a file of its own it reads the user's, which may name other brokers.
+  // Otherwise kcat reads the user's configuration file, which may point to other brokers.
   return { file: 'kcat', args, env: { KCAT_CONFIG: os.devNull } }
 }
 
@@ -78,8 +78,8 @@ export function kafkaJars() {
 }
 
 /**
- * Runs a class of Kafka, such as `org.apache.kafka.tools.TopicCommand`, or one in packages/kafka/test/clients/java. Warnings and errors
- * go to stderr. A benchmark passes its own `jvm` flags.
+ * The command that runs a Kafka class, such as `org.apache.kafka.tools.TopicCommand`, or a class in packages/kafka/test/clients/java.
+ * Warnings and errors go to stderr. Benchmarks pass their own `jvm` flags.
  *
  * @param {string} mainClass @param {string[]} args @returns {Command}
  */
@@ -114,7 +114,7 @@ export function franzGo(args) {
   return { file: goBinary('franz-go', (file) => ['build', '-buildvcs=false', '-o', file, '.']), args }
 }
 
-/** The tests of franz-go itself. @param {string[]} args @returns {Command} */
+/** franz-go's own test suite. @param {string[]} args @returns {Command} */
 export function franzGoTests(args) {
   const build = (/** @type {string} */ file) => [
     'test',

@@ -8,7 +8,7 @@ import { readOptions } from '../options.mjs'
 import { prepare } from '../prepare.mjs'
 import { franzGoTests } from './kafka-clients.mjs'
 
-/** With `LEFT_OUT`, all tests in pkg/kgo that use a broker. The rest test only the client. Check both lists when go.mod changes. */
+/** This list and `LEFT_OUT` cover every test in pkg/kgo that uses a broker. Check both when go.mod changes. */
 const TESTS = [
   'TestAddRemovePartitions',
   'TestClient_Produce',
@@ -52,9 +52,9 @@ const LEFT_OUT = {
 }
 
 const { values } = readOptions("Runs franz-go's own tests against the Kafka listener.", {
-  nodes: { type: 'number', default: '0', help: 'nodes of a cluster; 0 for an embedded log' },
-  records: { type: 'number', default: '20000', help: "records of each pipeline; franz-go's own default is 500000" },
-  only: { type: 'string', default: '', help: 'the tests with this in their names' },
+  nodes: { type: 'number', default: '0', help: 'number of cluster nodes; 0 for an embedded log' },
+  records: { type: 'number', default: '20000', help: "records per pipeline; franz-go's own default is 500000" },
+  only: { type: 'string', default: '', help: 'run only tests whose names contain this' },
 })
 const tests = TESTS.filter((name) => name.includes(values.only))
 if (tests.length === 0) throw new Error(`no test has '${values.only}' in its name`)
@@ -84,7 +84,7 @@ async function startServers(nodes) {
 try {
   const nodes = Number(values.nodes)
   const env = {
-    // Other variables with this prefix would name other brokers.
+    // Inherited KGO_ variables could point to other brokers.
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('KGO_'))),
     KGO_SEEDS: await startServers(nodes),
     KGO_TEST_RF: String(Math.min(Math.max(nodes, 1), 3)),

@@ -28,7 +28,7 @@ export const SERVER_MISSING =
  * @property {string} region
  * @property {typeof CREDENTIALS} credentials
  * @property {typeof CREDENTIALS} readerCredentials May only read and list.
- * @property {Record<string, string>} env The same as variables, for a child process. They override any that it inherits.
+ * @property {Record<string, string>} env The same settings as environment variables, which override those that a child process inherits.
  */
 
 /** The program that `WALRUS_SEAWEEDFS` names, or else `weed` on the PATH. @returns {string | undefined} */
@@ -52,7 +52,7 @@ export async function startS3Server({ parent = os.tmpdir() } = {}) {
   fs.mkdirSync(path.join(directory, 'data'))
   const identities = [identity(CREDENTIALS, ['Admin', 'Read', 'Write', 'List']), identity(READER, ['Read', 'List'])]
   fs.writeFileSync(path.join(directory, 's3.json'), JSON.stringify({ identities }))
-  // By default it binds the host's address, takes port 8181 and each port plus 10,000, and may send telemetry.
+  // By default SeaweedFS binds the host's address, uses port 8181 and each port plus 10,000, and may send telemetry.
   const args = [
     ...['-logtostderr', 'server', '-dir=data', `-ip=${HOST}`, `-ip.bind=${HOST}`],
     ...['-master.telemetry=false', '-master.peers=none', '-master.volumeSizeLimitMB=1024'],
@@ -62,7 +62,7 @@ export async function startS3Server({ parent = os.tmpdir() } = {}) {
   ]
   const logFile = path.join(directory, 'server.log')
   const log = fs.openSync(logFile, 'a')
-  // It inherits nothing: no credentials, no proxy, no settings in the user's home.
+  // The server inherits no credentials, proxy settings or home directory.
   const child = spawn(program, args, {
     cwd: directory,
     env: { HOME: directory, AWS_EC2_METADATA_DISABLED: 'true' },
@@ -72,12 +72,12 @@ export async function startS3Server({ parent = os.tmpdir() } = {}) {
   /** @type {string | undefined} */
   let end
   const ended = new Promise((resolve) => {
-    child.once('error', resolve).once('exit', (code, signal) => resolve(`it ended with ${code ?? signal}`))
+    child.once('error', resolve).once('exit', (code, signal) => resolve(`it exited with ${code ?? signal}`))
   }).then((reason) => (end = String(reason)))
-  // No flag moves these sockets.
+  // No flag can change the location of these sockets.
   const leftovers = [directory, ...parts.map(({ name, grpc }) => `/tmp/seaweedfs-${name}-grpc-${grpc}.sock`)]
   const kill = () => {
-    // After SIGTERM it takes many seconds.
+    // Shutdown after SIGTERM takes many seconds.
     child.kill('SIGKILL')
     for (const name of leftovers) fs.rmSync(name, { force: true, recursive: true, maxRetries: 5 })
   }
@@ -90,9 +90,9 @@ export async function startS3Server({ parent = os.tmpdir() } = {}) {
   const endpoint = `http://${HOST}:${parts[0].http}`
   for (const untilMs = Date.now() + START_MS_MAX; !(await acceptsObjects(endpoint)); await sleep(100)) {
     if (end === undefined && Date.now() < untilMs) continue
-    const reason = `${end ?? `no answer within ${START_MS_MAX} ms`}\n${fs.readFileSync(logFile, 'utf8').slice(-2000)}`
+    const reason = `${end ?? `no response within ${START_MS_MAX} ms`}\n${fs.readFileSync(logFile, 'utf8').slice(-2000)}`
     await stop()
-    throw new Error(`${program} has not started: ${reason}`)
+    throw new Error(`${program} failed to start: ${reason}`)
   }
   const env = {
     AWS_ENDPOINT_URL: endpoint,
@@ -120,7 +120,7 @@ function identity({ accessKeyId, secretAccessKey }, actions) {
   return { name: accessKeyId, credentials: [{ accessKey: accessKeyId, secretKey: secretAccessKey }], actions }
 }
 
-/** The port answers before there is a volume, so only a stored object tells. @param {string} endpoint */
+/** The port responds before a volume exists, so only a successful write proves readiness. @param {string} endpoint */
 async function acceptsObjects(endpoint) {
   const aws4 = createRequire(new URL('../../packages/store/package.json', import.meta.url))('aws4')
   /** @param {string} method @param {string} name @param {string} [body] */
@@ -133,7 +133,7 @@ async function acceptsObjects(endpoint) {
   }
   try {
     if (![200, 409].includes(await send('PUT', `/${BUCKET}`))) return false
-    // After its first write, version 4.18 holds all others back for 15 s. No test is to meet that.
+    // Version 4.18 stalls writes for 15 s after the first one. Write twice here, so that no test hits the stall.
     for (let writes = 0; writes < 2; writes++) {
       if ((await send('PUT', `/${BUCKET}/.ready`, 'x'.repeat(65_536))) !== 200) return false
     }
@@ -144,8 +144,8 @@ async function acceptsObjects(endpoint) {
 }
 
 /**
- * Lets the processes of a test run share one server, which starts when the first of them asks: a start takes 17 s. They ask by a GET
- * of `url`. It is answered with the `S3Access` as JSON, or with 500 and the error.
+ * Lets the processes of a test run share one server, because a start takes 17 s. The first GET of `url` starts it. The response is the
+ * `S3Access` as JSON, or status 500 with the error.
  */
 export async function shareS3Server() {
   /** @type {ReturnType<typeof startS3Server> | undefined} */

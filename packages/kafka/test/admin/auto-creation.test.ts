@@ -9,7 +9,7 @@ import { errorName } from '../support/client.js'
 
 const context = { version: 12, may: () => true } as Partial<Context> as Context
 
-/** Handlers on topics in memory. A deletion hides its topic at once, and lasts until `endDeletion`. */
+/** Admin handlers over in-memory topics. A deletion hides the topic at once, but does not complete until `endDeletion` is called. */
 function inMemory(autoCreate = true) {
   const topics = new Map<string, BackendTopic>()
   let endDeletion = (): void => {}
@@ -58,14 +58,14 @@ test('a Metadata request during a deletion does not bring the topic back', async
   expect(await errors('orders')).toEqual(['NONE'])
 })
 
-test('without the option no topic is created', async () => {
+test('no topic is created when autoCreate is off', async () => {
   expect(await inMemory(false).errors('orders', 'a b')).toEqual([
     'UNKNOWN_TOPIC_OR_PARTITION',
     'INVALID_TOPIC_EXCEPTION',
   ])
 })
 
-test('one request creates a limited number of topics, and the next one the others', async () => {
+test('a request auto-creates a limited number of topics, and the next request creates the rest', async () => {
   const { topics, errors } = inMemory()
   const names = Array.from({ length: AUTO_CREATIONS_MAX + 1 }, (_, index) => `topic-${index}`)
   expect((await errors(...names)).at(-1)).toBe('LEADER_NOT_AVAILABLE')
@@ -73,7 +73,7 @@ test('one request creates a limited number of topics, and the next one the other
   expect(new Set(await errors(...names))).toEqual(new Set(['NONE']))
 })
 
-test('a leader that is not among the brokers is reported as none', async () => {
+test('a leader that is missing from the broker list is reported as -1', async () => {
   const [{ partitions }] = await inMemory().lookUp('orders')
   expect(partitions).toMatchObject([{ errorCode: 5, leaderId: -1, replicaNodes: [1, 2], offlineReplicas: [2] }])
 })

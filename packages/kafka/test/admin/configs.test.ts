@@ -30,25 +30,29 @@ test.each<[string, Values, object]>([
     { cleanup: 'compact', retention: { ms: 172_800_000 } },
   ],
   [
-    'a retention that compaction switches off',
+    'a retention time that compaction overrides',
     { 'cleanup.policy': 'compact', 'retention.ms': '1' },
     { cleanup: 'compact' },
   ],
-  [
-    'a retention without an end',
-    { 'retention.ms': LONG_MAX, 'retention.bytes': '9999' },
-    { retention: { bytes: 9999 } },
-  ],
-  ['segments older than a timer can wait', { 'segment.ms': '3000000000' }, { segmentMs: 2 ** 31 - 1 }],
+  ['unlimited retention time', { 'retention.ms': LONG_MAX, 'retention.bytes': '9999' }, { retention: { bytes: 9999 } }],
+  ['a segment age above the maximum timer delay', { 'segment.ms': '3000000000' }, { segmentMs: 2 ** 31 - 1 }],
   [
     'compression',
     { 'compression.type': 'gzip', 'delete.retention.ms': '5' },
     { compression: 'zstd', deleteGraceMs: 5 },
   ],
-  ["Walrus' own", { 'walrus.codec': 'json', 'walrus.durability': 'os' }, { codec: 'json', durability: 'os' }],
-  ['promises that are kept', { 'flush.messages': '1', 'flush.ms': '0', 'min.insync.replicas': '1' }, {}],
-  ['harmless ones', { 'segment.index.bytes': '1024', 'max.message.bytes': '2000000', preallocate: 'true' }, {}],
-])('a topic shows the settings that it was given, and acts on them: %s', async (_, values, expected) => {
+  [
+    'Walrus-specific settings',
+    { 'walrus.codec': 'json', 'walrus.durability': 'os' },
+    { codec: 'json', durability: 'os' },
+  ],
+  [
+    'guarantees that Walrus already provides',
+    { 'flush.messages': '1', 'flush.ms': '0', 'min.insync.replicas': '1' },
+    {},
+  ],
+  ['harmless settings', { 'segment.index.bytes': '1024', 'max.message.bytes': '2000000', preallocate: 'true' }, {}],
+])('a topic reports and applies the settings it was created with: %s', async (_, values, expected) => {
   const name = await created(values)
   expect((await rig.describe(name)).set).toEqual(values)
   const { kafka: _kafka, createdMs: _createdMs, ...config } = await rig.configOf(name)
@@ -79,7 +83,7 @@ test.each<Values>([
   expect((await rig.describe(name)).set).toEqual({})
 })
 
-test('retention applies only while the policy has delete', async () => {
+test('retention applies only while cleanup.policy includes delete', async () => {
   const name = await created({ 'cleanup.policy': 'compact', 'retention.ms': '1000' })
   await rig.alter(name, { 'cleanup.policy': 'delete' }, { operation: 2 })
   expect(await rig.configOf(name)).toMatchObject({ cleanup: 'compact', retention: { ms: 1000 } })
@@ -88,7 +92,7 @@ test('retention applies only while the policy has delete', async () => {
   expect((await rig.describe(name)).set).toEqual({ 'cleanup.policy': 'compact', 'retention.ms': '1000' })
 })
 
-test("a deleted setting has its default again, and a segment's age then follows the retention", async () => {
+test('deleting a setting restores its default, and the segment age then follows the retention time', async () => {
   const name = await created({ 'segment.ms': '10', 'segment.bytes': '5000', 'retention.ms': '1000' })
   await rig.alter(name, { 'segment.ms': null, 'segment.bytes': null })
   await rig.alter(name, { 'retention.ms': '2000' })
@@ -97,7 +101,7 @@ test("a deleted setting has its default again, and a segment's age then follows 
   expect(await rig.describe(name)).toMatchObject({ set: {}, all: { 'retention.ms': '-1', 'segment.ms': LONG_MAX } })
 })
 
-test("a native client's change is shown in place of the stored setting, and outlives a change of another one", async () => {
+test("a native client's change overrides the stored Kafka setting, and survives a change to another setting", async () => {
   const name = await created({ 'cleanup.policy': 'compact', 'retention.ms': '1000', 'flush.messages': '1' })
   await (await rig.walrus.topic(name)).alter({ retention: { bytes: 5, records: 7 }, durability: 'os' })
   await rig.alter(name, { 'max.message.bytes': '100' })
@@ -112,7 +116,7 @@ test("a native client's change is shown in place of the stored setting, and outl
   expect((await rig.configOf(name)).retention).toEqual({ bytes: 5, records: 7 })
 })
 
-test('changes from several connections at once are all kept', async () => {
+test('concurrent changes from several connections are all kept', async () => {
   const resourceName = await created()
   const values = { 'retention.ms': '1000', 'retention.bytes': '2000', 'segment.jitter.ms': '3', preallocate: 'true' }
   await Promise.all(
@@ -127,7 +131,7 @@ test('changes from several connections at once are all kept', async () => {
   expect((await rig.describe(resourceName)).set).toEqual(values)
 })
 
-test('a name that no topic can have is invalid, not unknown', async () => {
+test('an illegal topic name is reported as invalid, not unknown', async () => {
   expect((await rig.describe('a b')).error).toBe('INVALID_TOPIC_EXCEPTION')
 })
 
@@ -137,7 +141,7 @@ test('validateOnly changes nothing', async () => {
   expect((await rig.configOf(name)).retention).toBeUndefined()
 })
 
-test('AlterConfigs resets what it does not name, and takes back all that DescribeConfigs has said', async () => {
+test('AlterConfigs resets omitted settings, and accepts the full output of DescribeConfigs', async () => {
   const resourceName = await created({ 'retention.ms': '1000', 'walrus.codec': 'utf8' })
   const replace = async (values: Values): Promise<string> => {
     const resources = [{ resourceType: TOPIC_RESOURCE, resourceName, configs: configsOf(values) }]
@@ -151,14 +155,14 @@ test('AlterConfigs resets what it does not name, and takes back all that Describ
   expect((await rig.configOf(resourceName)).retention).toEqual({ bytes: 5 })
 })
 
-test('MirrorMaker can reset every setting that is not read-only, and Kafka knows all those', async () => {
+test('MirrorMaker can reset every writable setting, and none of them is specific to Walrus', async () => {
   const name = await created({ 'walrus.codec': 'json' })
   const names = (await rig.describe(name)).configs.filter(({ readOnly }) => !readOnly).map(({ name }) => name)
   expect(names.filter((one) => one.startsWith('walrus.'))).toEqual([])
   expect(await rig.alter(name, Object.fromEntries(names.map((one) => [one, null])))).toBe('NONE')
 })
 
-test("a journal's topic takes a harmless setting, and none that removes records", async () => {
+test('a journal topic accepts harmless settings, but refuses those that remove records', async () => {
   await rig.walrus.topic('journal.cart', { codec: 'msgpack', owner: 'journal' })
   expect(await rig.alter('journal.cart', { 'retention.ms': '1' })).toBe('INVALID_CONFIG')
   expect(await rig.alter('journal.cart', { 'cleanup.policy': 'compact' })).toBe('INVALID_CONFIG')

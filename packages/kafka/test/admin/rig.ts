@@ -15,7 +15,7 @@ const SET_FOR_TOPIC = 1
 export const configsOf = (values: Values): { name: string; value: string | null }[] =>
   Object.entries(values).map(([name, value]) => ({ name, value }))
 
-/** One log with a listener and a client, for all tests of a file. */
+/** A log, a listener and a client, shared by all tests in a file. */
 export class Rig {
   walrus!: Walrus
   client!: KafkaClient
@@ -57,7 +57,7 @@ export class Rig {
     return { ...result, error: errorName(result.errorCode), all: valuesOf(result.configs), set }
   }
 
-  /** Null deletes a setting. Resolves to the name of the error. */
+  /** A null value deletes the setting. Resolves to the error name. */
   async alter(resourceName: string, values: Values, { operation = 0, validateOnly = false } = {}): Promise<string> {
     const configs = configsOf(values).map((config) => ({
       ...config,
@@ -68,7 +68,7 @@ export class Rig {
     return errorName(responses[0].errorCode)
   }
 
-  /** The topic as a native client sees it. */
+  /** The topic's configuration as a native client sees it. */
   async configOf(name: string) {
     return (await this.walrus.topic(name, { create: false })).config
   }

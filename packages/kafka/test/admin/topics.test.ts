@@ -44,7 +44,7 @@ describe('Metadata', () => {
     }
   })
 
-  test('finds a topic by its id, which a later topic of that name does not have', async () => {
+  test('finds a topic by id, and a recreated topic gets a new id', async () => {
     const { topicId } = await rig.create('reborn')
     const byId = async () => (await rig.client.send('Metadata', { topics: [{ topicId, name: null }] })).topics[0]
     expect(await byId()).toMatchObject({ errorCode: 0, name: 'reborn', topicId })
@@ -65,7 +65,7 @@ describe('CreateTopics', () => {
     }
   })
 
-  test('with validateOnly it describes the topic and creates nothing', async () => {
+  test('describes the topic without creating it when validateOnly is set', async () => {
     const result = await rig.create('validated', { 'retention.ms': '1000' }, {}, true)
     expect(result).toMatchObject({ error: 'NONE', topicId: ZERO_UUID, numPartitions: 2, replicationFactor: 1 })
     expect(result.configs).toContainEqual(expect.objectContaining({ name: 'retention.ms', value: '1000' }))
@@ -75,7 +75,7 @@ describe('CreateTopics', () => {
   const onBroker = (id: number, ...indexes: number[]) =>
     indexes.map((partitionIndex) => ({ partitionIndex, brokerIds: [id] }))
 
-  test('follows an assignment that leaves no choice', async () => {
+  test('accepts a replica assignment that names the only broker', async () => {
     expect((await rig.create('assigned', {}, { assignments: onBroker(1, 2, 0, 1) })).numPartitions).toBe(3)
   })
 
@@ -91,7 +91,7 @@ describe('CreateTopics', () => {
     ['INVALID_TOPIC_EXCEPTION', { name: 'a/b' }],
     ['INVALID_TOPIC_EXCEPTION', { name: 'LOCK' }],
     ['INVALID_TOPIC_EXCEPTION', { name: 'TAKEN' }],
-  ])('answers %s to %j, also with validateOnly', async (error, topic) => {
+  ])('returns %s for %j, with or without validateOnly', async (error, topic) => {
     await rig.walrus.topic('taken')
     for (const validateOnly of [true, false])
       expect(await rig.create('refused', {}, topic, validateOnly)).toMatchObject({
@@ -101,7 +101,7 @@ describe('CreateTopics', () => {
     expect(await namesOfAll()).not.toContain(topic.name ?? 'refused')
   })
 
-  test('refuses a name that the request has twice, and partitions beyond the limit of a request', async () => {
+  test('refuses duplicate names, and partitions beyond the per-request limit', async () => {
     const topics = ['twice', 'big-1', 'twice', 'big-2', 'big-3'].map((name) => ({
       name,
       numPartitions: 4000,
@@ -122,7 +122,7 @@ async function remove(name: string | null, topicId = ZERO_UUID): Promise<string>
   return errorName((await rig.client.send('DeleteTopics', { topics: [{ name, topicId }] })).responses[0].errorCode)
 }
 
-test('CreatePartitions only adds partitions, and none to a compacted topic', async () => {
+test('CreatePartitions refuses to shrink a topic or to grow a compacted one', async () => {
   await rig.create('growing')
   expect([await grow('growing', 9, true), await grow('growing', 4)]).toEqual(['NONE', 'NONE'])
   expect([await grow('growing', 4), await grow('growing', 3)]).toEqual(['INVALID_PARTITIONS', 'INVALID_PARTITIONS'])
@@ -149,10 +149,10 @@ test('DeleteTopics deletes by name in every version, and by id', async () => {
   expect([await remove(null, topicId), await remove(null, topicId)]).toEqual(['NONE', 'UNKNOWN_TOPIC_ID'])
 })
 
-describe('rights', () => {
+describe('authorization', () => {
   const DENIED = 'TOPIC_AUTHORIZATION_FAILED'
 
-  test('a topic that may not be described looks the same whether it exists or not', async () => {
+  test('without describe permission, an existing topic is indistinguishable from a missing one', async () => {
     await rig.walrus.topic('secret')
     for (const name of ['secret', 'secret-missing']) {
       expect(await rig.lookUp(name, true)).toMatchObject({ error: DENIED, topicId: ZERO_UUID, partitions: [] })
@@ -161,7 +161,7 @@ describe('rights', () => {
     }
   })
 
-  test('a topic that may only be described is not created, changed or deleted', async () => {
+  test('describe permission does not allow creating, altering or deleting a topic', async () => {
     expect([(await rig.lookUp('shown', true)).error, (await rig.create('shown')).error]).toEqual([DENIED, DENIED])
     expect(await namesOfAll()).not.toContain('shown')
     await rig.walrus.topic('shown')
@@ -179,7 +179,7 @@ describe('rights', () => {
   })
 })
 
-test('DescribeCluster agrees with Metadata, and DescribeAcls says that there are none', async () => {
+test('DescribeCluster agrees with Metadata, and DescribeAcls returns SECURITY_DISABLED', async () => {
   const { clusterId, controllerId } = await rig.client.send('Metadata', { topics: [] })
   expect(await rig.client.send('DescribeCluster')).toMatchObject({
     clusterId,

@@ -1,5 +1,5 @@
-// What the tests ask of every Kafka client. Each implementation uses its library's default settings, except those that a call names, and
-// that a new group starts at the oldest record.
+// The interface through which the tests drive each Kafka client. Implementations use their library's default settings unless a call
+// overrides them, except that a new group starts at the earliest offset.
 
 export type Compression = 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
 /** `consumer` is the protocol of KIP-848. */
@@ -19,9 +19,9 @@ export interface ReadRecord extends SentRecord {
 }
 
 export interface Progress {
-  /** Those that the member is assigned now. */
+  /** The member's current assignment. */
   partitions: number[]
-  /** All that it has read. */
+  /** Every record read so far. */
   records: ReadRecord[]
 }
 
@@ -31,7 +31,7 @@ export interface Client {
   describeTopic(call: { topic: string }): Promise<{ partitions: number; retentionMs: number }>
   alterTopic(call: { topic: string; partitions: number; retentionMs: number }): Promise<void>
   deleteTopic(call: { topic: string }): Promise<void>
-  /** Through a new producer. Resolves to the acknowledged offset of the first record. */
+  /** Uses a new producer. Resolves to the acknowledged offset of the first record. */
   produce(call: {
     topic: string
     partition: number

@@ -18,8 +18,8 @@ import { type Library, libraryTests } from './library-tests.js'
 import { openPlatformatic } from './platformatic.js'
 import { methodsOf, start } from './processes.js'
 
-// Real clients and tools, on an embedded log and on a cluster. They are in one file so that they share the servers and a JVM for each. They
-// run concurrently, because with default settings they mostly wait for their next heartbeat or commit.
+// Runs real clients and tools against an embedded log and a cluster. The tests are in one file so that they share the servers, and one JVM
+// per server. They run concurrently, because with default settings they mostly wait for the next heartbeat or commit.
 
 const atEnd = atSuiteEnd()
 const compressions: Compression[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
@@ -28,9 +28,9 @@ const protocols: GroupProtocol[] = ['classic', 'consumer']
 function clientsOf(host: Host): { host: Host; jvm(): Promise<Jvm>; libraries: Library[] } {
   const opened = <Value>(open: (address: string) => Value | Promise<Value>) =>
     lazy(async () => open((await host.server()).address))
-  const program = <Methods extends Client>(command: (address: string) => Command) =>
+  const childClient = <Methods extends Client>(command: (address: string) => Command) =>
     opened((address) => methodsOf<Methods>(start(command(address), atEnd)))
-  const jvm = program<Jvm>((address) => java('Calls', [address]))
+  const jvm = childClient<Jvm>((address) => java('Calls', [address]))
   const script = fileURLToPath(new URL('./python/client.py', import.meta.url))
   const libraries: Library[] = [
     {
@@ -45,8 +45,8 @@ function clientsOf(host: Host): { host: Host; jvm(): Promise<Jvm>; libraries: Li
       protocols,
       client: opened((address) => openPlatformatic(address, atEnd)),
     },
-    { name: 'confluent-kafka', compressions, protocols, client: program((address) => python([script, address])) },
-    { name: 'franz-go', compressions, protocols, client: program((address) => franzGo([address])) },
+    { name: 'confluent-kafka', compressions, protocols, client: childClient((address) => python([script, address])) },
+    { name: 'franz-go', compressions, protocols, client: childClient((address) => franzGo([address])) },
     { name: 'Java', compressions, protocols, client: jvm },
   ]
   return { host, jvm, libraries }

@@ -7,9 +7,9 @@ import { reservePort } from '../../../cluster/test/support/ports.js'
 import { type AtEnd, temporaryDirectory } from '../../../cluster/test/support/temporary.js'
 
 export interface Server {
-  /** Of a Kafka listener. */
+  /** The address of a Kafka listener. */
   address: string
-  /** The same topics, through our own client. */
+  /** A native client for the same topics. */
   walrus: Walrus
 }
 
@@ -19,7 +19,7 @@ export interface Host {
   server(): Promise<Server>
 }
 
-/** Made at its first use. */
+/** Calls `make` on first use, and caches the result. */
 export function lazy<Value>(make: () => Promise<Value>): () => Promise<Value> {
   let made: Promise<Value> | undefined
   return () => (made ??= make())
@@ -27,11 +27,11 @@ export function lazy<Value>(make: () => Promise<Value>): () => Promise<Value> {
 
 /** Cleans up after the last test of the enclosing suite, in reverse order. */
 export function atSuiteEnd(): AtEnd {
-  const cleanings: (() => Promise<void> | void)[] = []
+  const cleanups: (() => Promise<void> | void)[] = []
   afterAll(async () => {
-    for (const clean of cleanings.reverse()) await clean()
+    for (const clean of cleanups.reverse()) await clean()
   }, 180_000)
-  return (clean) => void cleanings.push(clean)
+  return (clean) => void cleanups.push(clean)
 }
 
 export function embeddedHost(atEnd: AtEnd): Host {
@@ -45,7 +45,7 @@ export function embeddedHost(atEnd: AtEnd): Host {
   return { kind: 'an embedded log', brokers: 1, server }
 }
 
-/** Tests that run at the same time have no one current test to report to. */
+/** Concurrent tests share these nodes, so there is no single current test to report a failure to. */
 class SharedNodes extends NodeProcesses {
   override reportFailure(): void {}
 }
@@ -53,7 +53,7 @@ class SharedNodes extends NodeProcesses {
 export function clusterHost(atEnd: AtEnd): Host {
   const server = lazy(async () => {
     const nodes = new SharedNodes(atEnd)
-    // Other tests shorten these two.
+    // Use the defaults for these two settings, which other tests lower.
     const env = { WALRUS_MAX_SEGMENT_ENTRIES: undefined, WALRUS_MONITOR_CHECK_MS: undefined }
     const ports = [await reservePort(), await reservePort(), await reservePort()]
     const start = (id: number) =>

@@ -12,7 +12,7 @@ import { type Running, start } from './processes.js'
 
 /** The methods of java/Calls.java. */
 export interface Jvm extends Client {
-  /** Through one default producer for each topic name, which stays open. Resolves to the offset. */
+  /** Reuses one producer with default settings per topic name. Resolves to the offset. */
   send(call: { topic: string; value: string }): Promise<number>
   runTool(call: { tool: string; args: string[]; input: string }): Promise<string>
   startWordCount(call: { application: string; from: string; to: string; stateDir: string }): Promise<void>
@@ -34,14 +34,14 @@ const TOOLS: Record<string, string> = {
 }
 
 export function javaProducerTests(jvm: () => Promise<Jvm>): void {
-  it('continues after its topic is deleted and created again', async ({ expect }) => {
+  it('keeps producing after its topic is deleted and recreated', async ({ expect }) => {
     const client = await jvm()
     const topic = 'java-recreated'
     const sendTwo = async () => [await client.send({ topic, value: 'one' }), await client.send({ topic, value: 'two' })]
     await createTopic(client, topic, 1)
     expect(await sendTwo()).toEqual([0, 1])
     await client.deleteTopic({ topic })
-    // The producer's own Metadata request may create it first.
+    // The producer's own Metadata request may auto-create the topic first.
     await createTopic(client, topic, 1).catch((error) => expect(String(error)).toMatch(/TopicExists/))
     expect(await sendTwo()).toEqual([0, 1])
   })
@@ -54,7 +54,7 @@ export function consoleToolTests(host: Host, jvm: () => Promise<Jvm>, atEnd: AtE
     return (await jvm()).runTool({ tool: TOOLS[name], args, input })
   }
 
-  it('describe the cluster, and administer a topic', async ({ expect }) => {
+  it('can describe the cluster and administer a topic', async ({ expect }) => {
     expect(await tool('kafka-cluster cluster-id')).toMatch(/^Cluster ID: \S+/)
     expect((await tool('kafka-broker-api-versions')).match(/Produce\(0\): \d+ to/g)).toHaveLength(host.brokers)
     const create = 'kafka-topics --create --topic tools-admin --partitions 2 --config retention.ms=60000'
@@ -70,7 +70,7 @@ export function consoleToolTests(host: Host, jvm: () => Promise<Jvm>, atEnd: AtE
     await expect.poll(() => tool('kafka-topics --list')).not.toContain('tools-admin')
   })
 
-  it('produce, consume, administer a group and delete records', async ({ expect }) => {
+  it('can produce, consume, administer a group and delete records', async ({ expect }) => {
     const read = (count: number) =>
       tool(`kafka-console-consumer --topic tools --group tools-group --from-beginning --max-messages ${count}`)
     await tool('kafka-console-producer --topic tools', { input: 'one\ntwo\nthree\n' })
@@ -117,7 +117,7 @@ export function streamsTests(jvm: () => Promise<Jvm>, atEnd: AtEnd): void {
   })
 }
 
-/** Starts one of Kafka's servers, in a directory of its own, with these settings. */
+/** Starts one of Kafka's server programs in a temporary directory. */
 function startWith(mainClass: string, settings: Record<string, string | number>, atEnd: AtEnd): Running {
   const directory = temporaryDirectory(atEnd)
   // By default each start scans all jars for plugins, which takes longer than the rest of the test.
@@ -129,12 +129,12 @@ function startWith(mainClass: string, settings: Record<string, string | number>,
 const errorsOf = ({ output }: Running): string[] =>
   output.stderr.split('\n').filter((line) => line.includes('] ERROR '))
 
-/** Connect's and MirrorMaker's own topics have three replicas by default, which Kafka refuses too if it has one broker. */
+/** The internal topics of Connect and MirrorMaker default to three replicas, which a single Kafka broker would refuse too. */
 const replicasOf = (count: number, ...topics: string[]) =>
   Object.fromEntries(topics.map((topic) => [`${topic}.replication.factor`, count]))
 
 export function connectTests(host: Host, atEnd: AtEnd): void {
-  it('copies a file through a topic, as a distributed worker', async ({ expect, onTestFailed }) => {
+  it('copies a file through a topic in distributed mode', async ({ expect, onTestFailed }) => {
     const url = `http://127.0.0.1:${await reservePort()}`
     const worker = startWith(
       'org.apache.kafka.connect.cli.ConnectDistributed',
@@ -201,7 +201,7 @@ export function mirrorMakerTests(sides: { host: Host; client(): Promise<Client> 
         topics: 'mirrored',
         groups: 'mirrored',
         'sync.group.offsets.enabled': 'true',
-        // Each of these is a minute by default.
+        // Both intervals default to one minute.
         'sync.group.offsets.interval.seconds': 1,
         'emit.checkpoints.interval.seconds': 1,
         'replication.factor': 1,

@@ -11,7 +11,7 @@ export async function openKafkaJs(address: string, atEnd: AtEnd): Promise<Client
   atEnd(() => admin.disconnect())
   const members = new Map<string, { consumer: Consumer; progress: Progress }>()
   const retention = (ms: number) => [{ name: 'retention.ms', value: String(ms) }]
-  // Naming the default silences a warning about an older one.
+  // Setting the default partitioner explicitly silences a warning about the legacy one.
   const createPartitioner = Partitioners.DefaultPartitioner
 
   return {

@@ -10,9 +10,7 @@ export function kcatTests(host: Host, atEnd: AtEnd): void {
     run(kcat(['-b', (await host.server()).address, ...words.split(' ')]), atEnd, input)
   const print = async (words: string) => (await call(words)).stdout
 
-  it('creates a topic by writing to it, and gets back null keys, tombstones and repeated headers', async ({
-    expect,
-  }) => {
+  it('auto-creates a topic, and round-trips null keys, tombstones and duplicate headers', async ({ expect }) => {
     await call('-P -t kcat-odd -p 0 -K: -Z -H trace=1 -H trace=2', 'a:one\n:no key\ngone:\n')
     expect(await print('-C -t kcat-odd -p 0 -e -f %o/%K/%S/%h;')).toBe(
       '0/1/3/trace=1,trace=2;1/-1/6/trace=1,trace=2;2/4/-1/trace=1,trace=2;',
@@ -21,7 +19,7 @@ export function kcatTests(host: Host, atEnd: AtEnd): void {
     expect([brokers.length, topics[0].partitions[0].replicas.length]).toEqual([host.brokers, host.brokers])
   })
 
-  it('really sends each compression, idempotently or not', async ({ expect }) => {
+  it('produces with each compression codec, with and without idempotence', async ({ expect }) => {
     let all = ''
     for (const codec of ['gzip', 'snappy', 'lz4', 'zstd']) {
       for (const idempotent of [true, false]) {
@@ -30,7 +28,7 @@ export function kcatTests(host: Host, atEnd: AtEnd): void {
           `-P -t kcat-codecs -p 0 -z ${codec} -X enable.idempotence=${idempotent} -d msg`,
           lines,
         )
-        // Only this line tells if librdkafka has taken the broker for too old for the codec.
+        // librdkafka sends uncompressed if it considers the broker too old for the codec. Only this debug line shows which it did.
         expect(stderr).toMatch(new RegExp(`Produce MessageSet.*, ${codec}\\)`))
         all += lines
       }
@@ -38,7 +36,9 @@ export function kcatTests(host: Host, atEnd: AtEnd): void {
     expect(await print('-C -t kcat-codecs -p 0 -e')).toBe(all)
   })
 
-  it('seeks by time, and a group continues where our own consumer has stopped, and the reverse', async ({ expect }) => {
+  it("seeks by timestamp, and shares a group's offsets with a native consumer in both directions", async ({
+    expect,
+  }) => {
     const { walrus } = await host.server()
     const topic = await walrus.topic('kcat-native', { codec: 'utf8' })
     const producer = topic.producer()

@@ -15,7 +15,7 @@ const DAY_MS = 86_400_000
 const START_MS = Date.now() - 3_600_000
 const PARTITIONS = [0, 1, 2, 3]
 
-/** Records `from` and following of a partition, 10 ms apart. They shrink when compressed, or clients would send them as they are. */
+/** `count` records starting at offset `from`, 10 ms apart. The values must be compressible, or clients would skip compression. */
 export function recordsFrom(from: number, count: number): SentRecord[] {
   return Array.from({ length: count }, (_, index) => ({
     key: `key ${from + index}`,
@@ -50,12 +50,12 @@ export async function consume(client: Client, topic: string, group: string, coun
   return records
 }
 
-/** The same tests for each client library. */
+/** Defines the tests that every client library must pass. */
 export function libraryTests(host: Host, library: Library): void {
   const isPlatformatic = library.name === '@platformatic/kafka'
   const named = (name: string): string => `${library.name.replace(/\W/g, '')}-${name}`
 
-  it('produces with each compression, idempotently or not, and both it and our own reader get the same records', async ({
+  it('round-trips records with each codec, with and without idempotence, and a native reader sees the same records', async ({
     expect,
   }) => {
     const client = await library.client()
@@ -79,39 +79,42 @@ export function libraryTests(host: Host, library: Library): void {
     expect(native).toEqual(stored(0, 0, count))
   })
 
-  it.for(library.protocols)('shares partitions in a %s group, and commits', async (protocol, { expect }) => {
-    const client = await library.client()
-    const [topic, group] = [named(protocol), named(`${protocol}-group`)]
-    const members = [`${group}-1`, `${group}-2`]
-    const progress = () => Promise.all(members.map((member) => client.progress({ member })))
-    async function records(): Promise<ReadRecord[]> {
-      const all = sorted((await progress()).flatMap((one) => one.records))
-      // @platformatic/kafka delivers a fetch that began before a rebalance, even for partitions that it has given up.
-      return isPlatformatic ? all.filter((record, index) => !isDeepStrictEqual(record, all[index - 1])) : all
-    }
-    async function produceAndRead(from: number): Promise<void> {
-      for (const partition of PARTITIONS) await produce(client, topic, partition, recordsFrom(from, 20))
-      const end = from + 20
-      await expect.poll(records).toEqual(PARTITIONS.flatMap((partition) => stored(partition, 0, end)))
-      await expect.poll(() => client.committed({ group, topic })).toEqual({ 0: end, 1: end, 2: end, 3: end })
-    }
-    await createTopic(client, topic, PARTITIONS.length)
+  it.for(library.protocols)(
+    'splits partitions between the members of a %s group, and commits offsets',
+    async (protocol, { expect }) => {
+      const client = await library.client()
+      const [topic, group] = [named(protocol), named(`${protocol}-group`)]
+      const members = [`${group}-1`, `${group}-2`]
+      const progress = () => Promise.all(members.map((member) => client.progress({ member })))
+      async function records(): Promise<ReadRecord[]> {
+        const all = sorted((await progress()).flatMap((one) => one.records))
+        // @platformatic/kafka delivers a fetch that began before a rebalance, even for revoked partitions.
+        return isPlatformatic ? all.filter((record, index) => !isDeepStrictEqual(record, all[index - 1])) : all
+      }
+      async function produceAndRead(from: number): Promise<void> {
+        for (const partition of PARTITIONS) await produce(client, topic, partition, recordsFrom(from, 20))
+        const end = from + 20
+        await expect.poll(records).toEqual(PARTITIONS.flatMap((partition) => stored(partition, 0, end)))
+        await expect.poll(() => client.committed({ group, topic })).toEqual({ 0: end, 1: end, 2: end, 3: end })
+      }
+      await createTopic(client, topic, PARTITIONS.length)
 
-    await Promise.all(members.map((member) => client.join({ member, group, topic, protocol })))
-    await expect.poll(async () => (await progress()).map(({ partitions }) => partitions.length)).toEqual([2, 2])
-    expect((await progress()).flatMap(({ partitions }) => partitions).sort()).toEqual(PARTITIONS)
-    await produceAndRead(0)
-    expect(await client.listGroups({})).toContain(group)
-    expect(await client.describeGroup({ group })).toEqual({ state: expect.stringMatching(/^stable$/i), members: 2 })
-    await expect(client.deleteGroup({ group })).rejects.toThrow()
+      await Promise.all(members.map((member) => client.join({ member, group, topic, protocol })))
+      await expect.poll(async () => (await progress()).map(({ partitions }) => partitions.length)).toEqual([2, 2])
+      expect((await progress()).flatMap(({ partitions }) => partitions).sort()).toEqual(PARTITIONS)
+      await produceAndRead(0)
+      expect(await client.listGroups({})).toContain(group)
+      expect(await client.describeGroup({ group })).toEqual({ state: expect.stringMatching(/^stable$/i), members: 2 })
+      await expect(client.deleteGroup({ group })).rejects.toThrow()
 
-    await client.leave({ member: members[1] })
-    await expect.poll(async () => (await progress())[0].partitions.length).toBe(4)
-    await produceAndRead(20)
-    await client.leave({ member: members[0] })
-  })
+      await client.leave({ member: members[1] })
+      await expect.poll(async () => (await progress())[0].partitions.length).toBe(4)
+      await produceAndRead(20)
+      await client.leave({ member: members[0] })
+    },
+  )
 
-  it('finds an offset by time, moves a group there, and deletes the group', async ({ expect }) => {
+  it('finds an offset by timestamp, resets a group to it, and deletes the group', async ({ expect }) => {
     const client = await library.client()
     const [topic, group] = [named('times'), named('times-group')]
     await createTopic(client, topic, 1)
@@ -138,14 +141,14 @@ export function libraryTests(host: Host, library: Library): void {
     await expect.poll(() => client.listTopics({})).not.toContain(topic)
   })
 
-  it('is refused a transaction, with an error that it does not retry', async ({ expect }) => {
+  it('fails to begin a transaction, with a non-retriable error', async ({ expect }) => {
     const beginning = (await library.client()).beginTransaction({ id: named('transaction') })
-    // KafkaJS has one sentence for any refusal of a coordinator.
+    // KafkaJS uses the same message for every FindCoordinator error.
     const refusal =
       library.name === 'KafkaJS' ? /Failed to find group coordinator/ : /transactional.?id.?authorization/i
     await expect(beginning).rejects.toSatisfy((error) => refusal.test(fullText(error)))
   })
 }
 
-/** With the errors that it wraps. */
+/** The error as text, including its nested errors. */
 const fullText = (error: unknown): string => inspect(error, { depth: 8 })

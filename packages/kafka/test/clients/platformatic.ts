@@ -15,16 +15,16 @@ interface Member {
   consumer: Consumer<string, string, string, string>
   records: ReadRecord[]
   error?: unknown
-  /** Under KIP-848 a closed consumer goes on fetching, from Apache Kafka too. */
+  /** Under KIP-848 this client keeps fetching after it is closed. It does so against Apache Kafka too. */
   hasLeft?: true
 }
 
-/** It reads out of bounds where a Fetch response names the new leader, because it cannot skip tagged fields. */
+/** This client cannot skip tagged fields, so it reads out of bounds when a Fetch response names the new leader. */
 const isLeaderChange = (error: Partial<GenericError>): boolean =>
   ['NOT_LEADER_OR_FOLLOWER', 'FENCED_LEADER_EPOCH'].some((apiId) => error.findBy?.('apiId', apiId)) ||
   Boolean(error.findBy?.('code', 'OUT_OF_BOUNDS'))
 
-/** This client retries with its cached metadata, and then ends its stream. So after a leader has moved, an application opens a new one. */
+/** This client retries with cached metadata and then ends its stream, so the application must open a new stream after a leader change. */
 async function consume(member: Member, topic: string): Promise<void> {
   const fail = (error: Error): void => {
     if (member.hasLeft) return

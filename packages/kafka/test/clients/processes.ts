@@ -16,7 +16,7 @@ export function start({ file, args, env }: Command, atEnd: AtEnd, cwd?: string):
   const output = { stdout: '', stderr: '' }
   for (const name of ['stdout', 'stderr'] as const)
     child[name].setEncoding('utf8').on('data', (text) => (output[name] += text))
-  // A program that has ended is reported by its exit code.
+  // Ignore write errors: an early exit is reported through the exit code.
   child.stdin.on('error', () => {})
   const ended = once(child, 'close').then(([code]) => code as number | null)
   atEnd(async () => {
@@ -36,8 +36,8 @@ export async function run(command: Command, atEnd: AtEnd, input = ''): Promise<R
 }
 
 /**
- * The methods of a program in another language. Each line of its input is a call, `{ callId, method, ...arguments }`. Each line of its
- * output is `{ callId, result }` or `{ callId, error }`. Calls may overlap.
+ * A proxy for the methods of a child process written in another language. Each input line is a call, `{ callId, method, ...arguments }`.
+ * Each output line is `{ callId, result }` or `{ callId, error }`. Calls may overlap.
  */
 export function methodsOf<Methods extends object>({ child, output, ended }: Running): Methods {
   const waiting = new Map<number, (reply: { result?: unknown; error?: string }) => void>()

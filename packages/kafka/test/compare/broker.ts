@@ -3,28 +3,28 @@ import { until } from '../../../cluster/test/nodes/node-processes.js'
 import { decodeBatches } from '../support/batches.js'
 import { Disconnected, errorName, KafkaClient } from '../support/client.js'
 
-/** Each broker chooses these itself. They are compared by their order of appearance. */
-const CHOSEN = /^(topicId|memberId|leader|producerId|clusterId|port)$/
-const NONE_CHOSEN: unknown[] = ['', null, -1, 'AAAAAAAAAAAAAAAAAAAAAA']
-/** Sentences for people. */
+/** Fields whose values the broker generates. They are compared by order of first appearance. */
+const GENERATED = /^(topicId|memberId|leader|producerId|clusterId|port)$/
+const UNSET_VALUES: unknown[] = ['', null, -1, 'AAAAAAAAAAAAAAAAAAAAAA']
+/** Human-readable fields, which are not compared. */
 const PROSE = /^(errorMessage|batchIndexErrorMessage|documentation)$/
-/** The first of these that an array's element has identifies it, because most arrays have no stated order. */
+/** Most arrays have no defined order, so each element is identified by the first of these fields that it has. */
 const IDENTIFIERS = ['partitionIndex', 'partition', 'index', 'offset', 'name', 'resourceName', 'groupId', 'memberId']
 const BATCH_PREFIX_BYTES = 12
 
-/** Sends a story's requests to one broker, and keeps the answers in a form that can be compared. */
+/** Sends a story's requests to one broker, and records the responses in a comparable form. */
 export class Broker {
-  /** By `label: API.path`. */
+  /** Keyed by `label: API.path`. */
   readonly answers = new Map<string, string>()
   readonly #port: number
   readonly #clients: KafkaClient[] = []
-  readonly #chosen: unknown[] = []
+  readonly #generated: unknown[] = []
 
   constructor(port: number) {
     this.#port = port
   }
 
-  /** Sends a request whose answer is not compared. One that waits for a later request needs a `connection` of its own. */
+  /** Sends a request without recording the response. A request that blocks until a later one arrives needs its own `connection`. */
   send<Name extends ApiName>(
     name: Name,
     request: ClientRequest<Name>,
@@ -45,7 +45,7 @@ export class Broker {
     return response
   }
 
-  /** For a request that a broker may answer by hanging up. */
+  /** Like `ask`, but also records it if the broker closes the connection. */
   async try<Name extends ApiName>(
     label: string,
     name: Name,
@@ -60,7 +60,7 @@ export class Broker {
 
   note(path: string, value: unknown, field = ''): void {
     if (PROSE.test(field)) return
-    if (field === 'records') value = decodeBatches(wholeBatches(value as Buffer | null))
+    if (field === 'records') value = decodeBatches(completeBatches(value as Buffer | null))
     if (Array.isArray(value) && value.some((item) => typeof item === 'object' && !Array.isArray(item))) {
       for (const [index, item] of value.entries()) {
         const identifier = IDENTIFIERS.find((name) => name in item)
@@ -77,12 +77,12 @@ export class Broker {
     if (field === 'errorCode') return errorName(value as number)
     if (Buffer.isBuffer(value)) return `'${value.toString('latin1')}'`
     if (Array.isArray(value)) return `[${value.map((item) => this.#text(item, ''))}]`
-    if (!CHOSEN.test(field) || NONE_CHOSEN.includes(value)) return String(value)
-    if (!this.#chosen.includes(value)) this.#chosen.push(value)
-    return `id ${this.#chosen.indexOf(value)}`
+    if (!GENERATED.test(field) || UNSET_VALUES.includes(value)) return String(value)
+    if (!this.#generated.includes(value)) this.#generated.push(value)
+    return `id ${this.#generated.indexOf(value)}`
   }
 
-  /** Resolves to the topic's id when all its partitions answer. */
+  /** Resolves to the topic id once all partitions are available. */
   async createTopic(name: string, numPartitions = 1, settings: Record<string, string> = {}): Promise<string> {
     const configs = Object.entries(settings).map(([name, value]) => ({ name, value }))
     const { topics } = await this.send('CreateTopics', {
@@ -92,7 +92,7 @@ export class Broker {
     return topics[0].topicId
   }
 
-  /** Kafka's broker learns of a change after its controller has answered. */
+  /** A Kafka broker may learn of a change only after the controller has responded. */
   async awaitPartitions(name: string, count: number): Promise<void> {
     const partitions = Array.from({ length: count }, (_, partitionIndex) => ({ partitionIndex, timestamp: -1 }))
     await until(`${name} has ${count} partitions`, async () => {
@@ -117,8 +117,8 @@ export class Broker {
   }
 }
 
-/** Kafka may cut the last batch of a fetch short. */
-function wholeBatches(bytes: Buffer | null): Buffer | null {
+/** Drops an incomplete last batch, which Kafka may return from a fetch. */
+function completeBatches(bytes: Buffer | null): Buffer | null {
   let end = 0
   while (bytes !== null && end + BATCH_PREFIX_BYTES <= bytes.length) {
     const next = end + BATCH_PREFIX_BYTES + bytes.readInt32BE(end + 8)

@@ -13,7 +13,7 @@ const atEnd = atSuiteEnd()
 const ports: number[] = []
 
 beforeAll(async () => {
-  // Otherwise an assignment of KIP-848 comes with a later heartbeat, at a time that Kafka chooses.
+  // Without these settings, Kafka delivers a KIP-848 assignment in an unpredictable later heartbeat.
   const settings = { 'group.consumer.assignment.interval.ms': 0, 'group.consumer.assignor.offload.enable': false }
   const kafka = await startKafkaBroker({ settings })
   atEnd(kafka.stop)
@@ -29,7 +29,7 @@ async function answersTo(story: (broker: Broker) => Promise<void>, port: number)
 }
 
 it.each(Object.entries({ ...TOPIC_STORIES, ...RECORD_STORIES, ...GROUP_STORIES }))(
-  'Kafka gives the same answers: %s',
+  "responses match Apache Kafka's: %s",
   async (name, story) => {
     const [kafka, ours] = [await answersTo(story, ports[0]), await answersTo(story, ports[1])]
     const differences = [...new Set([...kafka.keys(), ...ours.keys()])]

@@ -5,7 +5,7 @@ import { versionsOf } from '../support/client.js'
 import type { Broker } from './broker.js'
 
 const UNKNOWN_ID = 'BBBBBBBBBBBBBBBBBBBBBA'
-/** The records are dated years back. */
+/** The test records have timestamps from years ago, so retention must be off. */
 const FOREVER = { 'retention.ms': '-1' }
 
 const produce = (name: string, records: Buffer | null, index = 0, acks = -1): ClientRequest<'Produce'> => ({

@@ -4,7 +4,7 @@ import { type KafkaEvent, type KafkaListener, type KafkaOptions, listenKafka } f
 import { decodeBatches } from '../support/batches.js'
 import { errorName, KafkaClient } from '../support/client.js'
 
-/** A listener on a free port. Unless the test takes the events, it fails if the listener reports an error. */
+/** Starts a listener on a free port. Unless the test passes `onEvent`, any error event fails the test. */
 export async function listening(walrus: Walrus, options: KafkaOptions = {}): Promise<KafkaListener> {
   const errors: KafkaEvent[] = []
   const onEvent = (event: KafkaEvent): void => void (event.type !== 'refused' && errors.push(event))
@@ -16,7 +16,7 @@ export async function listening(walrus: Walrus, options: KafkaOptions = {}): Pro
   return kafka
 }
 
-/** Requests about one partition. Each resolves to its result, or to the name of its error. */
+/** Sends requests for one partition. Each resolves to its result or to an error name. */
 export class PartitionClient {
   readonly client: KafkaClient
   readonly #topic: string
@@ -64,7 +64,7 @@ export class PartitionClient {
     }
   }
 
-  /** -2 asks for the first offset, and -1 for the end. */
+  /** Pass -2 for the earliest offset, and -1 for the latest. */
   async offsetAt(timestamp: number): Promise<number | string> {
     const topics = [{ name: this.#topic, partitions: [{ partitionIndex: this.#index, timestamp }] }]
     const answer = await this.client.send('ListOffsets', { replicaId: -1, topics })

@@ -6,8 +6,8 @@ import { listening, PartitionClient } from './fixture.js'
 
 const fail = (): Promise<never> => Promise.reject(new Error('the ledger is down'))
 
-/** Three records, which have become dead letters of the group `billing`. */
-async function withLetters(options?: KafkaOptions) {
+/** Sets up three records that the group `billing` has dead-lettered. */
+async function withDeadLetters(options?: KafkaOptions) {
   const walrus = await openLog(temporaryDirectory())
   const partition = new PartitionClient(await listening(walrus, options), 'orders')
   const orders = await walrus.topic('orders', { codec: 'utf8' })
@@ -17,8 +17,8 @@ async function withLetters(options?: KafkaOptions) {
   return { orders, letters: await walrus.topic('orders.dead'), partition, billing }
 }
 
-test("a redrive is refused while Kafka's clients have the group, and the letters stay open", async () => {
-  const { orders, letters, billing } = await withLetters()
+test('a redrive is refused while Kafka clients own the group, and the dead letters can be redriven later', async () => {
+  const { orders, letters, billing } = await withDeadLetters()
   const member = (await billing.join()) as Member
   await expect(letters.redrive()).rejects.toMatchObject({ code: 'GROUP_ACTIVE' })
   await billing.commit({ offset: 3 }, member)
@@ -30,9 +30,9 @@ test("a redrive is refused while Kafka's clients have the group, and the letters
   expect(await letters.redrive()).toEqual({ redriven: 3, skipped: 0 })
 })
 
-test("Kafka's clients cannot join a group until it has handled its redriven letters", async () => {
+test('Kafka clients cannot join a group until it has handled its redriven records', async () => {
   const events: KafkaEvent[] = []
-  const { orders, letters, partition, billing } = await withLetters({ onEvent: (event) => events.push(event) })
+  const { orders, letters, partition, billing } = await withDeadLetters({ onEvent: (event) => events.push(event) })
   await orders.resetGroup('billing', { to: 'start' })
   await orders.consumer('audit', { follow: false }).each(() => {})
   await letters.redrive()
@@ -45,19 +45,19 @@ test("Kafka's clients cannot join a group until it has handled its redriven lett
   expect(await billing.join()).toHaveProperty('memberId')
 })
 
-test('a redrive is refused after the commit of a Kafka client that is no member', async () => {
-  const { letters, billing } = await withLetters()
+test('a redrive is refused after a Kafka client commits without joining the group', async () => {
+  const { letters, billing } = await withDeadLetters()
   await billing.commit({ offset: 3 })
   await expect(letters.redrive()).rejects.toMatchObject({ code: 'GROUP_ACTIVE' })
 })
 
-test('a Kafka client that is no member cannot commit until the group has handled its redriven letters', async () => {
+test('a non-member Kafka client cannot commit until the group has handled its redriven records', async () => {
   const events: KafkaEvent[] = []
-  const { orders, letters, partition, billing } = await withLetters({ onEvent: (event) => events.push(event) })
+  const { orders, letters, partition, billing } = await withDeadLetters({ onEvent: (event) => events.push(event) })
   await orders.consumer('audit', { follow: false }).each(() => {})
   await letters.redrive()
   await orders.producer().append('later')
-  // A commit before the letters would take the group over too.
+  // Even a commit below the redriven records would hand the group over to Kafka clients.
   const answers = await Promise.all([3, 7, 7].map((offset) => billing.commit({ offset })))
   expect(answers).toEqual(['UNKNOWN_MEMBER_ID', 'UNKNOWN_MEMBER_ID', 'UNKNOWN_MEMBER_ID'])
   await expect
@@ -70,14 +70,14 @@ test('a Kafka client that is no member cannot commit until the group has handled
   expect([await billing.commit({ offset: 6 }), await billing.fetch()]).toMatchObject(['NONE', { offset: 6 }])
 })
 
-test('a redrive of a topic without dead letters leaves no group there', async () => {
-  const { orders } = await withLetters()
+test('redriving a topic without dead letters does not create a group on it', async () => {
+  const { orders } = await withDeadLetters()
   expect(await orders.redrive()).toEqual({ redriven: 0, skipped: 3 })
   expect((await orders.groups()).map(({ group }) => group)).toEqual(['billing'])
 })
 
-test('a consumer that has caught up continues after a trim of hidden offsets, and one that has not is out of range', async () => {
-  const { orders, letters, partition } = await withLetters()
+test('after hidden offsets are trimmed, a caught-up consumer continues and a lagging one is out of range', async () => {
+  const { orders, letters, partition } = await withDeadLetters()
   await letters.redrive()
   expect([await partition.offsetAt(-1), orders.offsets()[0].next]).toEqual([3, 6])
   await orders.trim({ before: 'end' })
@@ -86,7 +86,7 @@ test('a consumer that has caught up continues after a trim of hidden offsets, an
   expect([await partition.fetch(3), await partition.fetch(2)]).toEqual([[[6, 'later']], 'OFFSET_OUT_OF_RANGE'])
 })
 
-test('with offsetsRetentionMs, idle groups expire, and those with members or native cursors stay', async () => {
+test('offsetsRetentionMs expires idle groups, but not groups with members or native cursors', async () => {
   const walrus = await openLog(temporaryDirectory())
   const { client } = new PartitionClient(await listening(walrus, { offsetsRetentionMs: 1000 }), 'orders')
   const orders = await walrus.topic('orders', { codec: 'utf8' })
@@ -107,8 +107,8 @@ test('with offsetsRetentionMs, idle groups expire, and those with members or nat
   expect([await left.fetch(), await active.fetch()]).toMatchObject([{ offset: -1 }, { offset: 1 }])
 })
 
-test("Kafka's clients can neither join nor commit for a paused group, and their own group cannot be paused", async () => {
-  const { orders, billing } = await withLetters()
+test('Kafka clients cannot join or commit to a paused group, and a Kafka group cannot be paused', async () => {
+  const { orders, billing } = await withDeadLetters()
   await orders.pauseGroup('billing')
   expect(await billing.join()).toBe('INCONSISTENT_GROUP_PROTOCOL')
   expect(await billing.commit({ offset: 1 })).toBe('UNKNOWN_MEMBER_ID')

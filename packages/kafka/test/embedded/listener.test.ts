@@ -12,10 +12,10 @@ import { encodeBatch } from '../support/batches.js'
 import { Disconnected, errorName, KafkaClient } from '../support/client.js'
 import { listening, PartitionClient } from './fixture.js'
 
-const programOf = (name: string): string => fileURLToPath(new URL(`./${name}-process.js`, import.meta.url))
+const scriptPath = (name: string): string => fileURLToPath(new URL(`./${name}-process.js`, import.meta.url))
 
 async function listeningProcess(directory: string) {
-  const child = fork(programOf('listening'), [directory], { execArgv: [] })
+  const child = fork(scriptPath('listening'), [directory], { execArgv: [] })
   const exited = once(child, 'exit')
   onTestFinished(async () => {
     child.kill('SIGKILL')
@@ -27,7 +27,7 @@ async function listeningProcess(directory: string) {
 }
 
 describe('listenKafka', () => {
-  test('refuses wrong options, and never shows a key', async () => {
+  test('rejects invalid options without revealing the private key', async () => {
     const walrus = await openLog()
     const wrong: [string, unknown][] = [
       ['port', 65_536],
@@ -62,7 +62,7 @@ describe('listenKafka', () => {
     )
   })
 
-  test('refuses a port that is taken and a second listener, and starts again after the first has closed', async () => {
+  test('refuses a port in use and a second listener, but can start again after the first listener closes', async () => {
     const [walrus, other] = [await openLog(), await openLog()]
     const first = await listening(walrus)
     expect(first.address).toBe(`127.0.0.1:${first.port}`)
@@ -84,16 +84,16 @@ describe('listenKafka', () => {
     expect(await other.topics()).toEqual([])
   })
 
-  test('serves a client while the application is blocked, also for a topic that it has just created', async () => {
+  test("serves a newly created topic while the application's thread is blocked", async () => {
     const walrus = await openLog()
     const { address } = await listening(walrus)
     const topic = await walrus.topic('trips', { codec: 'utf8' })
-    const printed = execFileSync(process.execPath, [programOf('producing'), address, 'trips'], { timeout: 120_000 })
+    const printed = execFileSync(process.execPath, [scriptPath('producing'), address, 'trips'], { timeout: 120_000 })
     expect(JSON.parse(`${printed}`)).toMatchObject([{ low: '0', high: '2' }])
     expect(await readValues(topic)).toEqual(['a', 'b'])
   })
 
-  test('keeps the process alive until its log is closed, even with a fetch that waits', async () => {
+  test('keeps the process alive until the log is closed, and then exits despite a pending fetch', async () => {
     const directory = temporaryDirectory()
     const walrus = await Walrus.open(directory)
     await walrus.topic('trips')
@@ -106,7 +106,7 @@ describe('listenKafka', () => {
     expect(await exited).toEqual([0, null])
   })
 
-  test('remembers an idempotent producer after kill -9, in sealed segments and in the open one', async () => {
+  test('restores idempotent producer state after kill -9, from both sealed and active segments', async () => {
     const directory = temporaryDirectory()
     const before = await Walrus.open(directory)
     await before.topic('open', { durability: 'os' })
@@ -131,8 +131,8 @@ describe('listenKafka', () => {
   })
 })
 
-describe("the application's hooks", () => {
-  test('decide who connects over TLS, and what each may do', async () => {
+describe('application hooks', () => {
+  test('authenticate and authorize clients over TLS', async () => {
     const walrus = await openLog()
     await Promise.all([walrus.topic('open'), walrus.topic('secret')])
     const { key, cert } = new OperatorCertificate('broker', { hosts: ['localhost'], isCa: true })
@@ -156,7 +156,7 @@ describe("the application's hooks", () => {
     expect(topics.map(({ errorCode }) => errorName(errorCode))).toEqual(['NONE', 'TOPIC_AUTHORIZATION_FAILED'])
   })
 
-  test('are reported if they return the wrong type, or if authenticate throws', async () => {
+  test('cause an error event if they return the wrong type, or if authenticate throws', async () => {
     const walrus = await openLog()
     await walrus.topic('trips')
     const errors: string[] = []
@@ -183,7 +183,7 @@ describe("the application's hooks", () => {
     expect(errors.join()).not.toContain('private')
   })
 
-  test('take a right away from a connected client, and permit nothing when they throw', async () => {
+  test("can revoke a connected client's permission, and deny access when they throw", async () => {
     const walrus = await openLog()
     await Promise.all([walrus.topic('trips'), walrus.topic('buggy')])
     const events: KafkaEvent[] = []

@@ -1,4 +1,4 @@
-// Opens the log in the given directory, starts a listener, and sends its port. It closes the log when it gets a message.
+// Opens the log in the given directory, starts a listener, and sends the port to the parent. Any message closes the log.
 
 import { Walrus } from '@walrus-log/actors'
 import { listenKafka } from '#kafka/index.js'

@@ -4,14 +4,14 @@ import { testStore } from '../../../store/test/support/s3-server.js'
 import { encodeBatch } from '../support/batches.js'
 import { listening, PartitionClient } from './fixture.js'
 
-test("another host finds what Kafka's clients wrote to a bucket, reads it from there, and knows their producers", async () => {
+test("another host recovers Kafka clients' records and producer state from the bucket", async () => {
   const store = { ...(await testStore()).options, everyMs: 50 }
   const walrus = await openLog(temporaryDirectory(), { store, durability: 'store' })
   const first = await listening(walrus)
   const topic = await walrus.topic('trips', { segmentEntries: 10, localRetention: { bytes: 0 } })
   const trips = new PartitionClient(first, 'trips')
   const producer = await trips.newProducer()
-  // Segments of more than 1 MiB leave the disk at once.
+  // Segments larger than 1 MiB are evicted from local disk immediately.
   const values = Array.from({ length: 45 }, (_, offset) => `${offset} `.padEnd(120_000, 'x'))
   const batches = values.map((value, baseSequence) =>
     encodeBatch([{ value, timestamp: 1000 * baseSequence }], { ...producer, baseSequence }),

@@ -1,4 +1,4 @@
-// What KafkaJS writes, native consumers and entities read, and the other way round.
+// Native consumers and entities read what KafkaJS writes, and vice versa.
 
 import { defineJournaledActor, type SubscribedRecord } from '@walrus-log/actors'
 import kafkajs, { type KafkaMessage } from 'kafkajs'
@@ -19,7 +19,7 @@ async function serve() {
     onTestFinished(() => client.disconnect())
     return client
   }
-  /** The group's next messages, which it commits. */
+  /** Consumes and commits the group's next `count` messages. */
   const consume = async (topic: string, groupId: string, count: number): Promise<KafkaMessage[]> => {
     const consumer = await connected(kafka.consumer({ groupId, maxWaitTimeInMs: 50 }))
     const messages: KafkaMessage[] = []
@@ -32,7 +32,7 @@ async function serve() {
   return { walrus, consume, producer: await connected(kafka.producer({ idempotent: true })) }
 }
 
-test('a native consumer and KafkaJS read each other, and a group continues with either', async () => {
+test("native clients and KafkaJS read each other's records, and share a group's offsets", async () => {
   const { walrus, producer, consume } = await serve()
   const topic = await walrus.topic('trips', { codec: 'json' })
   const headers = { source: 'kafka', raw: Buffer.of(0xff) }

@@ -19,7 +19,7 @@ async function serve(options: OpenOptions = {}, directory = temporaryDirectory()
 }
 
 describe('an embedded partition', () => {
-  test("answers an idempotent producer with Kafka's codes", async () => {
+  test("returns Kafka's error codes to an idempotent producer", async () => {
     const { walrus, trips } = await serve()
     await walrus.topic('trips')
     const { producerId } = await trips.newProducer()
@@ -37,7 +37,7 @@ describe('an embedded partition', () => {
     ])
   })
 
-  test('lets a producer begin again once it repeats a batch for a topic that was created again', async () => {
+  test('lets a producer reset its sequence after it retries a batch on a recreated topic', async () => {
     const { walrus, trips } = await serve()
     await walrus.topic('trips')
     const { producerId } = await trips.newProducer()
@@ -51,15 +51,15 @@ describe('an embedded partition', () => {
     expect(await send(0, 0)).toEqual(['NONE', 0])
     await trips.client.send('DeleteTopics', { topicNames: ['trips'], timeoutMs: 600_000 }, 5)
     await walrus.topic('trips')
-    // Java's producer retries without an offset, and raises its epoch with one.
+    // Java's producer retries if logStartOffset is -1, and bumps its epoch otherwise.
     expect(await send(0, 1)).toEqual(['UNKNOWN_PRODUCER_ID', -1])
     expect(await send(0, 2)).toEqual(['UNKNOWN_PRODUCER_ID', -1])
     expect(await send(0, 1)).toEqual(['UNKNOWN_PRODUCER_ID', 0])
     expect(await send(1, 0)).toEqual(['NONE', 0])
   })
 
-  test('forgets a producer that has been idle for hours, which may then continue anywhere', async () => {
-    // The writer runs in this thread, and so has its date.
+  test('expires a producer that has been idle for hours, and then accepts any sequence number from it', async () => {
+    // The inline writer runs in this thread, so it sees the fake system time.
     const { walrus, trips } = await serve({ writers: 'inline' })
     await walrus.topic('trips')
     const [idle, busy] = [await trips.newProducer(), await trips.newProducer()]
@@ -74,7 +74,7 @@ describe('an embedded partition', () => {
     expect([await send(busy, 0), await send(idle, 9)]).toEqual([1, 2])
   })
 
-  test('stores a batch whose times are far apart once, and names no offset if a record has come between its parts', async () => {
+  test('deduplicates a batch that is split by distant timestamps, and returns offset -1 if the parts are not contiguous', async () => {
     const { walrus, trips } = await serve()
     const topic = await walrus.topic('trips', { codec: 'utf8' })
     const producer = await trips.newProducer()
@@ -85,14 +85,14 @@ describe('an embedded partition', () => {
     const send = (baseSequence: number, records: (typeof early)[]) =>
       trips.produce(encodeBatch(records, { ...producer, baseSequence }))
     expect([await send(0, [early, late]), await send(0, [early, late])]).toEqual([0, 0])
-    // As if only the first part had been stored.
+    // Simulate an attempt that stored only the first part.
     expect(await send(2, [early])).toBe(2)
     await topic.producer().append('native')
     expect(await send(2, [early, late])).toBe(-1)
     expect(await readValues(topic)).toEqual(['early', 'late', 'early', 'native', 'late'])
   })
 
-  test('stores a batch once that has more parts than the producer table remembers', async () => {
+  test('deduplicates a batch that is split into more parts than the producer table remembers', async () => {
     const { walrus, trips } = await serve()
     const topic = await walrus.topic('trips', { codec: 'utf8' })
     const producer = await trips.newProducer()
@@ -104,7 +104,7 @@ describe('an embedded partition', () => {
     expect(await readValues(topic)).toHaveLength(102)
   })
 
-  test('keeps the order of batches of any size that wait for room in the lane', async () => {
+  test('preserves the order of batches of any size while they wait for space in the lane', async () => {
     const { walrus, trips } = await serve({ fileSystem: Faults.fileSystem })
     const topic = await walrus.topic('trips', { codec: 'utf8' })
     const values = range(24).map((index) => `${index} `.padEnd([10, 300_000, 900_000][index % 3], 'x'))
@@ -117,7 +117,7 @@ describe('an embedded partition', () => {
     expect((await trips.fetchAll()).map(([offset, value]) => value === values[offset])).toEqual(values.map(() => true))
   })
 
-  test('is read from any offset and time, across compressed segments and after a trim', async () => {
+  test('can be read from any offset or timestamp, across compressed segments and after a trim', async () => {
     const { walrus, trips } = await serve()
     const topic = await walrus.topic('trips', { codec: 'utf8', segmentEntries: 500, compression: 'lz4' })
     const valueAt = (offset: number): string => `${offset} `.padEnd(300, 'x')
@@ -142,7 +142,7 @@ describe('an embedded partition', () => {
     expect(offsets).toEqual([255, 2000, 255, 1500, -1])
   })
 
-  test('wakes a waiting fetch for a record and for its deletion, and is empty when it is created again', async () => {
+  test('wakes a pending fetch on an append or a deletion, and is empty when recreated', async () => {
     const directory = temporaryDirectory()
     const { walrus, trips } = await serve({}, directory)
     const topic = await walrus.topic('trips', { codec: 'utf8' })
@@ -160,7 +160,7 @@ describe('an embedded partition', () => {
     expect(await trips.fetch(0)).toEqual([[0, 'new']])
   })
 
-  test('exists as soon as it is added', async () => {
+  test('accepts writes as soon as it is added to its topic', async () => {
     const { walrus, kafka } = await serve()
     const topic = await walrus.topic('trips', { codec: 'utf8' })
     const added = new PartitionClient(kafka, 'trips', 1)
@@ -171,14 +171,14 @@ describe('an embedded partition', () => {
     expect(await readValues(topic, 1)).toEqual(['a'])
   })
 
-  test('gives its lane back when other partitions need the memory', async () => {
+  test('releases its lane when other partitions need the memory', async () => {
     const { walrus, kafka } = await serve({ laneBytesMax: 4 * 1024 * 1024 })
     await walrus.topic('trips', { partitions: 100, durability: 'none' })
     for (const index of range(100))
       expect(await new PartitionClient(kafka, 'trips', index).produce(encodeBatch(['a']))).toBe(0)
   })
 
-  test('of entities refuses writes, and ends after its last event', async () => {
+  test('refuses writes to an entity journal, and reports the end offset after the last event', async () => {
     const { walrus, trips } = await serve({ durability: 'disk' })
     const definition = defineJournaledActor<{ add(): void; plan(): void }, number, number>({
       initial: 0,
@@ -215,12 +215,12 @@ describe('when the disk or the writer fails, an embedded partition', () => {
     expect(await readValues(topic)).toEqual(['0', '1'])
   })
 
-  test('stores idempotent and other batches once, if its writer dies after writing them', async () => {
+  test('stores idempotent and plain batches exactly once if the writer dies after writing them', async () => {
     const { walrus, kafka, trips } = await serve({ fileSystem: Faults.fileSystem, writerThreadsMax: 1 })
     const topic = await walrus.topic('trips', { codec: 'utf8' })
     const producer = await trips.newProducer()
     await trips.produce(encodeBatch(['first']))
-    // The writer waits in one write, while the batches of its next write gather.
+    // Block the writer in one write, so that the following batches accumulate for the next.
     faults.block(['write'], ['writer'])
     const answers = [trips.produce(encodeBatch(['held']))]
     await faults.blocked()
@@ -236,7 +236,7 @@ describe('when the disk or the writer fails, an embedded partition', () => {
     expect(await readValues(topic)).toEqual(['first', 'held', 'idempotent 0', 'plain 0', 'idempotent 1', 'plain 1'])
   })
 
-  test('reports damage as a storage error, beside healthy topics, and is served once it is repaired', async () => {
+  test('reports corruption as a storage error without affecting other topics, and recovers after a repair', async () => {
     const directory = temporaryDirectory()
     const before = await openLog(directory)
     for (const name of ['trips', 'healthy'])

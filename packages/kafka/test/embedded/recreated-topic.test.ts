@@ -6,7 +6,7 @@ import { listening } from './fixture.js'
 
 const named = (kind: string, count: number) => Array.from({ length: count }, (_, at) => `${kind} ${at}`)
 
-test('a KafkaJS consumer that is busy while its topic is deleted and created again skips nothing', async () => {
+test('a KafkaJS consumer skips no records if its topic is deleted and recreated while it handles a batch', async () => {
   const [walrus, port] = [await openLog(temporaryDirectory()), await reservePort()]
   const fill = async (kind: string, count: number) =>
     (await walrus.topic('orders', { codec: 'utf8' })).producer().appendBatch(named(kind, count))
@@ -20,7 +20,7 @@ test('a KafkaJS consumer that is busy while its topic is deleted and created aga
   await consumer.connect()
   await consumer.subscribe({ topic: 'orders', fromBeginning: true })
   await consumer.run({
-    // It commits first, so that no offset of the old topic is committed to the new one.
+    // Commit first, so that no offset from the old topic is committed to the new one.
     eachBatch: async ({ batch, resolveOffset, commitOffsetsIfNecessary, uncommittedOffsets }) => {
       for (const { value } of batch.messages) seen.push(String(value))
       resolveOffset(batch.lastOffset())

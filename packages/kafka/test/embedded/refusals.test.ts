@@ -11,21 +11,23 @@ async function serve() {
   return { walrus, client: new PartitionClient(await listening(walrus), '').client }
 }
 
-test('the answer to a refused batch names all of its bad records, up to a bound for the request', async () => {
+test('the response to a rejected batch lists every invalid record, up to a per-request limit', async () => {
   const { walrus, client } = await serve()
   await walrus.topic('json', { codec: 'json', cleanup: 'compact' })
-  const named = async (...batches: Buffer[]) => {
+  const invalidIndexes = async (...batches: Buffer[]) => {
     const topicData = [{ name: 'json', partitionData: batches.map((records) => ({ index: 0, records })) }]
     const { responses } = await client.send('Produce', { acks: -1, topicData })
     return responses[0].partitionResponses.map(({ recordErrors }) => recordErrors.map(({ batchIndex }) => batchIndex))
   }
-  const sound = { key: 'k', value: '1' }
-  expect(await named(encodeBatch([sound, '1', sound, { key: 'k', value: '{' }, '{', sound]))).toEqual([[1, 3, 4]])
+  const valid = { key: 'k', value: '1' }
+  expect(await invalidIndexes(encodeBatch([valid, '1', valid, { key: 'k', value: '{' }, '{', valid]))).toEqual([
+    [1, 3, 4],
+  ])
   const many = encodeBatch(Array(FAULTS_MAX + 1).fill('1'))
-  expect((await named(many, many)).map(({ length }) => length)).toEqual([FAULTS_MAX, 1])
+  expect((await invalidIndexes(many, many)).map(({ length }) => length)).toEqual([FAULTS_MAX, 1])
 })
 
-test('DeleteTopics refuses the topics of entities', async () => {
+test('DeleteTopics refuses to delete entity topics', async () => {
   const { walrus, client } = await serve()
   const counter = defineJournaledActor({ initial: 0, apply: (count: number) => count + 1, commands: () => ({}) })
   await walrus.entities(counter, { topic: 'counters', partitions: 1 })
@@ -39,7 +41,7 @@ test('DeleteTopics refuses the topics of entities', async () => {
 test.each([
   { name: 'walrus.durability', value: 'store' },
   { name: 'local.retention.ms', value: '1000' },
-])('validateOnly refuses $name without an object store, as the real request does', async (config) => {
+])('CreateTopics refuses $name without an object store, with or without validateOnly', async (config) => {
   const { client } = await serve()
   const topics = [{ name: 'cold', numPartitions: 1, replicationFactor: 1, configs: [config] }]
   for (const validateOnly of [true, false]) {
@@ -48,7 +50,7 @@ test.each([
   }
 })
 
-test('a fetch reads a partition once, however often it is named', async () => {
+test('Fetch reads a partition once, and rejects a duplicate entry for it', async () => {
   const { walrus, client } = await serve()
   await walrus.topic('orders')
   const topics = [{ topic: 'orders', partitions: [{ partition: 0 }, { partition: 0 }] }]
@@ -57,7 +59,7 @@ test('a fetch reads a partition once, however often it is named', async () => {
 })
 
 test.each(['ListOffsets', 'OffsetForLeaderEpoch', 'DeleteRecords'] as const)(
-  '%s refuses a partition that two of its topics name',
+  '%s rejects a partition that is listed twice',
   async (api) => {
     const { walrus, client } = await serve()
     await walrus.topic('orders')

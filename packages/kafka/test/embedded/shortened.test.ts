@@ -27,7 +27,7 @@ async function endOfEpoch({ client }: PartitionClient, leaderEpoch: number, curr
   return errorCode === 0 ? endOffset : errorName(errorCode)
 }
 
-test('the leader epoch rises with a restore, and the old one ends at the divergence', async () => {
+test('a restore raises the leader epoch, and the old epoch ends at the point of divergence', async () => {
   const copy = temporaryDirectory()
   const first = await open()
   await first.append('kept', 10)
@@ -49,11 +49,11 @@ test('the leader epoch rises with a restore, and the old one ends at the diverge
   expect(epochs[1]).toBeGreaterThanOrEqual(epochs[0])
 })
 
-test('a consumer that stays up through a return to a snapshot is sent back to its cursor', async () => {
+test('a consumer that outlives a rollback to a snapshot is rewound to its committed offset', async () => {
   vi.useFakeTimers({ toFake: ['Date'], shouldAdvanceTime: true })
   onTestFinished(() => void vi.useRealTimers())
   const [directory, snapshot] = [temporaryDirectory(), temporaryDirectory()]
-  /** Opens the log a minute later. */
+  /** Advances the clock by a minute, opens the log and appends `count` records. */
   const run = async (path: string, kind: string, count: number) => {
     vi.setSystemTime(Date.now() + 60_000)
     const { walrus, append } = await open(path)
@@ -79,7 +79,7 @@ test('a consumer that stays up through a return to a snapshot is sent back to it
   for (const earlier of [first.epoch, lost.epoch]) expect(await endOfEpoch(orders, earlier, epoch)).toBe(10)
 })
 
-test("after ordinary restarts, each record's leader epoch ends after it, so no consumer is sent back", async () => {
+test('after ordinary restarts, each record lies within its leader epoch, so no consumer is rewound', async () => {
   vi.useFakeTimers({ toFake: ['Date'], shouldAdvanceTime: true })
   onTestFinished(() => void vi.useRealTimers())
   const directory = temporaryDirectory()
@@ -100,7 +100,7 @@ test("after ordinary restarts, each record's leader epoch ends after it, so no c
   expect(ends).toEqual([2, 2, 4, 4, 6, 6])
 })
 
-test('a KafkaJS consumer that stays up through a restore gets every new record, once and in order', async () => {
+test('a KafkaJS consumer that outlives a restore receives every new record once, in order', async () => {
   const [copy, port] = [temporaryDirectory(), await reservePort()]
   const first = await open()
   await first.append('kept', 10)
@@ -116,7 +116,7 @@ test('a KafkaJS consumer that stays up through a restore gets every new record, 
   const lag = async () => (await orders.describeGroup('billing')).lag
   await expect.poll(() => seen.length).toBe(10)
   await expect.poll(lag).toBe(0)
-  // The backup has the consumer as a member.
+  // The backup lists the consumer as a group member.
   await first.walrus.backup(copy)
   await first.append('lost', 50)
   await expect.poll(lag).toBe(0)

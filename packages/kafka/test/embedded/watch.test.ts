@@ -3,7 +3,7 @@ import { RawLog } from '@walrus-log/actors/internal/log/raw/raw-log.js'
 import { expect, onTestFinished, test } from 'vitest'
 import { openLog } from '../../../actors/test/log/fixture.js'
 
-// A long poll watches again at once. If it woke in the same turn, the thread would never learn that the log closes.
+// A long poll renews its watch immediately. If the watch fired in the same event loop turn, the thread would never see the log close.
 test.each(['has a record', 'is deleted', 'is in a log that closes'])(
   'a watch on a partition that %s wakes in a later turn of the event loop',
   async (state) => {

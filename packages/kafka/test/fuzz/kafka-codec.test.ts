@@ -15,7 +15,7 @@ import { anyRequest, anyStruct } from './messages.js'
 
 const file = 'kafka-codec'
 
-/** Without the defaults of the fields that the version lacks. */
+/** Strips the default values of fields that this version does not have. */
 function presentIn(layout: Layout, struct: unknown): unknown {
   if (struct === null) return null
   if (Array.isArray(struct)) return struct.map((item) => presentIn(layout, item))
@@ -28,7 +28,7 @@ function presentIn(layout: Layout, struct: unknown): unknown {
   return Object.fromEntries(entries)
 }
 
-it('every request and response is decoded as it was encoded', () =>
+it('every request and response survives an encode/decode round trip', () =>
   fuzz({
     file,
     make: (random) => anyRequest(random, 1),
@@ -44,7 +44,7 @@ it('every request and response is decoded as it was encoded', () =>
     outcomes: ['fixed', 'flexible'],
   }))
 
-it('a damaged request is malformed, or decodes to something that can be encoded again', () =>
+it('a corrupted request is either rejected as malformed or decodes to a value that round-trips', () =>
   fuzz({
     file,
     make(random) {

@@ -16,10 +16,10 @@ import { anyRequest, type Hint, oneOf } from './messages.js'
 
 const only = 'fuzz/kafka-listener'
 const HANDLED = API_NAMES.filter((name) => !name.startsWith('Sasl') && name !== 'ApiVersions')
-/** Small enough that ordinary requests reach each of them. */
+/** Small enough that ordinary requests hit every limit. */
 const LIMITS = { smallRequestBytesMax: 500, connectionBytesMax: 3000, bufferedBytesMax: 6000, producesMax: 3 }
 const SASL_MESSAGES = ['\0ann\0wrong', 'n,,n=ann,r=abc', 'c=biws,r=abc,p=AAAA']
-/** Admits nobody. */
+/** Rejects every client. */
 const LOCKED: Security = { anonymous: () => undefined, plain: () => undefined, scram: () => [] }
 
 function saslFrames(random: Random): Buffer[] {
@@ -38,7 +38,7 @@ function correlationIdsIn(bytes: Buffer): number[] {
   return ids
 }
 
-it('beside damaged streams, good clients get every answer in order, and nothing is left behind', async () => {
+it('corrupted connections leak nothing, and well-behaved clients still get every response in order', async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: 60, only }, async (seed, counts) => {
     const random = randomOf(seed)
     const unanswered: (() => void)[] = []
@@ -76,7 +76,7 @@ it('beside damaged streams, good clients get every answer in order, and nothing 
       await settled()
       counts.actions++
     }
-    // A damaged length can leave a request incomplete, which holds the overdraft until its time is up.
+    // A corrupted length can leave a request incomplete, and that request holds the overdraft until it times out.
     for (let round = 0; round < 3; round++) {
       await rig.advance(DEFAULT_LIMITS.stalledMs)
       for (; unanswered.length > 0; await settled()) unanswered.pop()!()
@@ -100,7 +100,7 @@ it('beside damaged streams, good clients get every answer in order, and nothing 
     ])
 })
 
-/** Names that exist, batches that are nearly right, and nothing that makes a request wait. */
+/** Steers random requests towards existing names and almost valid batches, and away from values that would make them block. */
 function hintsOf(random: Random, name: ApiName, count: number, topicIds: readonly string[]): Hint {
   return (field) => {
     if (field.name === 'maxWaitMs') return 0
@@ -124,7 +124,7 @@ function hintsOf(random: Random, name: ApiName, count: number, topicIds: readonl
   }
 }
 
-it('the handlers answer any request that fits the tables, without throwing', async () => {
+it('the handlers respond to any schema-valid request without throwing', async () => {
   const root = temporaryDirectory()
   const { failed } = await runSeeds({ from: 1, seeds: 2, only }, async (seed, counts) => {
     const random = randomOf(seed)

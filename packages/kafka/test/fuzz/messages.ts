@@ -1,4 +1,4 @@
-// Random messages that fit the tables.
+// Generates random messages that conform to the schema tables.
 
 import { API_NAMES, type ApiName, encodeRequest, layoutsOf } from '#kafka/wire/index.js'
 import type { Field, Layout } from '#kafka/wire/table.js'
@@ -7,7 +7,7 @@ import { versionsOf } from '../support/client.js'
 
 export const oneOf = <Item>(random: Random, items: readonly Item[]): Item => items[below(random, items.length)]
 
-/** Gives some fields a value that means something to a handler. Undefined: any value. */
+/** Supplies a meaningful value for a field, or undefined to leave it random. */
 export type Hint = (field: Field) => unknown
 
 const STRINGS = ['', 'a', 'é€😀', '__proto__', '..', '*', '\0', '\ufeffa', 'x'.repeat(300)]
@@ -50,7 +50,7 @@ export interface AnyRequest {
   name: ApiName
   version: number
   body: Record<string, unknown>
-  /** Without its length. */
+  /** Excludes the length prefix. */
   frame: Buffer
 }
 

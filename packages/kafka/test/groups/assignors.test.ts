@@ -11,29 +11,33 @@ const member = (name: string, topics: Iterable<string>, previous = new Set<Parti
   previous,
 })
 
-test('range splits equal topics alike, in the order of the names', () => {
+test('range splits topics of equal size identically, in order of member name', () => {
   const counts = new Map(Object.entries({ a: 3, b: 3 }))
-  const shares = range([member('y', 'ab'), member('x', 'ab')], counts)
-  expect(shares.map((share) => [...share].join(' '))).toEqual(['a:2 b:2', 'a:0 a:1 b:0 b:1'])
+  const assignments = range([member('y', 'ab'), member('x', 'ab')], counts)
+  expect(assignments.map((assignment) => [...assignment].join(' '))).toEqual(['a:2 b:2', 'a:0 a:1 b:0 b:1'])
 })
 
-test('with equal subscriptions, uniform is balanced, and a join or a departure moves no more than it must', () => {
+test('with equal subscriptions, uniform is balanced and moves the fewest partitions when a member joins or leaves', () => {
   const random = randomOf(SEED)
   const counts = new Map(Object.entries({ a: 17, b: 5, c: 1 }))
-  let shares: Set<PartitionKey>[] = [new Set()]
+  let assignments: Set<PartitionKey>[] = [new Set()]
   for (let round = 0; round < 300; round++) {
-    const isJoin = shares.length === 1 || random() < 0.55
-    const before = isJoin ? [...shares, new Set<PartitionKey>()] : shares.toSpliced(below(random, shares.length), 1)
-    shares = uniform(
+    const isJoin = assignments.length === 1 || random() < 0.55
+    const before = isJoin
+      ? [...assignments, new Set<PartitionKey>()]
+      : assignments.toSpliced(below(random, assignments.length), 1)
+    assignments = uniform(
       before.map((previous, index) => member(`m${index}`, 'abc', previous)),
       counts,
     )
-    const sizes = shares.map(({ size }) => size)
-    expect([new Set(shares.flatMap((share) => [...share])).size, sizes.reduce((a, b) => a + b)]).toEqual([23, 23])
+    const sizes = assignments.map(({ size }) => size)
+    expect([new Set(assignments.flatMap((assignment) => [...assignment])).size, sizes.reduce((a, b) => a + b)]).toEqual(
+      [23, 23],
+    )
     expect(Math.max(...sizes) - Math.min(...sizes)).toBeLessThanOrEqual(1)
-    const moved = before.flatMap((share, index) => [...share].filter((key) => !shares[index].has(key)))
+    const moved = before.flatMap((assignment, index) => [...assignment].filter((key) => !assignments[index].has(key)))
     if (round > 0)
-      expect(moved.length, `seed ${SEED}, round ${round}`).toBe(isJoin ? Math.floor(23 / shares.length) : 0)
+      expect(moved.length, `seed ${SEED}, round ${round}`).toBe(isJoin ? Math.floor(23 / assignments.length) : 0)
   }
 })
 
@@ -48,26 +52,28 @@ test('with different subscriptions, no single move improves on uniform, and a se
       ),
     )
     const earlier = range(members, counts)
-    const shares = uniform(
+    const assignments = uniform(
       members.map((one, index) => ({ ...one, previous: earlier[index] })),
       counts,
     )
-    expect(shares.flatMap((share) => [...share]).sort()).toEqual(earlier.flatMap((share) => [...share]).sort())
-    const isSettled = shares.every((share, index) =>
-      [...share]
+    expect(assignments.flatMap((assignment) => [...assignment]).sort()).toEqual(
+      earlier.flatMap((assignment) => [...assignment]).sort(),
+    )
+    const isSettled = assignments.every((assignment, index) =>
+      [...assignment]
         .map(topicOf)
         .every(
           (topic) =>
             members[index].topics.has(topic) &&
-            members.every(({ topics }, other) => !topics.has(topic) || shares[other].size + 2 > share.size),
+            members.every(({ topics }, other) => !topics.has(topic) || assignments[other].size + 2 > assignment.size),
         ),
     )
     expect(isSettled, `seed ${SEED}, round ${round}`).toBe(true)
     expect(
       uniform(
-        members.map((one, index) => ({ ...one, previous: shares[index] })),
+        members.map((one, index) => ({ ...one, previous: assignments[index] })),
         counts,
       ),
-    ).toEqual(shares)
+    ).toEqual(assignments)
   }
 })

@@ -10,7 +10,7 @@ const senderOf = ({ memberId, generationId }: Joined, instanceId: string | null 
   ({ memberId, instanceId, generation: generationId }) as const
 
 class Story extends GroupWorld {
-  /** Version 3 needs no second request for the id. */
+  /** Defaults to version 3, which needs no extra round trip for the member id. */
   join(request: ClientRequest<'JoinGroup'> = {}, options: SendOptions = {}): Promise<Joined> {
     const usual = { groupId: GROUP, sessionTimeoutMs: 30_000, rebalanceTimeoutMs: 10_000, protocolType: 'consumer' }
     const body = { ...usual, groupInstanceId: null, ...offer('range'), ...request }
@@ -21,7 +21,7 @@ class Story extends GroupWorld {
     return this.time.run(this.join(request, options))
   }
 
-  /** The leader assigns each member its own id. */
+  /** The leader uses each member's id as that member's assignment. */
   sync({ memberId, generationId, members }: Joined): Promise<ClientResponse<'SyncGroup'>> {
     const assignments = members.map((member) => ({ ...member, assignment: Buffer.from(member.memberId) }))
     return this.send('SyncGroup', { groupId: GROUP, memberId, generationId, assignments }, { version: 2 })
@@ -31,7 +31,7 @@ class Story extends GroupWorld {
     return (await this.ask('Heartbeat', { groupId: GROUP, memberId, generationId, groupInstanceId })).errorCode
   }
 
-  /** A stable group in its second generation. */
+  /** Forms a stable group of two members in its second generation. */
   async pair(second: ClientRequest<'JoinGroup'> = {}): Promise<[Joined, Joined]> {
     const { memberId } = await this.joined()
     const pair = await this.time.run(Promise.all([this.join(second), this.join({ memberId })]))
@@ -49,7 +49,7 @@ test('FindCoordinator names the coordinator, and refuses transactions with a rea
   expect(coordinators[0].errorMessage).toContain('does not support transactions')
 })
 
-test('a first member gets its id and then its generation without delay, and an unused id leaves nothing', async () => {
+test('the first member joins without delay, and an unused member id expires', async () => {
   const story = new Story()
   const { errorCode, memberId } = await story.joined({}, { version: 9 })
   expect([errorCode, story.saves]).toEqual([ErrorCode.MEMBER_ID_REQUIRED, 0])
@@ -61,7 +61,7 @@ test('a first member gets its id and then its generation without delay, and an u
   expect(story.timers).toBe(0)
 })
 
-test('the members vote among the protocols that all offer', async () => {
+test('members vote among the protocols that they all support', async () => {
   const story = new Story()
   const { memberId } = await story.joined(offer('x', 'y', 'z'))
   for (const request of [offer('w'), offer(), { ...offer('x'), protocolType: 'connect' }]) {
@@ -72,7 +72,7 @@ test('the members vote among the protocols that all offer', async () => {
   expect(answers.map(({ protocolName, members }) => `${protocolName} ${members.length}`)).toEqual(['z 0', 'z 0', 'z 3'])
 })
 
-test('commits pass while a rebalance is prepared, and neither before the assignments nor from an old generation', async () => {
+test('commits are accepted while a rebalance is being prepared, but not before the assignment or from an old generation', async () => {
   const story = new Story()
   const commit = (member: Joined): Promise<number> => story.time.run(story.commit(senderOf(member)))
   const first = await story.joined()
@@ -85,7 +85,7 @@ test('commits pass while a rebalance is prepared, and neither before the assignm
   expect(await commit({ ...first, memberId: '', generationId: -1 })).toBe(ErrorCode.UNKNOWN_MEMBER_ID)
 })
 
-test('a follower that missed its answer gets it again, but one with new metadata starts a rebalance', async () => {
+test('a follower that repeats its join gets the same response, but new metadata triggers a rebalance', async () => {
   const story = new Story()
   const [leader, follower] = await story.pair()
   expect(await story.joined({ memberId: follower.memberId })).toEqual(follower)
@@ -105,7 +105,7 @@ test('a member that does not rejoin in time is removed, and so is a leader that 
   expect(await story.heartbeat(next)).toBe(ErrorCode.UNKNOWN_MEMBER_ID)
 })
 
-test('a static member restarts without a rebalance, and its predecessor is fenced, also after a failover', async () => {
+test('a static member restarts without a rebalance, and its predecessor is fenced even after a failover', async () => {
   const story = new Story()
   const [leader, before] = await story.pair({ groupInstanceId: 'one' })
   const after = await story.joined({ groupInstanceId: 'one' })
@@ -121,7 +121,7 @@ test('a static member restarts without a rebalance, and its predecessor is fence
   expect(await story.heartbeat(leader)).toBe(ErrorCode.REBALANCE_IN_PROGRESS)
 })
 
-test('a static leader that restarts does not assign again, unless its topics have changed', async () => {
+test('a restarted static leader skips assignment unless its subscription has changed', async () => {
   const story = new Story()
   const one = { groupInstanceId: 'one' }
   await story.time.run(story.sync(await story.joined(one)))
@@ -136,7 +136,7 @@ test('a static leader that restarts does not assign again, unless its topics hav
   expect([changed.generationId, story.claimedTopics()]).toEqual([2, ['b']])
 })
 
-test('a waiting join is answered when the term ends', async () => {
+test("a pending join fails with NOT_COORDINATOR when the coordinator's term ends", async () => {
   const story = new Story()
   const first = await story.joined()
   const waiting = story.join()
@@ -146,7 +146,7 @@ test('a waiting join is answered when the term ends', async () => {
   expect([(await waiting).errorCode, story.timers]).toEqual([ErrorCode.NOT_COORDINATOR, 0])
 })
 
-test('native consumers keep members out of their topic, and displace stored members whose claim has lapsed', async () => {
+test('native consumers block Kafka members from their topic, and displace stored members whose claim has lapsed', async () => {
   const story = new Story()
   const [leader] = await story.pair()
   story.replaceCoordinator().coordinator.close()
@@ -156,7 +156,7 @@ test('native consumers keep members out of their topic, and displace stored memb
   expect((await story.joined({ protocols: [{ name: 'range', metadata: subscription(['b']) }] })).errorCode).toBe(0)
 })
 
-test('the claim of a member whose join could not be stored is released without a further request', async () => {
+test("a member's claim is released automatically if its join could not be stored", async () => {
   const story = new Story()
   const { term } = story.listener
   const { save } = term
@@ -167,7 +167,7 @@ test('the claim of a member whose join could not be stored is released without a
   expect([story.claimedTopics(), story.timers]).toEqual([[], 0])
 })
 
-test('a member needs the right to its group, and claims only topics that it may read', async () => {
+test('a member needs permission for its group, and claims only topics that it may read', async () => {
   const story = new Story()
   expect((await story.joined({}, { may: (_, type) => type === 'topic' })).errorCode).toBe(
     ErrorCode.GROUP_AUTHORIZATION_FAILED,
@@ -176,7 +176,7 @@ test('a member needs the right to its group, and claims only topics that it may 
   expect(story.claimedTopics()).toEqual([])
 })
 
-test('a join beyond a limit is refused alone, and the largest group that is allowed can be stored', async () => {
+test('a join that exceeds a limit fails without affecting the group, and a group of maximum size can be stored', async () => {
   const story = new Story()
   const noise = (count: number): Buffer => Buffer.from(Uint8Array.from({ length: count }, () => story.random() * 256))
   const sized = (count: number) => ({ protocolType: 'connect', protocols: [{ name: 'x', metadata: noise(count) }] })

@@ -68,7 +68,7 @@ test('a partition moves only after its owner has revoked it, and the old epoch c
   expect([await story.commitAs('x', 1), await story.commitAs('x', 2)]).toEqual([ErrorCode.STALE_MEMBER_EPOCH, 0])
 })
 
-test('a member that has lost several answers continues, and one with another epoch is fenced', async () => {
+test('a member that has missed several responses can continue, but a member with a wrong epoch is fenced', async () => {
   const story = new Story()
   await story.join('x')
   story.setTopic('a', 3)
@@ -82,7 +82,7 @@ test('a member that has lost several answers continues, and one with another epo
   expect(await story.beat('nobody', 3)).toBe(ErrorCode.UNKNOWN_MEMBER_ID)
 })
 
-test('a member that does not revoke in time is removed, although it sends heartbeats', async () => {
+test('a member that does not revoke in time is removed, even if it keeps sending heartbeats', async () => {
   const story = new Story()
   await story.join('x')
   await story.join('y')
@@ -93,7 +93,7 @@ test('a member that does not revoke in time is removed, although it sends heartb
   expect([await story.beat('y', 2), await story.commitAs('x', 1)]).toEqual(['3: 0,1', ErrorCode.UNKNOWN_MEMBER_ID])
 })
 
-test('a static member keeps its partitions across a restart, and its instance id has one user', async () => {
+test('a static member keeps its partitions across a restart, and only one member can hold an instance id', async () => {
   const story = new Story()
   const one = { instanceId: 'one' }
   await story.join('x', one)
@@ -110,7 +110,7 @@ test('a static member keeps its partitions across a restart, and its instance id
   expect([story.stored()!.state, story.timers]).toEqual(['Empty', 0])
 })
 
-test('a pattern follows topics that appear and are deleted, within the rights of its member', async () => {
+test("a pattern subscription tracks created and deleted topics, subject to the member's permissions", async () => {
   const story = new Story()
   story.setTopic('ab', 3)
   const pattern = { subscribedTopicNames: [], subscribedTopicRegex: 'a.*' }
@@ -125,7 +125,7 @@ test('a pattern follows topics that appear and are deleted, within the rights of
   expect(groups).toMatchObject([{ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, members: [] }])
 })
 
-test('a bad heartbeat is refused, and creates no group', async () => {
+test('an invalid heartbeat is rejected and creates no group', async () => {
   const story = new Story()
   for (const [request, errorCode] of [
     [{ groupId: '' }, ErrorCode.INVALID_REQUEST],
@@ -141,7 +141,7 @@ test('a bad heartbeat is refused, and creates no group', async () => {
   expect([await story.list(), story.saves, story.timers]).toEqual([[], 0, 0])
 })
 
-test('a group changes its protocol only when it is empty, and its generation continues', async () => {
+test('a group can switch protocols only when empty, and its generation keeps increasing', async () => {
   const story = new Story()
   const joinClassic = (): Promise<ClientResponse<'JoinGroup'>> => story.ask('JoinGroup', CLASSIC_JOIN, { version: 0 })
   await story.join('x')
@@ -196,7 +196,7 @@ test('groups of every kind are listed, described and deleted', async () => {
   expect(await story.list()).toEqual([all[0], all[3]])
 })
 
-test('members that join together share their writes, up to the limit of a group', async () => {
+test('concurrent joins are stored in one write, and joins beyond the member limit are refused', async () => {
   const story = new Story()
   const joins = Array.from({ length: MEMBERS_MAX + 1 }, (_, index) =>
     story.send('ConsumerGroupHeartbeat', { ...JOIN, memberId: `m${index}` }),
@@ -205,7 +205,7 @@ test('members that join together share their writes, up to the limit of a group'
   expect([refused, story.saves]).toEqual([[ErrorCode.GROUP_MAX_SIZE_REACHED], 1])
 })
 
-test('at the limit of groups, a new one replaces the record of an empty one', async () => {
+test('at the group limit, a new group evicts the record of an empty one', async () => {
   const story = new Story()
   await story.join('x', { groupId: 'live' })
   await story.join('x')
@@ -217,7 +217,7 @@ test('at the limit of groups, a new one replaces the record of an empty one', as
   expect([story.records.size, story.records.has('live'), story.records.has(GROUP)]).toEqual([GROUPS_MAX, true, false])
 })
 
-test('members that join at once share their assignments, and each partition gets one owner', async () => {
+test('concurrent joins need only a few assignor runs, and each partition gets one owner', async () => {
   const story = new Story()
   const topicId = story.setTopic('a', MEMBERS_MAX)
   const assign = vi.spyOn(ASSIGNORS, 'get')
@@ -247,7 +247,7 @@ test('members that join at once share their assignments, and each partition gets
   expect(owned.filter(({ length }) => length === 1)).toHaveLength(MEMBERS_MAX)
 })
 
-test("a failure to store a member's timeout is reported, and the group is loaded again", async () => {
+test("a failure to store a member's expiry is reported, and the group is reloaded", async () => {
   const story = new Story()
   await story.join('one')
   const save = vi.spyOn(story.listener.term, 'save').mockRejectedValueOnce(new Error('the disk is full'))
@@ -257,7 +257,7 @@ test("a failure to store a member's timeout is reported, and the group is loaded
 })
 
 test.each(['DescribeGroups', 'ConsumerGroupDescribe', 'DeleteGroups'] as const)(
-  '%s asks the store once for many unknown groups',
+  '%s queries the store only once for many unknown groups',
   async (name) => {
     const story = new Story()
     const calls = (['list', 'load', 'remove'] as const).map((method) => vi.spyOn(story.listener.term, method))
@@ -268,7 +268,7 @@ test.each(['DescribeGroups', 'ConsumerGroupDescribe', 'DeleteGroups'] as const)(
   },
 )
 
-test('a member whose group has no record is told to join again when it commits', async () => {
+test('a commit from a member of an unknown group returns UNKNOWN_MEMBER_ID', async () => {
   const story = new Story()
   const code = await story.time.run(story.commit({ memberId: 'one', instanceId: null, generation: 3 }))
   expect(code).toBe(ErrorCode.UNKNOWN_MEMBER_ID)

@@ -1,10 +1,10 @@
-// One group under faults. Members start, leave, crash, pause, revoke slowly and lose answers. Commits arrive late.
-// Coordinators are killed or linger after their term, the store fails, and topics appear, grow and are deleted.
+// Simulates one group under faults. Members start, leave, crash, pause, revoke slowly and miss responses. Commits arrive late.
+// Coordinators are killed or linger after their term, the store fails, and topics are created, grown and deleted. Checks:
 //
-//   at each assignment   it is stored; in the consumer protocol, no other member of the group still owns a partition of it
-//   at each commit       its partitions have not been assigned to another member since it was sent
+//   at each assignment   it is already stored; in the consumer protocol, no other member still owns any of its partitions
+//   at each commit       its partitions have not been reassigned since it was sent
 //   after the faults     each partition has one owner, and a new coordinator causes no rebalance and refuses no commit
-//   at the end           the group is empty, claims nothing and has no timer
+//   at the end           the group is empty, and has no claims or timers
 
 import assert from 'node:assert/strict'
 import type { ClassicGroup } from '#kafka/groups/classic-group.js'
@@ -19,7 +19,7 @@ import { GroupWorld, type Listener } from './world.js'
 const TOPICS = ['a', 'b', 'c']
 const PATTERNS = ['a', 'b', '[ab]', '.*']
 const EVENTS = 30
-/** Longer than a session of either protocol together with a pause. */
+/** Longer than either protocol's session timeout plus the longest pause. */
 const SETTLE_MS = 130_000
 
 function isHeld(stored: Group | undefined, { id, generation }: Member, key: PartitionKey): boolean {
@@ -37,7 +37,7 @@ export class GroupStory implements Surroundings {
   commits = 0
   readonly #protocol: 'eager' | 'cooperative' | 'uniform' | 'range'
   readonly #members: Member[] = []
-  /** A new object whenever the partition is assigned to another member. */
+  /** Each entry is replaced with a new object whenever its partition is reassigned. */
   readonly #grants = new Map<PartitionKey, { member: Member }>()
   readonly #failures: unknown[] = []
   #isCalm = false
@@ -90,7 +90,7 @@ export class GroupStory implements Surroundings {
     const stored = this.world.stored()
     const isFormer = from !== this.world.listener
     if (!isFormer) this.#checkAssignment(member, keys, stored)
-    // A former coordinator repeats what it had stored. If its successor has changed that, the member's commits have to fail.
+    // A deposed coordinator repeats the assignment it stored. If its successor has changed it, the member's commits must fail.
     for (const key of keys) {
       if (isFormer && !isHeld(stored, member, key)) continue
       if (this.#grants.get(key)?.member !== member) this.#grants.set(key, { member })
@@ -107,7 +107,7 @@ export class GroupStory implements Surroundings {
     } else {
       const { generation, members } = (stored as ClassicGroup).toRecord()
       const assignment = Buffer.from(members.find(({ id }) => id === member.id)?.assignment ?? '', 'base64').toString()
-      // An answer waits for the next write, which may already contain the next generation.
+      // A response waits for the next write, which may already contain the next generation.
       if (generation <= member.generation && members.some(({ id }) => id === member.id)) {
         assert.deepEqual([generation, assignment || '[]'], [member.generation, JSON.stringify([...keys])])
       } else assert(generation >= member.generation, 'a generation is stored before it is sent')

@@ -1,4 +1,4 @@
-// Simulated members of both protocols. They follow the protocol as real clients do, and report to the story what they learn.
+// Simulated members for both group protocols. They behave like real clients, and report their assignments to the story.
 
 import { byTopic, isSameSet, type PartitionKey, toKeys } from '#kafka/groups/partitions.js'
 import { type ClientRequest, type ClientResponse, ErrorCode, type HandledApiName } from '#kafka/wire/index.js'
@@ -7,13 +7,13 @@ import { GROUP, type GroupWorld, type Listener, subscription } from './world.js'
 
 export interface Surroundings {
   readonly world: GroupWorld
-  /** The rate at which answers are lost, and at which members are slow. */
+  /** The probability that a response is lost, or that a member is slow. */
   readonly faultRate: number
-  /** All partitions of the topics that match. */
+  /** All partitions of the matching topics. */
   partitionsOf(pattern: string): PartitionKey[]
-  /** The member has an answer from this listener that gives it these partitions. */
+  /** Called when the member receives an assignment from the listener `from`. */
   onAssigned(member: Member, keys: ReadonlySet<PartitionKey>, from: Listener): void
-  /** Commits all that the member owns, perhaps much later. */
+  /** Commits every partition that the member owns, possibly after a long delay. */
   commit(member: Member): void
 }
 
@@ -23,7 +23,7 @@ export abstract class Member {
   id = ''
   generation = 0
   owned = new Set<PartitionKey>()
-  /** The topics that it wants. */
+  /** The member's topic subscription. */
   pattern = '.*'
   state: 'running' | 'leaving' | 'ended' = 'running'
   pauseMs = 0
@@ -51,7 +51,7 @@ export abstract class Member {
   protected abstract step(): Promise<number>
   protected abstract leave(): Promise<void>
 
-  /** Undefined if the request has to be repeated. */
+  /** Resolves to undefined if the request must be retried. */
   protected async call<Name extends HandledApiName>(
     name: Name,
     body: ClientRequest<Name>,
@@ -69,7 +69,7 @@ export abstract class Member {
     return undefined
   }
 
-  /** The member has lost its place in the group. Any other code is a fault of the coordinator. */
+  /** Handles the member's eviction from the group. An unexpected error code indicates a coordinator bug. */
   protected giveUp(errorCode: number, ...expected: number[]): number {
     const isReplaced = errorCode === ErrorCode.FENCED_INSTANCE_ID || errorCode === ErrorCode.UNRELEASED_INSTANCE_ID
     if (isReplaced && this.instanceId !== null) this.state = 'ended'
@@ -133,19 +133,19 @@ export class ClassicMember extends Member {
     return 0
   }
 
-  /** A partition that another member still owns goes to nobody. Its owner revokes it and joins again. */
+  /** A partition that another member still owns is left unassigned until that owner revokes it and rejoins. */
   #assign(members: ClientResponse<'JoinGroup'>['members']): { memberId: string; assignment: Buffer }[] {
     const sorted = members.toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1))
     const skipped = subscription(['a']).length
     const owned = sorted.map(({ metadata }): string[] => JSON.parse(Buffer.from(metadata).toString('utf8', skipped)))
     return sorted.map(({ memberId }, rank) => {
-      const share = this.story
+      const keysAssigned = this.story
         .partitionsOf('a')
         .filter(
           (key, index) =>
             index % sorted.length === rank && owned.every((keys, other) => other === rank || !keys.includes(key)),
         )
-      return { memberId, assignment: Buffer.from(JSON.stringify(share)) }
+      return { memberId, assignment: Buffer.from(JSON.stringify(keysAssigned)) }
     })
   }
 }
@@ -153,7 +153,7 @@ export class ClassicMember extends Member {
 export class ConsumerMember extends Member {
   assignor = 'uniform'
   #assigned = new Set<PartitionKey>()
-  /** What the coordinator has acknowledged. Undefined after a failure, so that all fields are sent. */
+  /** The state that the coordinator last acknowledged. Undefined after a failure, so that all fields are resent. */
   #reported: { pattern: string; owned: Set<PartitionKey> } | undefined
   #revokedAtMs = 0
 

@@ -3,7 +3,7 @@ import { PatternMatches } from '#kafka/groups/pattern-matches.js'
 import { TopicPattern } from '#kafka/groups/topic-pattern.js'
 import { below, randomOf, SEED } from '../../../core/test/support/random.js'
 
-test('random patterns match the same whole names as in JavaScript', () => {
+test('random patterns match the same names as anchored JavaScript regular expressions', () => {
   const random = randomOf(SEED)
   const pick = (choices: string | string[]): string => choices[below(random, choices.length)]
   const repeat = (): string => pick(['', '', '*', '+', '?', '*?', '{2}', '{0,2}', '{1,}'])
@@ -40,7 +40,7 @@ test.each([
   ['\\A(?P<name>a)\\z', 'a', 'aa'],
   ['[]a]\\-', 'a-', 'b-'],
   ['(^a.*)|(^b.*)', 'bc', 'cb'],
-])("RE2's %s matches %s and not %s", (source, yes, no) => {
+])('the RE2 pattern %s matches %s but not %s', (source, yes, no) => {
   expect(new PatternMatches().matching(source, [yes, no])).toEqual([yes])
 })
 
@@ -62,7 +62,7 @@ test.each([
   expect(new PatternMatches().matching(source, ['a'])).toEqual(expect.any(String)),
 )
 
-test('a pattern that makes JavaScript backtrack takes linear work, and a costly one is refused', () => {
+test('a pattern that would backtrack in JavaScript runs in linear time, and an expensive pattern is refused', () => {
   const pattern = new TopicPattern('(a+)+(a|aa)*b')
   expect(pattern.matches('a'.repeat(200))).toBe(false)
   expect(pattern.work).toBeLessThan(200 * 40)

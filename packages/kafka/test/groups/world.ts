@@ -1,4 +1,4 @@
-// A coordinator on virtual time, with a store in memory. Requests and answers pass through the real codec.
+// A coordinator with a virtual clock and an in-memory store. Requests and responses pass through the real codec.
 
 import type { BackendTopic } from '#kafka/backend.js'
 import type { GroupListing, GroupRefusal, GroupTerm, KafkaMember } from '#kafka/group-store.js'
@@ -30,7 +30,7 @@ export interface Listener {
   readonly coordinator: GroupCoordinator
   readonly handlers: Handlers
   readonly term: GroupTerm
-  /** Whether it still takes itself for the coordinator. */
+  /** Whether this listener still believes that it is the coordinator. */
   believesInTerm: boolean
 }
 
@@ -55,16 +55,16 @@ export class GroupWorld {
   readonly topics = new Map<string, BackendTopic>()
   readonly records = new Map<string, Uint8Array>()
   readonly claims = new Map<string, readonly KafkaMember[]>()
-  /** The groups that have cursors. Their native members refuse claims. */
+  /** The groups that have cursors. A claim is refused if the group has native members on that topic. */
   readonly listings = new Map<string, GroupListing>()
   listener: Listener
-  /** Of a call to the store: half of these failures come after the call has had its effect. */
+  /** The probability that a store call fails. Half of the failures happen after the call has taken effect. */
   failureRate = 0
   storeMsMax = 5
   saves = 0
-  /** What the coordinators have reported. */
+  /** Errors reported by the coordinators. */
   readonly errors: unknown[] = []
-  /** The coordinators' timers that are armed. */
+  /** The number of pending coordinator timers. */
   timers = 0
   #created = 0
 
@@ -73,7 +73,7 @@ export class GroupWorld {
     this.listener = this.#start()
   }
 
-  /** Creates the topic or changes its size. Returns its id. */
+  /** Creates or resizes the topic. Returns its id. */
   setTopic(name: string, partitions: number): string {
     const createdMs = this.topics.get(name)?.config.createdMs ?? ++this.#created
     const id = topicIdOf({ name, createdMs })
@@ -81,7 +81,7 @@ export class GroupWorld {
     return id.toString('base64url')
   }
 
-  /** The old coordinator can write nothing more, but goes on answering until `believesInTerm` is reset. */
+  /** Returns the old listener. Its writes are fenced, but it keeps responding until `believesInTerm` is cleared. */
   replaceCoordinator(): Listener {
     const old = this.listener
     this.listener = this.#start()
@@ -108,7 +108,7 @@ export class GroupWorld {
     return decodeResponse(name, version, frameOf(encodeResponse(name, version, 0, response!))).body
   }
 
-  /** Sends a request, and lets time pass until it is answered. */
+  /** Sends a request, and advances the clock until the response arrives. */
   ask<Name extends HandledApiName>(
     name: Name,
     body: ClientRequest<Name>,
@@ -117,7 +117,7 @@ export class GroupWorld {
     return this.time.run(this.send(name, body, options))
   }
 
-  /** Resolves to the error code. `onStored` is called at the moment at which the store accepts the commit. */
+  /** Resolves to the error code. `onStored` is called when the store accepts the commit. */
   async commit(sender: Sender, onStored = (): void => {}, to = this.listener): Promise<number> {
     const outcome = await to.coordinator.commit(GROUP, { ...sender, version: 9 }, (term) =>
       (term as ReturnType<GroupWorld['newTerm']>).inOrder(onStored),

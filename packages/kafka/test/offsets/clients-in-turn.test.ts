@@ -13,7 +13,7 @@ describe.each([
   const atEnd = atSuiteEnd()
   const host = hostOf(atEnd)
 
-  test('a group continues from the same offsets with a native consumer, KafkaJS and kcat in turn', async () => {
+  test('a native consumer, KafkaJS and kcat can take turns in one group without losing its offsets', async () => {
     const { walrus, address } = await host.server()
     const topic = await walrus.topic<string>('jobs', { codec: 'utf8', partitions: PARTITIONS.length })
     const kafka = new kafkajs.Kafka({ brokers: [address], logLevel: kafkajs.logLevel.NOTHING })
@@ -55,7 +55,7 @@ describe.each([
     ].entries()) {
       const values = PARTITIONS.map((partition) => `turn ${turn}, partition ${partition}`)
       for (const partition of PARTITIONS) await topic.producer({ partition }).append(values[partition])
-      // In a cluster, this leaves an offset without a record at each partition's end.
+      // In a cluster, this leaves an offset without a record at the end of each partition.
       await topic.producer({ producerId: `turn-${turn}` }).ready()
       expect((await consume()).sort()).toEqual(values)
     }

@@ -18,8 +18,8 @@ async function listen(walrus: Walrus, options: KafkaOptions = {}) {
   return { kafka, client, group: (id = 'g', topic = 'jobs') => groupRequests(client, id, topic) }
 }
 
-/** A log whose topic has three records in the first of its two partitions. */
-async function scene(options: KafkaOptions = {}) {
+/** Opens a log with a two-partition topic. Partition 0 has three records. */
+async function setUp(options: KafkaOptions = {}) {
   const directory = temporaryDirectory()
   const walrus = await Walrus.open(directory)
   onTestFinished(() => walrus.close())
@@ -28,8 +28,8 @@ async function scene(options: KafkaOptions = {}) {
   return { directory, walrus, topic, ...(await listen(walrus, options)) }
 }
 
-test('every version fetches what every version has committed', async () => {
-  const { client, group } = await scene()
+test('every OffsetFetch version returns offsets committed with every OffsetCommit version', async () => {
+  const { client, group } = await setUp()
   const topics = [{ name: 'jobs', partitionIndexes: [0, 1, 7] }]
   for (const offset of versionsOf('OffsetCommit')) {
     expect(await group().commitAll([{ offset, metadata: `v${offset}` }], undefined, offset)).toEqual(['NONE'])
@@ -52,8 +52,8 @@ test('every version fetches what every version has committed', async () => {
   }
 })
 
-test('a request cannot multiply its answer by repeating partitions or groups', async () => {
-  const { client, group } = await scene()
+test('a request cannot inflate its response by repeating partitions or groups', async () => {
+  const { client, group } = await setUp()
   expect(await group().commit({ offset: 1 })).toBe('NONE')
   const topics = [
     { name: 'jobs', partitionIndexes: [0, 0] },
@@ -64,8 +64,8 @@ test('a request cannot multiply its answer by repeating partitions or groups', a
   expect(groups.slice(8).map(({ errorCode }) => errorName(errorCode))).toEqual(['NONE', 'INVALID_REQUEST'])
 })
 
-test('each partition of a commit is judged by itself', async () => {
-  const { walrus, group } = await scene()
+test('each partition in a commit is validated independently', async () => {
+  const { walrus, group } = await setUp()
   await walrus.topic('cart.inbox', { codec: 'msgpack', owner: 'inbox' } as never)
   const outcomes = await group().commitAll([
     { offset: 1, partition: 2 },
@@ -82,8 +82,8 @@ test('each partition of a commit is judged by itself', async () => {
     expect(await refused.commit({ offset: 0 })).toBe('INVALID_GROUP_ID')
 })
 
-test('offsets outside the partition are returned as they are, and a native consumer begins within it', async () => {
-  const { topic, group } = await scene()
+test('out-of-range offsets are returned unchanged, and a native consumer clamps them to the partition', async () => {
+  const { topic, group } = await setUp()
   for (const offset of [-2, 1000]) {
     await group(`g${offset}`).commit({ offset })
     expect(await group(`g${offset}`).fetch()).toEqual({ offset, metadata: '' })
@@ -97,8 +97,8 @@ test('offsets outside the partition are returned as they are, and a native consu
   expect((await last.read()).map(({ value }) => value)).toEqual(['d'])
 })
 
-test('a group has one kind of member at a time', async () => {
-  const { topic, kafka, group } = await scene()
+test('a group cannot have native and Kafka members at the same time', async () => {
+  const { topic, kafka, group } = await setUp()
   const consumer = topic.consumer('g', { checkpoint: 'manual' })
   await consumer.read(1)
   await consumer.commit()
@@ -120,8 +120,8 @@ test('a group has one kind of member at a time', async () => {
   expect((await topic.consumer('g').read()).map(({ value }) => value)).toEqual(['c'])
 })
 
-test('a member from before a restart cannot commit over a native consumer that came in between', async () => {
-  const { walrus, topic, kafka, group } = await scene()
+test("a member from before a restart cannot overwrite a native consumer's later commit", async () => {
+  const { walrus, topic, kafka, group } = await setUp()
   const member = (await group().join()) as Member
   await kafka.close()
   const consumer = topic.consumer('g')
@@ -133,8 +133,8 @@ test('a member from before a restart cannot commit over a native consumer that c
   expect(await again.fetch()).toMatchObject({ offset: 3 })
 })
 
-test('offsets are deleted one by one, and with their topic', async () => {
-  const { walrus, topic, group } = await scene()
+test('an offset can be deleted individually, and is deleted with its topic', async () => {
+  const { walrus, topic, group } = await setUp()
   expect(await group().deleteOffset()).toBe('GROUP_ID_NOT_FOUND')
   await group().commitAll([{ offset: 2 }, { offset: 0, partition: 1 }])
   expect([await group().deleteOffset(), await group().fetch()]).toEqual(['NONE', NONE])
@@ -145,7 +145,7 @@ test('offsets are deleted one by one, and with their topic', async () => {
   expect(await group().fetch()).toEqual(NONE)
 })
 
-test('rights are checked for the group and for each topic', async () => {
+test('permissions are checked for the group and for each topic', async () => {
   const denied = [
     'read group readers',
     'delete group readers',
@@ -153,7 +153,7 @@ test('rights are checked for the group and for each topic', async () => {
     'read topic secret',
     'describe topic secret',
   ]
-  const { walrus, client, group } = await scene({
+  const { walrus, client, group } = await setUp({
     authorize: (_principal, operation, { type, name }) => !denied.includes(`${operation} ${type} ${name}`),
   })
   const secret = await walrus.topic('secret', { codec: 'json' })
@@ -177,8 +177,8 @@ test('rights are checked for the group and for each topic', async () => {
   expect([errorName(errorCode), committedOffset]).toEqual(['TOPIC_AUTHORIZATION_FAILED', -1])
 })
 
-test('cursors survive a shorter cursor log, and are in a backup', async () => {
-  const { directory, walrus, kafka, group } = await scene()
+test('cursors survive the trimming of the cursor log, and are included in backups', async () => {
+  const { directory, walrus, kafka, group } = await setUp()
   const name = 'any/"text" ✓'
   const member = (await group(name).join()) as Member
   await group(name).commit({ offset: -2, metadata: 'kept' }, member)
@@ -192,7 +192,7 @@ test('cursors survive a shorter cursor log, and are in a backup', async () => {
   await using restored = await Walrus.open(target)
   const again = (await listen(restored)).group(name)
   expect(await again.fetch()).toEqual({ offset: -2, metadata: 'kept' })
-  // A restored log may be shorter than the member knows it, so the member has to join again.
+  // A restored log may be shorter than the member expects, so the member must rejoin.
   expect(await again.commit({ offset: 1 }, member)).toBe('UNKNOWN_MEMBER_ID')
   await kafka.close()
   expect(await (await listen(walrus)).group(name).commit({ offset: 1 }, member)).toBe('NONE')
@@ -203,7 +203,7 @@ test('cursors survive a shorter cursor log, and are in a backup', async () => {
   expect((await client.send('DescribeGroups', { groups: [name] })).groups).toMatchObject([{ groupState: 'Empty' }])
 })
 
-test("a commit in a 'store' topic is in the bucket when it is acknowledged", async () => {
+test("a commit on a topic with 'store' durability is in the bucket before it is acknowledged", async () => {
   const store = (await testStore()).options
   await using walrus = await Walrus.open(temporaryDirectory(), { store })
   await (await walrus.topic('jobs', { codec: 'utf8', durability: 'store' })).producer().appendBatch(['a', 'b'])

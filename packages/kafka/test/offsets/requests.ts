@@ -1,4 +1,4 @@
-// A group's requests as one Kafka client sends them. Errors are returned by name.
+// Helpers that send one Kafka client's group requests. Errors are returned by name.
 
 import { errorName, type KafkaClient } from '../support/client.js'
 
@@ -19,7 +19,7 @@ const OUTSIDE: Member = { memberId: '', generationId: -1 }
 
 const int32 = (number: number): Buffer => Buffer.from(number.toString(16).padStart(8, '0'), 'hex')
 const topicName = (topic: string): Buffer => Buffer.concat([int32(topic.length).subarray(2), Buffer.from(topic)])
-/** Version 0 of the consumer protocol, for one topic, and with empty user data. */
+/** Encodes a version 0 consumer protocol message for one topic, with empty user data. */
 const forTopic = (topic: string, ...rest: Buffer[]): Buffer =>
   Buffer.concat([Buffer.alloc(2), int32(1), topicName(topic), ...rest, int32(0)])
 
@@ -46,7 +46,7 @@ export function groupRequests(client: KafkaClient, groupId: string, topic: strin
       return { offset: committedOffset, metadata }
     },
 
-    /** The group's error, or that of the first partition. */
+    /** Resolves to the group's error, or else the first partition's. */
     async deleteOffset(): Promise<string> {
       const request = { groupId, topics: [{ name: topic, partitions: [{ partitionIndex: 0 }] }] }
       const { errorCode, topics } = await client.send('OffsetDelete', request)

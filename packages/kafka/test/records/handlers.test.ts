@@ -19,7 +19,7 @@ const withHeaders = (headers: object, value: Buffer | null) => ({
 const CONTROL = withHeaders({ 'walrus-control': true }, null)
 const redriven = (topic: string) => withHeaders({ 'walrus-redriven': { topic, group: 'g' } }, Buffer.from('again'))
 
-/** A batch without records, as a producer's mark or compaction leaves it. */
+/** A batch without records, as left by a producer mark or by compaction. */
 function mark(recordCount = 1): Region {
   const region = Region.allocate(BATCH_HEADER_BYTES)
   const rest = { timestampFirst: NOW_MS, timestampMax: NOW_MS, producerId: 0, producerEpoch: 0, sequenceFirst: 0 }
@@ -44,7 +44,7 @@ interface FetchOptions extends ClientRequest<'Fetch'> {
   version?: number
 }
 
-/** One offset for each partition. */
+/** `offsets` has one fetch offset per partition. */
 async function fetchMany(log: MemoryLog, offsets: number[], options: FetchOptions = {}) {
   const { partitionMaxBytes = MIB, currentLeaderEpoch = -1, version, ...more } = options
   const partitions = offsets.map((fetchOffset, partition) => ({
@@ -83,7 +83,7 @@ async function epochEnd(log: MemoryLog, leaderEpoch: number) {
 }
 
 describe('Produce', () => {
-  test('stores in every version what Fetch returns in every version', async () => {
+  test('stores records in every version, and every Fetch version returns them', async () => {
     const log = new MemoryLog()
     for (const [baseOffset, version] of versionsOf('Produce').entries()) {
       expect(await produce(log, encodeBatch(['v']), {}, version)).toMatchObject({ error: 'NONE', baseOffset })
@@ -94,7 +94,7 @@ describe('Produce', () => {
     }
   })
 
-  test('names the record at fault, and stores nothing of its batch', async () => {
+  test('identifies the invalid record, and stores none of its batch', async () => {
     const log = new MemoryLog({ codec: 'json' })
     expect(await produce(log, encodeBatch(['{}', '{']))).toMatchObject({
       error: 'INVALID_RECORD',
@@ -104,7 +104,7 @@ describe('Produce', () => {
     expect(log.partition.end).toBe(0)
   })
 
-  test("refuses what the request's or the topic's settings rule out", async () => {
+  test("rejects batches that violate the request's or the topic's settings", async () => {
     const log = new MemoryLog({ cleanup: 'compact', kafka: { 'max.message.bytes': '100' } })
     const keyed = encodeBatch([{ key: 'k' }])
     expect((await produce(log, keyed, { acks: 2 })).error).toBe('INVALID_REQUIRED_ACKS')
@@ -117,7 +117,7 @@ describe('Produce', () => {
     expect(log.partition.end).toBe(0)
   })
 
-  test('with acks 0 is not answered, and hangs up after an error', async () => {
+  test('sends no response with acks=0, and closes the connection on an error', async () => {
     const log = new MemoryLog()
     expect(await log.send('Produce', { ...produceRequest(encodeBatch(['v'])), acks: 0 })).toBe(null)
     expect([log.partition.end, log.hasHungUp]).toEqual([1, false])
@@ -125,7 +125,7 @@ describe('Produce', () => {
     expect([log.partition.end, log.hasHungUp]).toEqual([1, true])
   })
 
-  test('keeps the order of requests while it gives way, and bounds what decompression adds', async () => {
+  test('preserves request order while yielding to the event loop, and limits decompressed bytes', async () => {
     const log = new MemoryLog()
     let finishSync = (): void => {}
     log.partition.sync = new Promise((resolve) => {
@@ -155,7 +155,7 @@ describe('Produce', () => {
 })
 
 describe('Fetch', () => {
-  test('keeps to its limits, but for the first record of the answer', async () => {
+  test('respects the byte limits, except for the first record of the response', async () => {
     const log = new MemoryLog()
     for (const partition of log.partitions) partition.addRecords(...Array(5).fill(text('x'.repeat(1000))))
     const offsetsWith = async (options: FetchOptions) =>
@@ -169,7 +169,7 @@ describe('Fetch', () => {
     expect(await offsetsWith({ maxBytes: 0, minBytes: MIB, maxWaitMs: 500 })).toEqual([[1], []])
   })
 
-  test('waits until any partitions have minBytes, and leaves nothing behind', async () => {
+  test('waits until the partitions have minBytes in total, and leaks no watchers or timers', async () => {
     const log = new MemoryLog()
     const fetched = fetchMany(log, [0, 0], { minBytes: 1500, maxWaitMs: 500 })
     for (const partition of log.partitions) {
@@ -185,14 +185,14 @@ describe('Fetch', () => {
   })
 
   test.each([
-    ['its time is up', (log: MemoryLog) => log.clock.advance(500), 'NONE'],
+    ['maxWaitMs elapses', (log: MemoryLog) => log.clock.advance(500), 'NONE'],
     ['its connection closes', (log: MemoryLog) => [...log.closeListeners][0](), 'NONE'],
     [
       'the lease moves',
       (log: MemoryLog) => Object.assign(log, { leader: 2 }).partition.wake(),
       'NOT_LEADER_OR_FOLLOWER',
     ],
-  ])('stops waiting when %s, and not for a hidden record', async (_name, happen, error) => {
+  ])('stops waiting when %s, but not for a hidden record', async (_name, happen, error) => {
     const log = new MemoryLog()
     const fetched = fetch(log, 0, { maxWaitMs: 500 })
     await nextTurn()
@@ -204,7 +204,7 @@ describe('Fetch', () => {
     expect([log.clock.pending, log.partition.watchers.size]).toEqual([0, 0])
   })
 
-  test('reads ahead for a consumer that is behind, but serves that only within the limits and the range', async () => {
+  test('reads ahead for a lagging consumer, but still enforces byte limits and the offset range', async () => {
     const log = new MemoryLog()
     const { partition } = log
     for (let left = 12; left > 0; left--) await produce(log, encodeBatch(['x'.repeat(100_000)]))
@@ -228,7 +228,7 @@ describe('Fetch', () => {
     expect(log.clock.pending).toBe(0)
   })
 
-  test('calls an offset out of range only once the offsets are confirmed', async () => {
+  test("reports OFFSET_OUT_OF_RANGE only after confirming the partition's offsets", async () => {
     const log = new MemoryLog()
     log.partition.addRecords(text('a'), text('b'))
     log.partition.first = 1
@@ -247,7 +247,7 @@ describe('Fetch', () => {
 })
 
 describe('offsets without a visible record', () => {
-  test('stall no reader and leave no lag, wherever they are', async () => {
+  test('never stall a reader or show up as lag', async () => {
     for (let seed = SEED; seed < SEED + 30; seed++) {
       const random = randomOf(seed)
       const log = new MemoryLog()
@@ -276,7 +276,7 @@ describe('offsets without a visible record', () => {
     }
   })
 
-  test('lower the end when compaction has removed the last record', async () => {
+  test('lower the high watermark when compaction has removed the last record', async () => {
     const log = new MemoryLog({ cleanup: 'compact' })
     for (const key of 'ab') await produce(log, encodeBatch([{ key }]))
     log.partition.batches.pop()
@@ -287,7 +287,7 @@ describe('offsets without a visible record', () => {
 })
 
 describe('ListOffsets', () => {
-  test('finds visible records by times that are not in order', async () => {
+  test('finds visible records by timestamp when timestamps are out of order', async () => {
     const log = new MemoryLog()
     expect(await listOffset(log, -3)).toMatchObject({ error: 'NONE', offset: -1 })
     log.partition.addRecords(text('a', 50), { ...CONTROL, timestamp: 9e8 }, text('b', 20), text('c', 7e8 + 1))
@@ -321,7 +321,7 @@ describe('ListOffsets', () => {
   })
 })
 
-test('DeleteRecords trims up to the end, and not a topic that is only compacted', async () => {
+test('DeleteRecords trims up to the end offset, but refuses a compact-only topic', async () => {
   const log = new MemoryLog()
   log.partition.addRecords(text('a'), text('b'))
   expect(await deleteRecords(log, 3)).toEqual(['OFFSET_OUT_OF_RANGE', -1])
@@ -330,7 +330,7 @@ test('DeleteRecords trims up to the end, and not a topic that is only compacted'
   expect(await deleteRecords(new MemoryLog({ cleanup: 'compact' }), 0)).toEqual(['POLICY_VIOLATION', -1])
 })
 
-test('DeleteRecords of all records leaves a consumer that has read them within range', async () => {
+test('deleting all records does not put a caught-up consumer out of range', async () => {
   const log = new MemoryLog()
   log.partition.addRecords(text('a'), text('b'))
   log.partition.addRecords(CONTROL)
@@ -339,7 +339,7 @@ test('DeleteRecords of all records leaves a consumer that has read them within r
   expect(await fetch(log, 2)).toMatchObject({ error: 'NONE', offsets: [3] })
 })
 
-test('a client that comes to the wrong broker, or with an old epoch, is told the leader', async () => {
+test('a request to the wrong broker, or with an old epoch, gets the current leader in its response', async () => {
   const log = new MemoryLog()
   const fenced = { error: 'FENCED_LEADER_EPOCH', currentLeader: { leaderId: 1, leaderEpoch: 3 } }
   expect(await fetch(log, 0, { currentLeaderEpoch: 2 })).toMatchObject(fenced)
@@ -354,7 +354,7 @@ test('a client that comes to the wrong broker, or with an old epoch, is told the
   expect(await fetch(log, 0)).toMatchObject(redirected)
 })
 
-test('a client without the right gets nothing and changes nothing', async () => {
+test('an unauthorized client can neither read nor change anything', async () => {
   const log = new MemoryLog()
   log.partition.addRecords(text('a'))
   log.isAllowed = false
@@ -367,7 +367,7 @@ test('a client without the right gets nothing and changes nothing', async () => 
 })
 
 test.each(['unavailable', 'unknown-outcome'] as const)(
-  "a read that fails as %s gets a code that Java's consumer retries",
+  "a read that fails as %s returns an error code that Java's consumer retries",
   async (failure) => {
     const log = new MemoryLog()
     log.partition.end = 1

@@ -1,4 +1,4 @@
-// One partition in memory, and the handlers on top of it, for tests that need to decide exactly what is stored and when.
+// Record handlers over in-memory partitions, for tests that must control exactly what is stored and when.
 
 import {
   BATCH_HEADER_BYTES,
@@ -61,9 +61,9 @@ export class MemoryPartition implements BackendPartition {
   end = 0
   reads = 0
   readonly watchers = new Set<() => void>()
-  /** Runs when a handler has the offsets confirmed. */
+  /** Called when a handler asks for confirmed offsets. */
   onConfirm = (): void => {}
-  /** Appends resolve after it. */
+  /** Appends wait for this promise. */
   sync: Promise<void> = Promise.resolve()
 
   offsets = () => ({ first: this.first, recordsEnd: this.end, end: this.end })
@@ -82,7 +82,7 @@ export class MemoryPartition implements BackendPartition {
     this.wake()
   }
 
-  /** As a native producer would. */
+  /** Appends records as a native producer would. */
   addRecords(...records: RawRecord[]): void {
     this.add(encodeStored(records, { ...NO_PRODUCER, timestampMs: NOW_MS }).region)
   }
@@ -169,7 +169,7 @@ export class MemoryLog {
     this.#handlers = recordHandlers(backend as Backend)
   }
 
-  /** Passes request and response through the codec. Resolves to null if there is no answer. */
+  /** Passes the request and the response through the codec. Resolves to null if there is no response. */
   async send<Name extends HandledApiName>(
     name: Name,
     body: ClientRequest<Name>,

@@ -1,4 +1,4 @@
-// Kafka's clients and native ones on one embedded log.
+// Kafka clients and native clients sharing one embedded log.
 
 import { Walrus } from '@walrus-log/actors'
 import { expect, onTestFinished, test } from 'vitest'
@@ -37,7 +37,7 @@ async function open() {
   }
 }
 
-test('each kind of client reads the keys, headers, times and tombstones of the other', async () => {
+test("Kafka and native clients read each other's keys, headers, timestamps and tombstones", async () => {
   const { walrus, client, produce, fetch } = await open()
   const topic = await walrus.topic('orders', { codec: 'json' })
   await topic.producer().append({ from: 'native' }, { key: 'n', headers: { tries: 2 }, timestamp: 5 })
@@ -46,7 +46,7 @@ test('each kind of client reads the keys, headers, times and tombstones of the o
     { key: 'k', value: '{"from":"kafka"}', headers: [['trace', 'é']], timestamp: YEAR_MS },
     { key: 'n', value: null, timestamp: 9 * YEAR_MS },
   ]
-  // Its times make it two of our batches, and a retry must find both.
+  // The distant timestamps split this into two native batches, and the retry must be deduplicated against both.
   const batch = encodeBatch(records, { producerId, producerEpoch: 0, baseSequence: 0 })
   expect([await produce('orders', batch), await produce('orders', batch)]).toEqual([1, 1])
 
@@ -65,7 +65,7 @@ test('each kind of client reads the keys, headers, times and tombstones of the o
   ])
 })
 
-test("entities handle Kafka's records, and their events can be read but not written", async () => {
+test("entities handle records from Kafka clients, which can read the entities' events but not write them", async () => {
   const { walrus, produce, fetch } = await open()
   const url = new URL('./counter.actor.mjs', import.meta.url)
   const counters = await walrus.entities(url, { topic: 'counters', partitions: 1 })
@@ -81,7 +81,7 @@ test("entities handle Kafka's records, and their events can be read but not writ
   expect(await produce('__cursors', encodeBatch([{ key: 'k' }]))).toBe('UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('a consumer that is behind gets every record intact, across many large answers', async () => {
+test('a lagging consumer receives every record intact across many large responses', async () => {
   const { walrus, produce, fetch } = await open()
   await walrus.topic('large')
   const values = Array.from({ length: 600 }, (_, index) => `${index} `.repeat(2000))

@@ -31,7 +31,7 @@ import { closedBatch, MemoryPartition, NOW_MS } from './memory-log.js'
 const DAY_MS = 86_400_000
 const RULES = { codec: 'bytes' as Codec, requiresKeys: false, batchBytesMax: 2 ** 30, allowsZstd: true }
 
-/** Each has up to three records: `key0` with 4,000 times `value 0 ` and the header `trace`, and so on. */
+/** Batches captured from real clients. Each has up to three records: key `key0`, `value 0 ` repeated 4,000 times, a `trace` header, and so on. */
 const CLIENTS_BATCHES = Object.entries<string>(
   JSON.parse(fs.readFileSync(new URL('./clients-batches.json', import.meta.url), 'utf8')),
 ).map(([name, base64]) => [name, Buffer.from(base64, 'base64')] as const)
@@ -79,7 +79,7 @@ function lz4Frame(content: Buffer): Buffer {
     const isSmaller = block.length < piece.length
     return [u32(isSmaller ? block.length : 2 ** 31 + piece.length, 'LE'), isSmaller ? block : piece, Buffer.alloc(4)]
   })
-  // With checksums of the blocks and the content, and with the content's size.
+  // The frame's flags declare block checksums, a content checksum and the content size.
   return Buffer.concat([Buffer.from('04224d187c40', 'hex'), Buffer.alloc(9), ...blocks, Buffer.alloc(8)])
 }
 
@@ -89,7 +89,7 @@ function snappyStream(content: Buffer): Buffer {
   return Buffer.concat([header, ...blocks.flatMap((block) => [u32(block.length, 'BE'), block])])
 }
 
-/** One frame without a content size, of blocks that are stored as they are or repeat one byte. */
+/** Builds one frame of raw and RLE blocks, without a content size. */
 function zstdFrame(content: Buffer): Buffer {
   const blocks = piecesOf(content, 65_536).flatMap((piece, index, all) => {
     const isRun = piece.equals(Buffer.alloc(piece.length, piece[0]))
@@ -110,7 +110,7 @@ const ENCODINGS = [['no compression', {}], ...COMPRESSIONS] as const
 
 const pick = <T>(random: Random, items: readonly T[]): T => items[below(random, items.length)]
 
-/** Of the sizes at which a length or a way of copying changes, and often with a short period. */
+/** Random bytes, often repetitive, with sizes near the points where the length encoding or the copy method changes. */
 function someBytes(random: Random): Buffer | null {
   if (random() < 0.15) return null
   const near = random() < 0.02 ? pick(random, [8192, 16_384, 65_536]) : pick(random, [1, 1, 8, 32, 64, 128, 256])
@@ -139,7 +139,7 @@ function mutated(random: Random, bytes: Buffer, from = 0): Buffer {
 }
 
 describe('a round trip', () => {
-  test.each(ENCODINGS)('keeps seeded records with %s, however a reader cuts them', async (_name, options) => {
+  test.each(ENCODINGS)('preserves random records with %s, for any fetch size', async (_name, options) => {
     for (let seed = SEED; seed < SEED + 15; seed++) {
       const random = randomOf(seed)
       const records = someRecords(random, 60)
@@ -158,7 +158,7 @@ describe('a round trip', () => {
     }
   })
 
-  test.each(CLIENTS_BATCHES)('keeps a batch of %s', async (_name, batch) => {
+  test.each(CLIENTS_BATCHES)('preserves a batch from %s', async (_name, batch) => {
     const records = await fetchAll(store(batch))
     expect(records).toHaveLength(batch.readInt32BE(57))
     expect(records.map(({ key, value, headers }) => `${key}|${headers}|${value}`)).toEqual(
@@ -166,7 +166,7 @@ describe('a round trip', () => {
     )
   })
 
-  test('keeps the earliest and latest time, and gives a record without one the present', async () => {
+  test('preserves extreme timestamps, and replaces a missing timestamp with the current time', async () => {
     const timesOf = async (...times: number[]) =>
       (await fetchAll(store(encodeBatch(times.map((timestamp) => ({ timestamp })))))).map(({ timestamp }) => timestamp)
     expect(await timesOf(0, 2 ** 31 - 1, 2 ** 31, 0, -1)).toEqual([0, 2 ** 31 - 1, 2 ** 31, 0, NOW_MS])
@@ -177,7 +177,7 @@ describe('a round trip', () => {
 describe('a run of records without headers', () => {
   const alike = (count: number, value: NewRecord['value']): NewRecord[] => Array(count).fill({ value })
 
-  test('is kept across windows, and beyond the size of the workspace', async () => {
+  test('is preserved across windows, even if it is larger than the workspace', async () => {
     const random = randomOf(SEED)
     const records = Array.from({ length: 6000 }, (_, index) => ({
       key: index % 3 === 0 ? null : `key ${index}`,
@@ -190,7 +190,7 @@ describe('a run of records without headers', () => {
     expect(bytes.subarray(16).equals(encodeBatch(records).subarray(16))).toBe(true)
   })
 
-  test('stops exactly at the limit of bytes, and at the end', async () => {
+  test('stops exactly at the byte limit and at the end offset', async () => {
     const partition = store(encodeBatch(alike(9, 'value')))
     const { length } = encodeBatch(alike(5, 'value'))
     expect(await fetchFrom(partition, 0, length)).toMatchObject({ next: 5, takenEnd: 5, isFull: true })
@@ -198,7 +198,7 @@ describe('a run of records without headers', () => {
     expect(await fetchFrom(partition, 2, 2 ** 20, 6)).toMatchObject({ next: 6, takenEnd: 6, isFull: false })
   })
 
-  test('continues in a new batch where a time is too far from the first', async () => {
+  test('starts a new batch when a timestamp is too far from the first one', async () => {
     const times = [0, 20, 21, 40, 41].map((days) => TIMESTAMP_DEFAULT + days * DAY_MS)
     const partition = new MemoryPartition()
     for (const some of [times.slice(0, 1), times.slice(1)])
@@ -210,7 +210,7 @@ describe('a run of records without headers', () => {
     ['key', RECORD_KEY_LENGTH_AT, -2],
     ['value', RECORD_VALUE_LENGTH_AT, -2],
     ['value', RECORD_VALUE_LENGTH_AT, 9],
-  ])('fails at a stored %s that reaches beyond its batch (%d, %d)', async (_name, lengthAt, length) => {
+  ])('fails on a stored %s that extends beyond its batch (%d, %d)', async (_name, lengthAt, length) => {
     const partition = store(encodeBatch(alike(2, '8 bytes.')))
     partition.addRecords({ value: Buffer.alloc(100) })
     partition.batches[0].bytes.writeInt32LE(length, BATCH_HEADER_BYTES + RECORD_HEADER_BYTES + 8 + lengthAt)
@@ -219,7 +219,7 @@ describe('a run of records without headers', () => {
 })
 
 describe('headers', () => {
-  test('are text for native readers if they are UTF-8, and the last of a name wins', () => {
+  test('reach native readers as text if they are valid UTF-8, and the last duplicate wins', () => {
     const headers = [
       ['a', 'first'],
       ['a', 'é'],
@@ -237,7 +237,7 @@ describe('headers', () => {
     expect(bare).toEqual({ key: new Uint8Array(), headers: null, value: null, timestamp: TIMESTAMP_DEFAULT })
   })
 
-  test('of native producers go out as JSON, unless they are text or bytes', async () => {
+  test('from native producers are sent as JSON, unless they are text or bytes', async () => {
     const partition = new MemoryPartition()
     const headers = {
       text: 'x',
@@ -254,7 +254,7 @@ describe('headers', () => {
   })
 })
 
-describe('a bad batch', () => {
+describe('an invalid batch', () => {
   const good = encodeBatch(['one', 'two'])
   const changed = (change: (batch: Buffer) => unknown): Buffer => {
     const batch = Buffer.from(good)
@@ -265,18 +265,18 @@ describe('a bad batch', () => {
     changed((batch) => [batch.writeInt32BE(count, 57), batch.writeInt32BE(count - 1, 23)])
 
   test.each([
-    ['nothing', null, 'INVALID_RECORD'],
+    ['a null batch', null, 'INVALID_RECORD'],
     ['half a batch', good.subarray(0, 70), 'INVALID_RECORD'],
     ['two batches', Buffer.concat([good, good]), 'INVALID_RECORD'],
     ['a wrong checksum', Buffer.concat([good.subarray(0, -2), Buffer.of(1, 0)]), 'CORRUPT_MESSAGE'],
-    ['an old magic', changed((batch) => batch.writeInt8(1, 16)), 'INVALID_RECORD'],
-    ['too low a count', counted(1), 'INVALID_RECORD'],
-    ['too high a count', counted(2 ** 31 - 1), 'INVALID_RECORD'],
+    ['an old magic byte', changed((batch) => batch.writeInt8(1, 16)), 'INVALID_RECORD'],
+    ['a record count that is too low', counted(1), 'INVALID_RECORD'],
+    ['a record count that is too high', counted(2 ** 31 - 1), 'INVALID_RECORD'],
     ['no records', encodeBatch([]), 'INVALID_RECORD'],
     ['a control batch', encodeBatch(['v'], { attributes: 0x20 }), 'INVALID_RECORD'],
     ['a transaction', encodeBatch(['v'], { attributes: 0x10 }), 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'],
     ['an unknown compression', encodeBatch(['v'], { attributes: 5 }), 'UNSUPPORTED_COMPRESSION_TYPE'],
-    ['a time before 1970', encodeBatch([{ timestamp: -2 }]), 'INVALID_TIMESTAMP'],
+    ['a timestamp before 1970', encodeBatch([{ timestamp: -2 }]), 'INVALID_TIMESTAMP'],
     ['a producer without a sequence', encodeBatch(['v'], { producerId: 2 ** 53 - 1 }), 'INVALID_RECORD'],
     [
       "a native producer's id",
@@ -285,7 +285,7 @@ describe('a bad batch', () => {
     ],
   ])('is refused: %s', (_name, batch, reason) => expect(reasonOf(batch)).toBe(reason))
 
-  test("is refused by the topic's rules", () => {
+  test("is refused if it violates the topic's settings", () => {
     expect(reasonOf(good, { batchBytesMax: good.length })).toBe('stored')
     expect(reasonOf(good, { batchBytesMax: good.length - 1 })).toBe('MESSAGE_TOO_LARGE')
     expect(reasonOf(good, { requiresKeys: true })).toBe('INVALID_RECORD')
@@ -296,7 +296,7 @@ describe('a bad batch', () => {
     }
   })
 
-  test.each(COMPRESSIONS)('is refused if %s inflates it beyond the bound', (_name, options) => {
+  test.each(COMPRESSIONS)('is refused if %s decompression exceeds the size limit', (_name, options) => {
     const sized = (bytes: number) => encodeBatch([{ value: Buffer.alloc(bytes) }], options)
     expect(reasonOf(sized(DECOMPRESSED_BYTES_MAX - 20))).toBe('stored')
     expect(reasonOf(sized(DECOMPRESSED_BYTES_MAX))).toBe('MESSAGE_TOO_LARGE')
@@ -304,20 +304,20 @@ describe('a bad batch', () => {
 
   test.each([
     ['Snappy', 2, '07'.concat('080c0000', '0108')],
-    ['Snappy that ends early', 2, '07'.concat('080c0000')],
+    ['truncated Snappy', 2, '07'.concat('080c0000')],
     ['LZ4', 3, '04224d18604000'.concat('07000000', '300c00000400', '00', '00000000')],
-  ])('cannot copy what lies before its own content: %s', (_name, attributes, data) => {
+  ])('is refused if a back-reference points before the start of its content: %s', (_name, attributes, data) => {
     expect(() => store(encodeBatch(['v'], { attributes, compress: () => Buffer.from(data, 'hex') }))).toThrow(
       /not valid/,
     )
   })
 
-  test('from the fuzzer is refused, or stored so that both kinds of reader can read it', async () => {
+  test('from the fuzzer is either refused or readable by both native and Kafka readers', async () => {
     const outcomes = new Set<string>()
     for (let seed = SEED; seed < SEED + 3000; seed++) {
       const random = randomOf(seed)
-      const sound = random() < 0.3 ? pick(random, CLIENTS_BATCHES)[1] : encodeBatch(someRecords(random, 3))
-      let batch = mutated(random, sound, pick(random, [21, 61, 61]))
+      const valid = random() < 0.3 ? pick(random, CLIENTS_BATCHES)[1] : encodeBatch(someRecords(random, 3))
+      let batch = mutated(random, valid, pick(random, [21, 61, 61]))
       if (random() < 0.3 && batch.length > 62) batch = mutated(random, batch, 61)
       batch.writeInt32BE(batch.length - 12, 8)
       const reason = reasonOf(withChecksum(batch))
@@ -338,7 +338,7 @@ describe('a bad batch', () => {
   })
 })
 
-describe('the checks of values', () => {
+describe('value validators', () => {
   const succeeds = (action: () => unknown): boolean => {
     try {
       action()
@@ -347,11 +347,11 @@ describe('the checks of values', () => {
       return false
     }
   }
-  /** Between bytes that would continue the value, as in a batch. */
+  /** Checks `value` while it is surrounded by bytes that could continue it, as it would be in a batch. */
   const within = (check: typeof isJson, value: Buffer, after: string): boolean =>
     check(Buffer.concat([Buffer.of(0x22), value, Buffer.from(after, 'latin1')]), 1, 1 + value.length)
 
-  test('agree with JSON.parse and with Node on UTF-8', () => {
+  test("agree with JSON.parse and with Node's UTF-8 validation", () => {
     const random = randomOf(SEED)
     const tokens = [...'{}[]",:-+.eE019 \n\\u/é€😀', 'true', 'null', 'false', '"a"', '\\u00e9', '"a":'].map((token) =>
       Buffer.from(token),
@@ -362,11 +362,12 @@ describe('the checks of values', () => {
     const texts = fc
       .sample(fc.json({ stringUnit: 'binary', maxDepth: 3 }), { seed: SEED, numRuns: 300 })
       .map((text) => Buffer.from(text))
-    const strung = (parts: Buffer[]) =>
+    const randomConcat = (parts: Buffer[]) =>
       Buffer.concat(Array.from({ length: below(random, 6) }, () => pick(random, parts)))
     for (let run = 0; run < 20_000; run++) {
       const value =
-        texts[run] ?? (run % 4 === 0 ? mutated(random, pick(random, texts)) : strung(run % 4 === 1 ? edges : tokens))
+        texts[run] ??
+        (run % 4 === 0 ? mutated(random, pick(random, texts)) : randomConcat(run % 4 === 1 ? edges : tokens))
       const after = pick(random, ['', '1', '"', ']', '}', 'e', '\x80\x80', ':1}'])
       const expected = [isUtf8ByNode(value), isUtf8ByNode(value) && succeeds(() => JSON.parse(`${value}`))]
       const found = [within(isUtf8, value, after), within(isJson, value, after)]
@@ -374,7 +375,7 @@ describe('the checks of values', () => {
     }
   })
 
-  test('accept the msgpack that native producers write, and nothing that native readers fail on', () => {
+  test('accept the msgpack that native producers write, and nothing that native readers cannot decode', () => {
     const random = randomOf(SEED)
     const values = [
       ...fc.sample(fc.jsonValue(), { seed: SEED, numRuns: 100 }),
@@ -398,7 +399,7 @@ describe('the checks of values', () => {
   })
 })
 
-test('a record has its own leader epoch after a filler that began in an earlier one', async () => {
+test('a record keeps its own leader epoch after a filler that began in an earlier epoch', async () => {
   const partition = new MemoryPartition()
   for (const storedEpoch of [1, 2, 2]) {
     partition.leaderEpoch = storedEpoch
@@ -408,7 +409,7 @@ test('a record has its own leader epoch after a filler that began in an earlier 
   beginFiller(partition.batches[0], 0, filler)
   extendFiller(partition.batches[1], 0, filler)
   partition.batches.splice(0, 2, filler)
-  // As on one host, where the offset decides.
+  // As on a single host, derive the epoch from the offset.
   Object.assign(partition, { epochOfBatch: (_: number, offset: number) => (offset === 0 ? 0 : 3) })
   expect(await fetchAll(partition)).toMatchObject([{ offset: 2, leaderEpoch: 3 }])
 })

@@ -8,7 +8,7 @@ import { openLog, temporaryDirectory } from '../../../actors/test/log/fixture.js
 const SEGMENT_BYTES = 64 * 1024
 const HIDDEN = { headers: { 'walrus-redriven': { topic: 't' } } }
 
-/** Each record fills a segment. Resolves once retention has left only the last two. */
+/** Each record fills a segment. Waits until retention has removed all but the last two. */
 async function gapStartAfterRetention(records: ('visible' | 'hidden')[]): Promise<number> {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)
@@ -23,10 +23,10 @@ async function gapStartAfterRetention(records: ('visible' | 'hidden')[]): Promis
   return trimmedGapStart(backend as Backend, described, 0, offsets, new ReadPace({ soon: setImmediate }))
 }
 
-test('a consumer that had caught up when retention removed its segment continues', async () => {
+test('a caught-up consumer can continue after retention removes its segment', async () => {
   expect(await gapStartAfterRetention(['visible', 'hidden', 'hidden', 'hidden'])).toBeLessThanOrEqual(1)
 })
 
-test('a consumer that had fallen behind is out of range', async () => {
+test('a lagging consumer is out of range after retention removes its records', async () => {
   expect(await gapStartAfterRetention(['visible', 'visible', 'visible', 'hidden'])).toBe(2)
 })

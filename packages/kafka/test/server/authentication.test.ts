@@ -42,7 +42,7 @@ const LOGINS: [string, (client: KafkaClient, user: string, password: string) => 
 ]
 
 describe.each(LOGINS)('%s', (_mechanism, login) => {
-  it('admits the right password, and lifts the bounds', async () => {
+  it('accepts the correct password, and lifts the pre-authentication limits', async () => {
     const rig = new Rig({ ...HANDLERS, Produce: () => ({}) })
     const client = rig.connect(SECURITY)
     await client.send('ApiVersions')
@@ -54,10 +54,10 @@ describe.each(LOGINS)('%s', (_mechanism, login) => {
     expect(await principalOf(client)).toBe('a=b,c')
   })
 
-  it('refuses a wrong password without quoting it, and closes', async () => {
+  it('rejects a wrong password without logging it, and closes the connection', async () => {
     const rig = new Rig(HANDLERS)
     const client = rig.connect(SECURITY)
-    // A user who swaps the two sends the password as the name.
+    // A user who swaps the two fields sends the password as the user name.
     expect(await login(client, PASSWORD, `${PASSWORD}!`)).toBe(ErrorCode.SASL_AUTHENTICATION_FAILED)
     await client.closed
     expect(rig.refusals).toEqual([
@@ -65,7 +65,7 @@ describe.each(LOGINS)('%s', (_mechanism, login) => {
     ])
   })
 
-  it('gives no verdict if a hook throws, and does not pass its error on', async () => {
+  it("closes the connection if a hook throws, without revealing the hook's error", async () => {
     const rig = new Rig(HANDLERS)
     const fail = () => Promise.reject(new Error(`cannot look ${PASSWORD} up`))
     await expect(login(rig.connect({ ...SECURITY, plain: fail, scram: fail }), 'ann', PASSWORD)).rejects.toThrow(
@@ -77,7 +77,7 @@ describe.each(LOGINS)('%s', (_mechanism, login) => {
 })
 
 describe('SCRAM', () => {
-  // The example of RFC 7677.
+  // The example from RFC 7677.
   const clientNonce = 'rOprNGfwEbeRWgbNEkqO'
   const serverNonce = '%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0'
   const proof = 'dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ='
@@ -88,7 +88,7 @@ describe('SCRAM', () => {
     return next!(Buffer.from(`c=biws,r=${clientNonce}${serverNonce},p=${proof}`))
   }
 
-  it("follows the RFC's example", async () => {
+  it('matches the example in RFC 7677', async () => {
     expect(await exchange('n,,', serverNonce)).toMatchObject({
       reply: 'v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=',
       verdict: { principal: 'user' },
@@ -100,11 +100,11 @@ describe('SCRAM', () => {
     expect([await exchange('n,,', 'another'), await exchange('y,,', serverNonce)]).toEqual([refusal, refusal])
   })
 
-  it('admits each password that shares the salt', async () => {
+  it("accepts any of a user's passwords that share the salt", async () => {
     expect(await new Rig(HANDLERS).connect(SECURITY).scram('ann', 'older')).toBe(0)
   })
 
-  it('gives an unknown user a steady salt, and refuses only at the end', async () => {
+  it('gives an unknown user a stable salt, and fails only at the last step', async () => {
     const rig = new Rig(HANDLERS)
     async function challenge(): Promise<string[]> {
       const client = rig.connect(SECURITY)
@@ -137,7 +137,7 @@ describe('before authentication', () => {
     expect([calls, rig.reasons]).toEqual([[], ['credentials', 'credentials', 'credentials']])
   })
 
-  it('requests are small, and time is short however busy the client is', async () => {
+  it('request size is limited, and activity does not extend the deadline', async () => {
     const rig = new Rig(HANDLERS)
     const [large, slow] = [rig.connect(SECURITY), rig.connect(SECURITY)]
     large.write(framed(Buffer.alloc(0), smallRequestBytesMax + 1))
@@ -147,7 +147,7 @@ describe('before authentication', () => {
     expect([large.isClosed, slow.isClosed, rig.reasons]).toEqual([true, true, ['oversized', 'timeout']])
   })
 
-  it("a step out of turn gets Kafka's code", async () => {
+  it("an out-of-order SASL step gets Kafka's error code", async () => {
     const rig = new Rig(HANDLERS)
     expect(await rig.connect(SECURITY).send('SaslHandshake', { mechanism: 'GSSAPI' })).toEqual({
       errorCode: ErrorCode.UNSUPPORTED_SASL_MECHANISM,
@@ -162,14 +162,14 @@ describe('before authentication', () => {
     ])
   })
 
-  it('a user cannot act as another', async () => {
+  it('a user cannot impersonate another user', async () => {
     const client = new Rig(HANDLERS).connect(SECURITY)
     await client.send('SaslHandshake', { mechanism: 'PLAIN' })
     const { errorCode } = await client.send('SaslAuthenticate', { authBytes: Buffer.from(`root\0ann\0${PASSWORD}`) })
     expect(errorCode).toBe(ErrorCode.SASL_AUTHENTICATION_FAILED)
   })
 
-  it('after SaslHandshake 0, the messages have no headers', async () => {
+  it('messages after SaslHandshake v0 have no Kafka headers', async () => {
     const socket = new Rig(HANDLERS).socket(SECURITY)
     socket.write(Buffer.concat(encodeRequest('SaslHandshake', 0, 1, '', { mechanism: 'PLAIN' })))
     await settled()
@@ -182,7 +182,7 @@ describe('before authentication', () => {
 })
 
 describe('a session', () => {
-  it('of a client without SASL may be settled late, and SASL replaces it', async () => {
+  it('can be established asynchronously without SASL, and is replaced by a SASL login', async () => {
     const rig = new Rig(HANDLERS)
     const security = { ...SECURITY, anonymous: () => settled().then(() => sessionOf('guest')) }
     const [guest, ann] = [rig.connect(security), rig.connect(security)]
@@ -190,7 +190,7 @@ describe('a session', () => {
     expect(await principalOf(ann)).toBe('ann')
   })
 
-  it('that is revoked ends its connection at once, with the request that waits', async () => {
+  it('closes its connection immediately when revoked, and aborts the pending request', async () => {
     const { calls, handler } = heldHandler()
     const rig = new Rig({ Fetch: handler })
     const watches = new Set<() => void>()
@@ -215,7 +215,7 @@ describe('a session', () => {
     ])
   })
 
-  it('gets nothing from a hook that returns the wrong type', async () => {
+  it('is granted nothing by a hook that returns the wrong type', async () => {
     const careless = securityOf({ authenticate: (() => true) as never })
     expect(await careless.plain!('ann', PASSWORD)).toBeUndefined()
     const session = securityOf({ authorize: (async () => false) as never }).anonymous() as Session

@@ -19,13 +19,13 @@ const produceOf = (bytes: number): ClientRequest<'Produce'> => ({
 const produceFrame = (bytes: number): Buffer => Buffer.concat(encodeRequest('Produce', 11, 1, '', produceOf(bytes)))
 const Heartbeat = () => ({})
 
-/** Writes in pieces, as a network delivers. */
+/** Writes in small chunks, as a network would deliver them. */
 function trickle(socket: { write(bytes: Buffer): unknown }, bytes: Buffer, size = 8 * KIB): void {
   for (let at = 0; at < bytes.length; at += size) socket.write(bytes.subarray(at, at + size))
 }
 
 describe('ApiVersions', () => {
-  it('announces only what has a handler, and Produce from version 0', async () => {
+  it('advertises only APIs that have a handler, and Produce from version 0', async () => {
     const { apiKeys } = await new Rig({ Produce: () => ({}), Heartbeat }).connect().send('ApiVersions')
     expect(apiKeys.map(Object.values)).toEqual([
       [0, 0, 11],
@@ -36,7 +36,7 @@ describe('ApiVersions', () => {
     ])
   })
 
-  it('answers a newer version in version 0, and keeps the connection', async () => {
+  it('responds to an unsupported version with version 0, and keeps the connection open', async () => {
     const rig = new Rig({})
     const socket = rig.socket()
     socket.write(framed(Buffer.from('0012' + '0063' + '00000007' + 'ffffffffff', 'hex')))
@@ -48,8 +48,8 @@ describe('ApiVersions', () => {
   })
 })
 
-describe('the order of requests', () => {
-  it('Produce requests overlap, and are answered in order and in one write', async () => {
+describe('request ordering', () => {
+  it('Produce requests run concurrently, and their responses are sent in order in one write', async () => {
     const { calls, handler } = heldHandler()
     const socket = new Rig({ Produce: handler }).socket()
     const client = new KafkaClient(socket)
@@ -60,7 +60,7 @@ describe('the order of requests', () => {
     expect(socket.peer.writeCount).toBe(1)
   })
 
-  it('any other request runs alone', async () => {
+  it('requests other than Produce run one at a time', async () => {
     const { calls, handler } = heldHandler()
     const client = new Rig({ Produce: handler, Heartbeat: handler }).connect()
     const answers = (['Produce', 'Heartbeat', 'Produce'] as const).map((name) => client.send(name))
@@ -72,13 +72,13 @@ describe('the order of requests', () => {
     await Promise.all(answers)
   })
 
-  it('a request without an answer leaves no gap', async () => {
+  it('a request without a response does not block later responses', async () => {
     const client = new Rig({ Produce: async () => NO_ANSWER, Heartbeat }).connect()
     client.post('Produce', {})
     expect((await client.send('Heartbeat')).errorCode).toBe(0)
   })
 
-  it('a handler that hangs up lets earlier answers out, and nothing start after it', async () => {
+  it('when a handler closes the connection, earlier responses are sent and no new request starts', async () => {
     const { calls, handler } = heldHandler()
     const client = new Rig({ Produce: handler }).connect()
     const answers = [client.send('Produce'), client.send('Produce'), client.send('Produce')]
@@ -97,7 +97,7 @@ describe('the order of requests', () => {
     expect(calls).toHaveLength(3)
   })
 
-  it('the requests of a client that has left still run, and their handlers learn of it', async () => {
+  it("a disconnected client's requests still run, and their handlers see that the connection is closed", async () => {
     const { calls, handler } = heldHandler()
     const rig = new Rig({ Produce: handler, Fetch: handler })
     const client = rig.connect()
@@ -128,16 +128,16 @@ describe('the order of requests', () => {
   })
 })
 
-describe('a bad request costs only its own connection', () => {
+describe('a bad request closes only its own connection', () => {
   it.each([
     ['an empty frame', 'malformed', framed(Buffer.alloc(0))],
-    ['a body that is cut short', 'malformed', framed(produceFrame(10).subarray(4, -5))],
+    ['a truncated body', 'malformed', framed(produceFrame(10).subarray(4, -5))],
     ['a negative length', 'oversized', framed(Buffer.alloc(0), -1)],
     ['a length above the limit', 'oversized', framed(Buffer.alloc(0), requestBytesMax + 1)],
     ['an unknown API', 'unsupported', framed(Buffer.from('7fff000000000001ffff', 'hex'))],
     ['an API without a handler', 'unsupported', Buffer.concat(encodeRequest('Fetch', 4, 1, '', {}))],
-    ['Produce 2', 'unsupported', framed(Buffer.from('0000000200000001ffff', 'hex'))],
-  ])('%s', async (_name, reason, bytes) => {
+    ['an unsupported Produce version', 'unsupported', framed(Buffer.from('0000000200000001ffff', 'hex'))],
+  ])('if it has %s', async (_name, reason, bytes) => {
     const rig = new Rig({ Heartbeat, Produce: () => ({}) })
     const [good, bad] = [rig.connect(), rig.connect()]
     const before = bad.send('Heartbeat')
@@ -148,7 +148,7 @@ describe('a bad request costs only its own connection', () => {
     expect([rig.reasons, rig.errors, rig.server.bufferedBytes]).toEqual([[reason], [], 0])
   })
 
-  it('a handler that throws', async () => {
+  it('if its handler throws', async () => {
     const bug = new Error('a bug')
     const rig = new Rig({ Heartbeat, Fetch: () => Promise.reject(bug) })
     await expect(rig.connect().send('Fetch')).rejects.toThrow(Disconnected)
@@ -157,8 +157,8 @@ describe('a bad request costs only its own connection', () => {
   })
 })
 
-describe('bounds', () => {
-  it('a claimed length costs nothing, and a request that stalls is dropped', async () => {
+describe('limits', () => {
+  it('a declared length allocates no memory, and a stalled request is dropped', async () => {
     const rig = new Rig({})
     const client = rig.connect()
     client.write(framed(Buffer.alloc(6), requestBytesMax))
@@ -168,7 +168,7 @@ describe('bounds', () => {
     expect([client.isClosed, rig.server.bufferedBytes, rig.reasons]).toEqual([true, 0, ['timeout']])
   })
 
-  it('a connection with too many unanswered bytes is not read', async () => {
+  it('reading pauses on a connection with too many bytes in flight', async () => {
     const { calls, handler } = heldHandler()
     const rig = new Rig({ Produce: handler }, { connectionBytesMax: 250 * KIB })
     const client = rig.connect()
@@ -184,7 +184,7 @@ describe('bounds', () => {
     expect(rig.server.bufferedBytes).toBe(0)
   })
 
-  it('answers that wait for an earlier one are counted', async () => {
+  it('responses queued behind an earlier one count as buffered bytes', async () => {
     const { calls, handler } = heldHandler()
     const rig = new Rig({ Produce: handler })
     const client = rig.connect()
@@ -198,7 +198,7 @@ describe('bounds', () => {
     expect(rig.server.bufferedBytes).toBe(0)
   })
 
-  it('the number of running Produce requests is limited', async () => {
+  it('the number of concurrent Produce requests is limited', async () => {
     const { calls, handler } = heldHandler()
     const client = new Rig({ Produce: handler }, { producesMax: 4 }).connect()
     for (let count = 0; count < 10; count++) client.post('Produce', {})
@@ -206,7 +206,7 @@ describe('bounds', () => {
     expect(calls).toHaveLength(4)
   })
 
-  it('when incomplete requests fill the budget, they complete one by one, and small ones pass', async () => {
+  it('when partial requests exhaust the memory budget, they complete one at a time and small requests still get through', async () => {
     const { calls, handler } = heldHandler()
     const rig = new Rig({ Produce: handler, Heartbeat }, { bufferedBytesMax: 200 * KIB, connectionBytesMax: 100 * KIB })
     const frame = produceFrame(400 * KIB)
@@ -217,7 +217,7 @@ describe('bounds', () => {
     }
     expect(rig.server.bufferedBytes).toBeLessThan(600 * KIB)
     await rig.connect().send('Heartbeat')
-    // Waiting for memory is not stalling.
+    // Waiting for memory does not count as a stall.
     await rig.advance(stalledMs)
     expect(calls).toHaveLength(1)
     for (const index of [0, 1, 2]) {
@@ -227,7 +227,7 @@ describe('bounds', () => {
     expect([rig.server.bufferedBytes, rig.reasons]).toEqual([0, []])
   })
 
-  it('a client that reads no answers gets no more work done', async () => {
+  it("a client's requests are paused while it does not read its responses", async () => {
     let count = 0
     const socket = new Rig({
       Fetch: () => {
@@ -243,7 +243,7 @@ describe('bounds', () => {
     expect(count).toBe(20)
   })
 
-  it('an idle connection is closed, and one that waits for an answer is not', async () => {
+  it('an idle connection is closed, unless it is waiting for a response', async () => {
     const rig = new Rig({ Heartbeat, JoinGroup: heldHandler().handler })
     const [idle, active, waiting] = [rig.connect(), rig.connect(), rig.connect()]
     waiting.post('JoinGroup', {})
@@ -255,7 +255,7 @@ describe('bounds', () => {
     expect([active.isClosed, waiting.isClosed, rig.reasons]).toEqual([true, false, []])
   })
 
-  it('a full listener closes its oldest unauthenticated connection, or else the newcomer', async () => {
+  it('at the connection limit, the oldest unauthenticated connection is closed, or else the new one', async () => {
     const rig = new Rig({}, { connectionsMax: 2 })
     const clients = [rig.connect(), rig.connect({ anonymous: () => undefined }), rig.connect(), rig.connect()]
     await settled()
@@ -264,8 +264,8 @@ describe('bounds', () => {
   })
 })
 
-describe('closing', () => {
-  it('answers running Produce requests, starts nothing, and ends other waits at once', async () => {
+describe('closing the server', () => {
+  it('finishes running Produce requests, starts no new ones, and aborts other requests immediately', async () => {
     const { calls, handler } = heldHandler()
     const rig = new Rig({ Produce: handler, Fetch: handler })
     const [producer, consumer] = [rig.connect(), rig.connect()]
@@ -281,7 +281,7 @@ describe('closing', () => {
     expect([calls.length, calls[1].context.isClosed, rig.clock.pending]).toEqual([2, true, 0])
   })
 
-  it('does not wait forever', async () => {
+  it('drops unfinished requests after closeMs', async () => {
     const rig = new Rig({ Produce: heldHandler().handler })
     const client = rig.connect()
     client.post('Produce', {})
@@ -294,7 +294,7 @@ describe('closing', () => {
 })
 
 describe('slow clients', () => {
-  it('are closed, oldest first, when their unread answers exceed the bound of all connections', async () => {
+  it('are disconnected, oldest first, when their unread responses exceed the global limit', async () => {
     const congested: unknown[] = []
     const Fetch: Handler<'Fetch'> = (_request, { isCongested }) => {
       congested.push(isCongested)
@@ -314,7 +314,7 @@ describe('slow clients', () => {
     expect([congested.at(-1), rig.reasons]).toEqual([false, ['full']])
   })
 
-  it('cannot keep the overdraft by trickling a large request', async () => {
+  it('cannot hold the overdraft by trickling a large request', async () => {
     const rig = new Rig({ Produce: () => ({}) }, { bufferedBytesMax: 128 * KIB })
     const slow = rig.socket()
     trickle(slow, produceFrame(1024 * KIB).subarray(0, 512 * KIB))

@@ -41,7 +41,7 @@ async function start(options: Partial<ListenOptions>, limits?: Partial<Limits>) 
 
 const identityOf = async (client: KafkaClient): Promise<string> => (await client.send('DescribeCluster')).clusterId
 
-it("PLAIN over TLS goes through the user's hooks", async () => {
+it("PLAIN over TLS uses the application's hooks", async () => {
   const refusals: unknown[] = []
   const { port, secure } = await start({
     tls: { cert, key },
@@ -60,14 +60,14 @@ it("PLAIN over TLS goes through the user's hooks", async () => {
   ])
 })
 
-it('only a verified client certificate names the principal', async () => {
+it('a client certificate determines the principal only if it is verified', async () => {
   const { secure } = await start({ tls: { cert, key, ca: ca.cert, requestCert: true, rejectUnauthorized: false } })
   const [issued, selfSigned] = [new OperatorCertificate('ann', {}, ca), new OperatorCertificate('ann')]
   expect(await identityOf(secure({ cert: issued.cert, key: issued.key }))).toMatch(/^ann /)
   expect(await identityOf(secure({ cert: selfSigned.cert, key: selfSigned.key }))).toMatch(/^anonymous /)
 })
 
-it('handshakes are bounded in time and number, and end with the listener', async () => {
+it('TLS handshakes are limited in duration and number, and are aborted when the listener closes', async () => {
   const { rig, secure, silent, close } = await start({ tls: { cert, key } }, { connectionsMax: 2 })
   const [oldest, second] = [await silent(), await silent()]
   const client = secure()
@@ -81,7 +81,7 @@ it('handshakes are bounded in time and number, and end with the listener', async
   expect(rig.clock.pending).toBe(0)
 })
 
-it('a port that is taken, or a wrong key, is an error', async () => {
+it('listening fails if the port is in use or the key does not match the certificate', async () => {
   const { port } = await start({})
   await expect(start({ port })).rejects.toMatchObject({ code: 'EADDRINUSE' })
   await expect(start({ tls: { cert, key: ca.key } })).rejects.toThrow(/key/)

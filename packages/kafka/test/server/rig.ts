@@ -1,4 +1,4 @@
-// A listener on sockets in memory, with a clock that moves only when told to.
+// A listener with in-memory sockets and a manually advanced clock.
 
 import { randomBytes } from 'node:crypto'
 import { Duplex } from 'node:stream'
@@ -7,7 +7,7 @@ import type { Context, Handlers } from '#kafka/wire/index.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { KafkaClient } from '../support/client.js'
 
-/** Resolves when the sockets in memory have delivered all that they can. */
+/** Resolves once the in-memory sockets have delivered all they can. */
 export const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 /** One end of a connection. A write completes when the other end has room for it. */
@@ -59,7 +59,7 @@ export class Rig {
     this.server = new KafkaServer({ handlers, limits, clock: this.clock, onError: (error) => this.errors.push(error) })
   }
 
-  /** Lets the sockets settle before and after. */
+  /** Advances the clock, letting the sockets settle before and after. */
   async advance(ms: number): Promise<void> {
     await settled()
     this.clock.advance(ms)
@@ -72,11 +72,14 @@ export class Rig {
 
   /** The client's end of a new connection. */
   socket(security: Security = NO_SECURITY): MemorySocket {
-    const [near, far] = [new MemorySocket(), new MemorySocket()]
-    near.peer = far
-    far.peer = near
-    this.server.accept(far, { ...security, onRefused: (reason, message) => this.refusals.push({ reason, message }) })
-    return near
+    const [clientEnd, serverEnd] = [new MemorySocket(), new MemorySocket()]
+    clientEnd.peer = serverEnd
+    serverEnd.peer = clientEnd
+    this.server.accept(serverEnd, {
+      ...security,
+      onRefused: (reason, message) => this.refusals.push({ reason, message }),
+    })
+    return clientEnd
   }
 
   connect(security?: Security): KafkaClient {
@@ -84,7 +87,7 @@ export class Rig {
   }
 }
 
-/** A handler whose calls stay open until the test answers them. */
+/** A handler whose calls stay pending until the test answers them. */
 export function heldHandler(): {
   calls: { context: Context; answer: (response?: object | null) => void }[]
   handler: (request: unknown, context: Context) => Promise<object | null>

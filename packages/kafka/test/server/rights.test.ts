@@ -1,4 +1,4 @@
-// Every announced API, in every version, for a principal that has no rights and for one that lacks just the right it needs.
+// Tests every version of every advertised API with a principal that has no permissions, and with one that lacks only a required one.
 
 import fs from 'node:fs'
 import os from 'node:os'
@@ -29,10 +29,10 @@ interface Target {
 type Right = `${Operation} ${Resource['type']}`
 
 interface Case<Name extends ApiName> {
-  /** Without any one of these, the request is refused with the code for its resource. With none of them, with that of the first. */
+  /** If one of these is missing, the request fails with the error code for that resource. If all are missing, the first decides. */
   needs: Right[]
   request(target: Target): ClientRequest<Name>
-  /** The first version in which the request can be made. */
+  /** The lowest version that supports this request. */
   from?: number
 }
 
@@ -44,10 +44,10 @@ const asMember = ({ groupId, memberId }: Target) => ({ groupId, memberId, genera
 const protocols = [{ name: 'any', metadata: Buffer.from(SECRET) }]
 const joining = { sessionTimeoutMs: 600_000, rebalanceTimeoutMs: 600_000, protocolType: 'other', protocols }
 
-/** A new API does not compile, and does not pass, until it has a case here. */
+/** Every API needs a case here, or this file fails both to compile and to pass. */
 const CASES: { [Name in ApiName]: Case<Name>[] } = {
   ApiVersions: [anyone],
-  // These two come before there is a principal: see authentication.test.ts.
+  // These two run before there is a principal; see authentication.test.ts.
   SaslHandshake: [],
   SaslAuthenticate: [],
   DescribeCluster: [anyone],
@@ -189,11 +189,11 @@ let owner: KafkaClient
 let present: Target
 let before: string
 
-/** With the text of its buffers. */
+/** Serializes a value as JSON, with buffers as text. */
 const shown = (value: unknown): string =>
   JSON.stringify(value, (_key, item) => (item?.type === 'Buffer' ? Buffer.from(item.data).toString('latin1') : item))
 
-/** Those that are not NONE, each once. */
+/** The distinct error names in a response, excluding NONE. */
 const errorsIn = (response: unknown): string[] => [
   ...new Set([...shown(response).matchAll(/"errorCode":(-?[1-9]\d*)/g)].map(([, code]) => errorName(Number(code)))),
 ]
@@ -201,7 +201,7 @@ const refusalOf = (right: Right): string => `${right.split(' ')[1].toUpperCase()
 const connectAs = (may: Session['may']): KafkaClient =>
   served.rig.connect({ anonymous: () => ({ principal: 'guest', may }) })
 
-/** All that can be seen of the log. */
+/** A snapshot of the log's observable state. */
 async function state(): Promise<string> {
   const groups = [present.groupId, `${present.groupId}-empty`]
   const answers = [
@@ -244,7 +244,7 @@ afterAll(async () => {
   fs.rmSync(dir, { recursive: true, force: true })
 })
 
-it('every announced API has its cases', async () => {
+it('every advertised API has a test case', async () => {
   const { apiKeys } = await owner.send('ApiVersions')
   const announced = apiKeys.map(({ apiKey }) => API_NAMES.find((name) => APIS[name].key === apiKey)!)
   expect(announced.filter((name) => !CASES[name]?.length)).toEqual(['SaslHandshake', 'SaslAuthenticate'])
@@ -257,7 +257,7 @@ describe.each(API_NAMES.filter((name) => CASES[name]?.length > 0))('%s', (name) 
       .map((version) => ({ ...one, version })),
   )
 
-  it('does nothing and reveals nothing without rights', async () => {
+  it('changes and reveals nothing without permissions', async () => {
     const client = connectAs(() => false)
     const absent = { ...present, topic: 'absent-topic', groupId: 'absent-group' }
     for (const { needs, request, version } of runs) {
@@ -270,7 +270,7 @@ describe.each(API_NAMES.filter((name) => CASES[name]?.length > 0))('%s', (name) 
         name === 'DescribeAcls' ? [errorName(ErrorCode.SECURITY_DISABLED)] : needs.slice(0, 1).map(refusalOf)
       expect(errorsIn(forPresent), what).toEqual(expected)
       expect(shown(forAbsent), what).not.toContain(SECRET)
-      // Each call gets another producer id.
+      // InitProducerId returns a different id on each call.
       if (name !== 'InitProducerId')
         expect(shown(forPresent).replaceAll(`${SECRET}-`, 'absent-'), what).toBe(shown(forAbsent))
     }
@@ -280,7 +280,7 @@ describe.each(API_NAMES.filter((name) => CASES[name]?.length > 0))('%s', (name) 
 
   if (runs.every(({ needs }) => needs.length === 0)) return
 
-  it('is refused if just one right is missing', async () => {
+  it('is refused if any one required permission is missing', async () => {
     for (const { needs, request, version } of runs) {
       for (const right of needs) {
         const client = connectAs((operation, { type }) => `${operation} ${type}` !== right)
@@ -293,7 +293,7 @@ describe.each(API_NAMES.filter((name) => CASES[name]?.length > 0))('%s', (name) 
   })
 })
 
-it('the rights to a group do not reveal the topics of its offsets', async () => {
+it('permission on a group does not reveal the topics of its offsets', async () => {
   const client = connectAs((_operation, { type }) => type === 'group')
   const { groups } = await client.send('OffsetFetch', { groups: [{ groupId: present.groupId, topics: null }] })
   expect(groups).toEqual([{ groupId: present.groupId, errorCode: 0, topics: [] }])

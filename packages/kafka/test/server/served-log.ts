@@ -1,4 +1,4 @@
-// All handlers on a real embedded log, in the test's own thread.
+// Runs all handlers against a real embedded log, in the test's own thread.
 
 import { Walrus } from '@walrus-log/actors'
 import { RawLog } from '@walrus-log/actors/internal/log/raw/raw-log.js'

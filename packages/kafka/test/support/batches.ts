@@ -1,4 +1,4 @@
-// Kafka's record batches, for tests. This shares no code with the listener's transcoding, so that each checks the other.
+// Encodes and decodes Kafka record batches for tests. It shares no code with the listener's transcoding, so each checks the other.
 
 type Bytes = string | Uint8Array | null
 
@@ -13,7 +13,7 @@ export interface BatchOptions {
   producerId?: number
   producerEpoch?: number
   baseSequence?: number
-  /** The low three bits name the compression. */
+  /** The low three bits select the compression codec. */
   attributes?: number
   compress?: (records: Buffer) => Uint8Array
 }
@@ -69,7 +69,7 @@ function sized(bytes: Bytes = null): Buffer {
   return Buffer.concat([varint(body.length), body])
 }
 
-/** One batch. A string stands for a record with only that value. */
+/** Encodes one batch. A string is shorthand for a record with only that value. */
 export function encodeBatch(given: readonly (NewRecord | string)[], options: BatchOptions = {}): Buffer {
   const { producerId = -1, producerEpoch = -1, baseSequence = -1, attributes = 0, compress } = options
   const records = given.map((record): NewRecord => (typeof record === 'string' ? { value: record } : record))
@@ -104,7 +104,7 @@ export function encodeBatch(given: readonly (NewRecord | string)[], options: Bat
   return withChecksum(batch)
 }
 
-/** Makes the checksum hold again after a test has changed the batch. */
+/** Recomputes the checksum after a test has modified the batch. */
 export function withChecksum(batch: Buffer): Buffer {
   batch.writeUInt32BE(crc32c(batch.subarray(AT.attributes)), AT.crc)
   return batch

@@ -12,7 +12,7 @@ import {
   LENGTH_BYTES,
 } from '#kafka/wire/index.js'
 
-/** The connection ended before the answer came. */
+/** The connection closed before the response arrived. */
 export class Disconnected extends Error {}
 
 interface Pending {
@@ -32,9 +32,8 @@ export function versionsOf(name: ApiName): number[] {
   return Array.from({ length: max - min + 1 }, (_, index) => min + index)
 }
 
-/** One connection to a broker, on a real or a simulated socket. It sends what it is told to, and has no timers and no retries. */
+/** One connection to a broker, over a real or simulated socket. It has no timeouts or retries. */
 export class KafkaClient {
-  /** Resolves when the connection has ended. */
   readonly closed: Promise<void>
   isClosed = false
   readonly #socket: Duplex
@@ -55,12 +54,12 @@ export class KafkaClient {
     })
   }
 
-  /** Connects to a port of this host. */
+  /** Connects to a loopback port. */
   static to(port: number, clientId?: string): KafkaClient {
     return new KafkaClient(net.connect({ host: '127.0.0.1', port, noDelay: true }), clientId)
   }
 
-  /** Sends the request at once, even while others are unanswered. Omitted fields have their defaults. */
+  /** Sends the request immediately, even if others are in flight. Omitted fields get their defaults. */
   send<Name extends ApiName>(
     name: Name,
     request: ClientRequest<Name> = {},
@@ -74,7 +73,7 @@ export class KafkaClient {
     })
   }
 
-  /** Sends a request that gets no answer, such as Produce with `acks` 0. Returns its correlation id. */
+  /** Sends a request that gets no response, such as Produce with `acks` 0. Returns its correlation id. */
   post<Name extends ApiName>(name: Name, request: ClientRequest<Name>, version = latestVersion(name)): number {
     this.write(Buffer.concat(encodeRequest(name, version, ++this.#correlationId, this.#clientId, request)))
     return this.#correlationId
@@ -116,7 +115,7 @@ export class KafkaClient {
     return this.send('SaslAuthenticate', { authBytes: Buffer.from(text) })
   }
 
-  /** Unanswered requests reject with `Disconnected`. */
+  /** Pending requests reject with `Disconnected`. */
   close(): void {
     this.#end(new Disconnected('the client has closed the connection'))
   }

@@ -12,7 +12,7 @@ import { ELEMENTS_MAX, STRING_BYTES_MAX } from '#kafka/wire/reader.js'
 const frameOf = (parts: Uint8Array[]): Buffer => Buffer.concat(parts).subarray(4)
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex')
 
-it('a request has fixed lengths in an old version, and compact ones in a flexible version', () => {
+it('a request uses fixed-width lengths in old versions, and compact lengths in flexible versions', () => {
   const body = { groupId: 'g', generationId: 2, memberId: 'm' }
   expect(Buffer.concat(encodeRequest('Heartbeat', 3, 7, 'c', body))).toEqual(
     hex('00000017 000c 0003 00000007 0001 63  0001 67 00000002 0001 6d ffff'),
@@ -47,7 +47,7 @@ it('unknown tagged fields are skipped, and missing fields get their defaults', (
   })
 })
 
-it('records are not copied in either direction, and bytes are', () => {
+it('records fields are zero-copy in both directions, but bytes fields are copied', () => {
   const records = Buffer.alloc(10_000)
   const parts = encodeRequest('Produce', 9, 0, '', {
     topicData: [{ partitionData: [{ records: [Buffer.of(1), records] }] }],
@@ -63,7 +63,7 @@ it('records are not copied in either direction, and bytes are', () => {
 })
 
 it.each([0, -1, -2, 2 ** 31, -(2 ** 32) - 1, Number.MAX_SAFE_INTEGER, -(2 ** 63), 2 ** 63])(
-  'the int64 %d comes back',
+  'the int64 %d survives a round trip',
   (producerId) => {
     expect(
       decodeResponse('InitProducerId', 0, frameOf(encodeResponse('InitProducerId', 0, 0, { producerId }))).body
@@ -72,12 +72,12 @@ it.each([0, -1, -2, 2 ** 31, -(2 ** 32) - 1, Number.MAX_SAFE_INTEGER, -(2 ** 63)
   },
 )
 
-it('a string that is too long is cut at a character', () => {
+it('an overlong string is truncated at a character boundary', () => {
   const frame = frameOf(encodeResponse('SaslAuthenticate', 0, 0, { errorMessage: 'é'.repeat(STRING_BYTES_MAX) }))
   expect(decodeResponse('SaslAuthenticate', 0, frame).body.errorMessage).toBe('é'.repeat((STRING_BYTES_MAX - 1) / 2))
 })
 
-it('the limit on elements counts all arrays of a request together', () => {
+it('the element limit applies to all arrays in a request combined', () => {
   const topic = { partitionIndexes: new Array(ELEMENTS_MAX / 2 - 1).fill(0) }
   const decode = (topics: object[]) =>
     decodeRequest('OffsetFetch', 7, frameOf(encodeRequest('OffsetFetch', 7, 0, '', { topics })))
@@ -86,8 +86,8 @@ it('the limit on elements counts all arrays of a request together', () => {
 })
 
 it.each([
-  ['null where it is not allowed', '00 00000000 01 00 00', /groupId is null/],
-  ['an endless varint', 'ffffffffff01', /varint/],
+  ['a null in a non-nullable field', '00 00000000 01 00 00', /groupId is null/],
+  ['an overlong varint', 'ffffffffff01', /varint/],
   ['a string above the limit', '818002', /32767 bytes/],
   ['a tagged field that is longer than the request', '01 00000000 01 00 01 00 7f', /ends inside/],
 ])('%s is malformed', (_name, body, message) => {

@@ -1,4 +1,4 @@
-// Compares our tables, version by version, with the schemas in Kafka's own jar, which is installed and not part of this repository.
+// Compares every version of our schema tables with the schemas in Kafka's own jar, which is downloaded rather than checked in.
 
 import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
@@ -80,7 +80,7 @@ function theirs(schema: Schema, fields: SchemaField[], version: number, layout: 
     })
 }
 
-it.each(API_NAMES)("the table of %s agrees with Kafka's schemas", (name) => {
+it.each(API_NAMES)("the table for %s matches Kafka's schemas", (name) => {
   for (const [side, schema] of [
     ['request', schemaOf(`${name}Request`)],
     ['response', schemaOf(`${name}Response`)],

@@ -1,4 +1,4 @@
-// The interface of ../client.ts with franz-go, called as ../processes.ts describes. Usage: franz-go HOST:PORT
+// Implements ../client.ts with franz-go, over the protocol in ../processes.ts. Usage: franz-go HOST:PORT
 package main
 
 import (
@@ -56,7 +56,7 @@ var (
 	}
 )
 
-// A call that panics is answered with the error.
+// Panics on an error, which is then returned as the call's response.
 func check(err error) {
 	if err != nil {
 		panic(err)

@@ -25,7 +25,7 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The interface of ../client.ts with Kafka's own client. */
+/** Implements ../client.ts with Kafka's own client. */
 final class JavaClient {
   private final String broker;
   private final Admin admin;

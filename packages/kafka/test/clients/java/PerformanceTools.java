@@ -4,7 +4,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 
 /**
- * Runs Kafka's tools in one JVM, so that a benchmark does not measure the client's compiler again in each run. Each line of the input is
+ * Runs Kafka's tools in one JVM, so that a benchmark does not measure the client's JIT warm-up in every run. Each line of the input is
  * a tool's class name and its arguments, separated by tabs. The line "finished" follows the tool's output.
  */
 public class PerformanceTools {

@@ -1,4 +1,4 @@
-"""The interface of ../client.ts with confluent-kafka, called as ../processes.ts describes. Usage: client.py HOST:PORT"""
+"""Implements ../client.ts with confluent-kafka, over the protocol in ../processes.ts. Usage: client.py HOST:PORT"""
 
 import json
 import sys
