@@ -1,10 +1,10 @@
-// What the handlers of Kafka's requests see of a log. An embedded log and a node each implement it.
+// The interface through which Kafka request handlers use a log. Implemented for an embedded log and for a node.
 //
-// Every method that fails throws or rejects with a `BackendError`. Any other error is a bug, and its outcome is unknown.
+// Methods fail with a `BackendError`. Any other error is a bug, and the call's outcome is unknown.
 
 import type { Clock, Divergence, FileSystem, Region, TopicConfig, TopicRequest } from '@walrus-log/core'
 
-/** A listener, at the address that clients are told. */
+/** A listener and its advertised address. */
 export interface Broker {
   readonly id: number
   readonly host: string
@@ -15,15 +15,14 @@ export interface Broker {
 export interface Leadership {
   /** A broker's id, or -1 while the partition has no leader with a listener. */
   readonly leader: number
-  /** Rises with each new leader. */
   readonly leaderEpoch: number
   readonly replicas: readonly number[]
   readonly inSyncReplicas: readonly number[]
 }
 
-/** A topic as it was when it was looked up. Look it up again for each request. */
+/** A snapshot of a topic. Look it up again for each request. */
 export interface BackendTopic {
-  /** From `topicIdOf`: 16 bytes, which differ for a topic that was deleted and created again. */
+  /** 16 bytes from `topicIdOf`. A recreated topic gets a different id. */
   readonly id: Buffer
   readonly config: TopicConfig
   /** `index` is below `config.partitions`. */
@@ -38,9 +37,9 @@ export interface KafkaProducer {
   readonly sequenceFirst: number
 }
 
-/** A batch in our format without its header, which the backend writes together with the checksum. */
+/** A batch in our format, without the header and checksum, which the backend writes. */
 export interface NewBatch {
-  /** The records, each aligned to 8 bytes. Their times count from `timestampFirst`. */
+  /** The records, each aligned to 8 bytes. Their timestamps are relative to `timestampFirst`. */
   readonly records: Uint8Array
   readonly recordCount: number
   readonly timestampFirst: number
@@ -49,40 +48,40 @@ export interface NewBatch {
 
 export interface PartitionOffsets {
   readonly first: number
-  /** The high watermark. Offsets without a record may come just before it, so clients are told the `visibleEnd` instead. */
+  /** The high watermark. The offsets just before it may have no record, so clients get `visibleEnd` instead. */
   readonly end: number
 }
 
-/** Whole, verified batches in our format, which lie in `region` from `from` up to `to`. */
+/** Complete, verified batches in our format, at bytes `[from, to)` of `region`. */
 export interface StoredBatches {
   readonly region: Region
   readonly from: number
   readonly to: number
-  /** Where the next read begins. It is above the offset that was asked for, unless that is the end. */
+  /** The offset for the next read. It is above the requested offset, unless that was the end. */
   readonly next: number
 }
 
 export interface PartitionFiles {
   readonly fs: FileSystem
   readonly directory: string
-  /** Offsets that are known to have no record, among those of the segments that were removed before the one at `base`. */
+  /** Offsets known to have no record, in the removed segments before `base`. */
   emptyOffsets?(base: number): ReadonlySet<number>
 }
 
-/** A partition that this broker leads. Look it up again for each request: that costs little. */
+/** A partition that this broker leads. Lookups are cheap, so repeat them for each request. */
 export interface BackendPartition {
   readonly leaderEpoch: number
-  /** The last epoch that may follow a loss of records. The same object for as long as it is the last. */
+  /** The latest epoch that may follow a loss of records. The object stays the same until there is a newer one. */
   readonly divergence?: Divergence | undefined
-  /** A leader that has been replaced without knowing it has old offsets. */
+  /** May be stale if this leader has been replaced and does not know it yet. */
   offsets(): PartitionOffsets
-  /** The offsets once it is certain that this broker still leads. For ListOffsets, and before an offset is called out of range. */
+  /** Confirms that this broker is still the leader, then returns the offsets. Used by ListOffsets and before OFFSET_OUT_OF_RANGE. */
   confirmedOffsets(): Promise<PartitionOffsets>
   /**
-   * Stores the batches at consecutive offsets, and resolves to the first offset once the topic's durability is met. A repeat of a
-   * producer's recent batch resolves to the offset of the original. Calls are stored in the order in which they were made. The
-   * records are copied before the call returns, so the caller may reuse its buffer. The values are not checked.
-   * It may resolve to -1: the batches are stored, but their offsets are unknown or not consecutive.
+   * Stores the batches at consecutive offsets, and resolves to the first offset once the topic's durability is met. A duplicate of a
+   * producer's recent batch resolves to the original's offset. Batches are stored in call order. The records are copied before the call
+   * returns, so the caller may reuse its buffer. Values are not validated.
+   * Resolves to -1 if the batches are stored but their offsets are unknown or not consecutive.
    */
   append(batches: readonly NewBatch[], producer?: KafkaProducer): Promise<number>
   /**
@@ -91,28 +90,26 @@ export interface BackendPartition {
    */
   read<T>(offset: number, bytesMax: number, use: (batches: StoredBatches) => T): Promise<T>
   /**
-   * Calls `wake` once, and never before it returns, when `end` is above `offset` or the partition is no longer led here. It may call
-   * it without a reason. If the condition holds already, it calls it in the next turn of the event loop. Returns a function that
-   * cancels the wait.
+   * Calls `wake` once, asynchronously, when `end` exceeds `offset` or this broker loses leadership. Spurious wakeups are possible. If the
+   * condition already holds, `wake` runs in the next turn of the event loop. Returns a function that cancels the wait.
    */
   watch(offset: number, wake: () => void): () => void
-  /** The first offset whose record has that time or a later one; `end` if there is none. */
+  /** The offset of the first record at or after this time; `end` if there is none. */
   offsetOfTime(timestampMs: number): Promise<number>
   /** Removes the records below `before`, as far as the log can, and resolves to the first offset that remains. */
   trim(before: number): Promise<number>
   /**
-   * The leader epoch of the batch at `offset`, whose header has `storedEpoch`. It must end after that batch, or a client that validates its
-   * position is sent back. Batches with the same stored epoch have the same leader epoch.
+   * The leader epoch of the batch at `offset`, whose header contains `storedEpoch`. The epoch must end after that batch, or a client that
+   * validates its position would rewind. Batches with the same stored epoch have the same leader epoch.
    */
   epochOfBatch(storedEpoch: number, offset: number): number
-  /** The latest leader epoch up to `leaderEpoch`, and the offset at which it ended (`end` for the present one). Undefined if unknown. */
+  /** The latest leader epoch up to `leaderEpoch`, and its end offset (`end` for the current epoch). Undefined if unknown. */
   endOfEpoch(leaderEpoch: number): { leaderEpoch: number; end: number } | undefined
 }
 
 export interface Backend {
   readonly clock: Clock
   readonly clusterId: string
-  /** This broker's id. */
   readonly brokerId: number
   /** The brokers that are alive, including this one. */
   brokers(): readonly Broker[]
@@ -120,39 +117,36 @@ export interface Backend {
   controllerId(): number
   /** Whether a Metadata request may create a topic. */
   readonly autoCreate: boolean
-  /** The number of partitions of a new topic whose creator names none. */
   readonly defaultPartitions: number
-  /** What a new topic has unless its creator says otherwise. */
   readonly topicDefaults: Pick<TopicConfig, 'durability' | 'segmentBytes'>
   /** The number of nodes that can hold a replica, whether they are up or not. */
   nodeCount(): number
 
-  /** Resolves when this broker's lookups show every change of a topic that was made before the call. */
+  /** Resolves once this broker's lookups reflect all topic changes made before the call. */
   refresh(): Promise<void>
-  /** All topics but the log's hidden ones, such as `__cursors`. The two lookups do not find those either, and never create a topic. */
+  /** Excludes hidden topics such as `__cursors`. So do `topic` and `topicById`, which never create a topic. */
   topics(): readonly BackendTopic[]
   topic(name: string): BackendTopic | undefined
   topicById(id: Uint8Array): BackendTopic | undefined
-  /** Fails with `topic-exists`. These three resolve once this broker's lookups show the change. */
+  /** Fails with `topic-exists`. Creating, altering and deleting all resolve once this broker's lookups reflect the change. */
   createTopic(name: string, request: TopicRequest): Promise<BackendTopic>
   /**
-   * Changes the settings that the request names, as `topic.alter` does. That includes adding partitions. Where another broker may have
-   * changed the topic since the request was computed, `rebase` computes it again from the config that is about to be replaced.
+   * Changes the given settings, as `topic.alter` does, including the number of partitions. If another broker may have changed the topic in
+   * the meantime, `rebase` recomputes the request from the latest config.
    */
   alterTopic(name: string, request: TopicRequest, rebase?: (config: TopicConfig) => TopicRequest): Promise<BackendTopic>
-  /** Throws what creating or altering a topic would throw because this log lacks something that the request needs. */
+  /** Throws if the request needs a feature that this log lacks, as creating or altering a topic would. */
   checkRequest(request: TopicRequest): void
-  /** Fails with `owned-topic`. */
   deleteTopic(name: string): Promise<void>
 
   /**
-   * Fails with `unknown-topic`, also for an index that the topic does not have, or with `not-leader`. The promise is for a partition
-   * that must be opened first. Lookups of one partition resolve in the order in which they were made.
+   * Fails with `not-leader`, or with `unknown-topic` if the topic or partition does not exist. Returns a promise if the partition must be
+   * opened first. Lookups of the same partition resolve in call order.
    */
   partition(topic: string, index: number): BackendPartition | Promise<BackendPartition>
-  /** Where this broker keeps a partition that it leads, if in files. Only for what a trim has left of the offsets below the first. */
+  /** The local files of a partition that this broker leads. Used only to inspect trimmed offsets. */
   filesOf?(topic: string, index: number): PartitionFiles
-  /** As `BackendPartition.read`, whichever broker leads the partition. `offset` is below its end. */
+  /** Like `BackendPartition.read`, but works on any broker. `offset` must be below the partition's end. */
   readOf<T>(
     topic: string,
     index: number,
@@ -160,19 +154,18 @@ export interface Backend {
     bytesMax: number,
     use: (batches: StoredBatches) => T,
   ): Promise<T>
-  /** The offsets of a partition, whichever broker leads it; `recordsEnd` is its `visibleEnd`. Undefined if its leader does not answer soon. */
+  /** A partition's offsets, from any broker; `recordsEnd` is its `visibleEnd`. Undefined if the leader does not respond in time. */
   offsetsOf(topic: string, index: number): Promise<(PartitionOffsets & { recordsEnd: number }) | undefined>
 }
 
-/** Why a call failed. After any failure but `unknown-outcome` it is certain that the call changed nothing. */
+/** Why a call failed. Every failure except `unknown-outcome` guarantees that nothing was changed. */
 export type Failure =
   | 'unknown-topic'
   | 'topic-exists'
-  /** Walrus does not allow this name for a topic. */
   | 'invalid-name'
   /** A setting or an argument is not allowed. `field` names it, if it is known. */
   | 'invalid'
-  /** The topic belongs to a journal or to entities, which alone may write and remove its records. */
+  /** The topic belongs to a journal or to entities, and only its owner may write or remove records. */
   | 'owned-topic'
   | 'not-leader'
   | 'out-of-range'
@@ -182,16 +175,16 @@ export type Failure =
   | 'out-of-sequence'
   /** The partition does not know the producer, and its batch does not begin at sequence 0. */
   | 'unknown-producer'
-  /** The batch repeats one that is stored, at an offset that is no longer known. */
+  /** The batch duplicates a stored batch whose offset is no longer known. */
   | 'duplicate'
   /** The disk is full, or the stored data cannot be read. */
   | 'storage'
-  /** A temporary lack, such as of a quorum or of memory. The call may be repeated. */
+  /** A temporary condition, such as a lost quorum or a lack of memory. The call may be retried. */
   | 'unavailable'
   /** The change may or may not have been made. */
   | 'unknown-outcome'
 
-/** An error that becomes a code in an answer. It has no stack, which would be most of the cost of a request with many refused items. */
+/** An error that becomes a code in a response. It has no stack trace, which would dominate the cost of a request with many refused items. */
 export class ExpectedError extends Error {
   constructor(message: string, options?: ErrorOptions) {
     const { stackTraceLimit } = Error

@@ -1,4 +1,4 @@
-// From an error of the log to a `BackendError`, and from that to Kafka's error code.
+// Converts the log's errors to `BackendError`, and `BackendError` to Kafka error codes.
 
 import { isWalrusError, systemErrorCode, type WalrusErrorCode } from '@walrus-log/core'
 import { BackendError, type Failure } from './backend.js'
@@ -23,7 +23,7 @@ const ERROR_CODES: Record<Failure, ErrorCode> = {
   'unknown-outcome': ErrorCode.REQUEST_TIMED_OUT,
 }
 
-/** The usual code for the failure; some APIs have a better one. An error that is no `BackendError` is a bug, and is thrown again. */
+/** The default code for the failure; some APIs use a more specific one. Other errors are bugs, and are rethrown. */
 export function errorCodeOf(error: unknown): ErrorCode {
   if (error instanceof BackendError) return ERROR_CODES[error.failure]
   throw error
@@ -45,7 +45,7 @@ const FAILURES: Partial<Record<WalrusErrorCode, Failure>> = {
   RESOURCE_EXHAUSTED: 'unavailable',
   NO_QUORUM: 'unavailable',
   NOT_CONNECTED: 'unavailable',
-  // These may end a call that has had its effect.
+  // These can occur after the call has taken effect.
   CLOSED: 'unknown-outcome',
   WRITER_FAILED: 'unknown-outcome',
   STORE_UNAVAILABLE: 'unknown-outcome',
@@ -53,7 +53,7 @@ const FAILURES: Partial<Record<WalrusErrorCode, Failure>> = {
   UNKNOWN_OUTCOME: 'unknown-outcome',
 }
 
-/** The `BackendError` for an error of the log or the system. Any other error is returned as it is. */
+/** Converts a log or system error to a `BackendError`. Returns other errors unchanged. */
 export function asBackendError(error: unknown): unknown {
   if (!isWalrusError(error)) {
     const code = systemErrorCode(error)
@@ -61,12 +61,12 @@ export function asBackendError(error: unknown): unknown {
   }
   const failure = FAILURES[error.code]
   if (failure === undefined) return error
-  // The log's message names files, which are not the client's business.
+  // The log's message contains file paths, which clients must not see.
   const message = failure === 'storage' ? `${error.code}: see the server's events` : error.message
   return new BackendError(failure, message, { field: error.field, cause: error })
 }
 
-/** Kafka's tools delete topics by pattern, and do not know that these hold an application's state. */
+/** Kafka tools delete topics by pattern, and do not know that these topics hold application state. */
 export const undeletable = (topic: string): BackendError =>
   new BackendError(
     'owned-topic',

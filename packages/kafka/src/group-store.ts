@@ -1,4 +1,4 @@
-// What the group coordinator and the offset handlers need of the log. An embedded log and a node both implement it with core's `KafkaGroups`.
+// The storage interface of the group coordinator and the offset handlers. Both backends implement it with core's `KafkaGroups`.
 
 import type { KafkaGroupCalls } from '@walrus-log/core'
 
@@ -11,8 +11,8 @@ export type {
 } from '@walrus-log/core'
 
 /**
- * The groups, for as long as this listener coordinates them without a break. Calls take effect in the order in which they are made.
- * Every call rejects once the term has ended; a write that rejects may have happened or not. Answer NOT_COORDINATOR then.
+ * Access to the groups during one uninterrupted period as coordinator. Calls take effect in order. Once the term ends, every call rejects,
+ * and the caller must respond with NOT_COORDINATOR. A rejected write may or may not have happened.
  */
 export type GroupTerm = KafkaGroupCalls
 
@@ -20,8 +20,8 @@ export interface GroupStore {
   /** The id of the broker that coordinates all groups; undefined while there is none. May create the cursor log. */
   locate(): Promise<number | undefined>
   /**
-   * The same object for as long as the term lasts; undefined if this listener is not the coordinator. Cheap enough for every request.
-   * What was kept in memory for another term is outdated.
+   * Returns the same object throughout a term, or undefined if this listener is not the coordinator. Cheap enough to call for every
+   * request. State cached during another term is stale.
    */
   term(): Promise<GroupTerm | undefined>
 }

@@ -1,4 +1,4 @@
-// A request may name 200,000 items, and its handler shares a thread with all connections, and on a node with Raft's heartbeats.
+// A request may list 200,000 items, and its handler shares a thread with all connections and, on a node, with Raft heartbeats.
 
 import type { Clock } from '@walrus-log/core'
 
@@ -16,7 +16,7 @@ export class Turns {
     this.#clock = clock
   }
 
-  /** Maps `atOnce` items at a time. The first ones start before it returns. */
+  /** Maps `atOnce` items at a time. The first group starts synchronously. */
   async map<Item, Result>(
     items: readonly Item[],
     map: (item: Item) => Promise<Result>,

@@ -1,4 +1,4 @@
-// Finds out whether a store can hold a log. Each check writes keys of its own below `checks/`, and removes what it wrote.
+// Checks whether a store can hold a log. Each run writes its own keys under `checks/`, and deletes them afterwards.
 
 import { isWalrusError } from '@walrus-log/core'
 import { EXTENT_BYTES_MAX, type ObjectStore } from './object-store.js'
@@ -7,7 +7,6 @@ import { faultOf, RAISE_BODY_LIMIT, storeError } from './store-faults.js'
 export const CHECKS_PREFIX = 'checks/'
 
 export interface CheckOptions {
-  /** For messages. */
   url: string
   random?: (() => number) | undefined
   nowMs?: (() => number) | undefined
@@ -18,25 +17,25 @@ export interface CheckStep {
   name: string
   ok: boolean
   ms: number
-  /** What was seen, or the error's message. */
+  /** The observed result, or the error message. */
   detail: string
 }
 
 export interface CheckReport {
   ok: boolean
-  /** Those that a failure has made pointless are left out. */
+  /** Omits steps that were skipped after a failure. */
   steps: CheckStep[]
 }
 
 /**
- * Races of two writers that run at once. SeaweedFS 4.09 let both win 61 of 64 such races. More writers per key add little, and cost time:
- * SeaweedFS 4.18 makes each further loser wait 2 s or more for a lock.
+ * Concurrent races of two writers each. SeaweedFS 4.09 let both writers win 61 of 64 such races. More writers per key would add little and
+ * take longer: SeaweedFS 4.18 makes each additional loser wait at least 2 s for a lock.
  */
 const RACES_PER_ROUND = 16
 const ROUNDS_IN_REPORT = 3
 const SAMPLE_BYTES = 256 * 1024
 
-/** Rejects with the fault `unsupported` if two conditional writes of one key both succeed: such a store cannot fence a writer. */
+/** Rejects with the fault `unsupported` if two conditional writes of one key both succeed, as such a store cannot fence a writer. */
 export async function requireAtomicWrites(store: ObjectStore, options: CheckOptions): Promise<void> {
   const check = new Check(store, options)
   try {
@@ -47,13 +46,13 @@ export async function requireAtomicWrites(store: ObjectStore, options: CheckOpti
     await check.removeAll().catch(() => {})
     throw error
   }
-  // A few bytes left behind are no reason to refuse the store, but a missing permission is.
+  // Leftover objects are harmless, but a missing permission is a reason to reject the store.
   await check.removeAll().catch((error: unknown) => {
-    if (isLasting(error)) throw error
+    if (isPermanent(error)) throw error
   })
 }
 
-/** Tries everything that a log needs. A store's failure is a step of the report, and not an error. */
+/** Tests every operation that a log needs. Store failures are reported as failed steps, not thrown. */
 export async function checkStore(store: ObjectStore, options: CheckOptions): Promise<CheckReport> {
   const { nowMs = () => performance.now() } = options
   const check = new Check(store, options)
@@ -94,7 +93,7 @@ class Check {
   readonly #prefix: string
   /** Keys that may exist. */
   readonly #written = new Set<string>()
-  /** Keys that do exist. */
+  /** Keys that are known to exist. */
   readonly #stored = new Set<string>()
 
   constructor(store: ObjectStore, { url, random = Math.random, signal }: CheckOptions) {
@@ -104,7 +103,7 @@ class Check {
     this.#prefix = `${CHECKS_PREFIX}${Math.floor(random() * 2 ** 48).toString(36)}-`
   }
 
-  /** Comes first, because some servers create a missing bucket at the first write. */
+  /** Must run first, because some servers create a missing bucket on the first write. */
   async reach(): Promise<string> {
     await this.#store.list(this.#prefix, { keysMax: 1, signal: this.#signal })
     return 'the bucket exists, and accepts the credentials'
@@ -117,9 +116,9 @@ class Check {
 
   async writeLarge(): Promise<string> {
     await this.#put('large', new Uint8Array(EXTENT_BYTES_MAX), false).catch((error: Error) => {
-      // A proxy that refuses a body may close the connection before its answer can be read.
+      // A proxy that rejects a body may close the connection before its response can be read.
       throw faultOf(error) === 'transient'
-        ? storeError('transient', `${error.message}. If that lasts: ${RAISE_BODY_LIMIT}`, error)
+        ? storeError('transient', `${error.message}. If this persists: ${RAISE_BODY_LIMIT}`, error)
         : error
     })
     return `stored ${EXTENT_BYTES_MAX / 2 ** 20} MiB, the size of a log's largest data objects`
@@ -155,8 +154,8 @@ class Check {
       const errors = await errorsOf(
         Array.from({ length: RACES_PER_ROUND }, (_, at) => this.#raceFor(`race-${round}-${at}`)),
       )
-      // A race in which a writer got no answer shows nothing.
-      if (errors.length > RACES_PER_ROUND / 2 || errors.some(isLasting)) throw gravest(errors)
+      // A race in which a writer got no response proves nothing.
+      if (errors.length > RACES_PER_ROUND / 2 || errors.some(isPermanent)) throw mostSevere(errors)
       races += RACES_PER_ROUND - errors.length
     }
     return `none of ${races} races for a key had two winners`
@@ -174,12 +173,12 @@ class Check {
     return 'the objects of this check are deleted'
   }
 
-  /** Also after an abort. */
+  /** Works even after an abort. */
   async removeAll(): Promise<void> {
     await allSucceed([...this.#written].map((key) => this.#store.delete(key).then(() => this.#written.delete(key))))
   }
 
-  /** No winner is fine: a writer that has lost its answer repeats the request, and finds its own object. */
+  /** A race may have no winner: a writer whose response was lost retries, and finds its own object. */
   async #raceFor(name: string): Promise<void> {
     const writes = [1, 2].map((writer) => this.#put(name, Uint8Array.of(writer)))
     await allSucceed(writes)
@@ -222,16 +221,16 @@ const sample = (): Uint8Array => new Uint8Array(SAMPLE_BYTES).map((_, at) => at 
 const isSame = (bytes: Uint8Array | undefined, expected: Uint8Array): boolean =>
   bytes !== undefined && Buffer.compare(bytes, expected) === 0
 
-/** Waits for all calls, so that no write is under way when its key is deleted. */
+/** Waits for all calls, so that no write is in flight when its key is deleted. */
 async function errorsOf(calls: Promise<unknown>[]): Promise<unknown[]> {
   return (await Promise.allSettled(calls)).flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))
 }
 
 async function allSucceed(calls: Promise<unknown>[]): Promise<void> {
   const errors = await errorsOf(calls)
-  if (errors.length > 0) throw gravest(errors)
+  if (errors.length > 0) throw mostSevere(errors)
 }
 
-const isLasting = (error: unknown): boolean => faultOf(error) !== 'transient'
+const isPermanent = (error: unknown): boolean => faultOf(error) !== 'transient'
 
-const gravest = (errors: unknown[]): unknown => errors.find(isLasting) ?? errors[0]
+const mostSevere = (errors: unknown[]): unknown => errors.find(isPermanent) ?? errors[0]

@@ -1,4 +1,4 @@
-// All that Walrus asks of an object store. Keys are relative to the log's prefix.
+// The operations that Walrus needs from an object store. Keys are relative to the log's prefix.
 
 export const EXTENT_BYTES_MAX = 16 * 2 ** 20
 
@@ -7,48 +7,48 @@ export interface RequestOptions {
 }
 
 export interface PutOptions extends RequestOptions {
-  /** Stores the object only if the key is free, atomically. */
+  /** Atomically stores the object only if the key does not exist. */
   ifAbsent?: boolean
-  /** Called with the size of each large part of the body that has been sent, in every attempt. */
+  /** Called with the size of each large chunk of the body after it is sent, including on retries. */
   onSent?: ((bytes: number) => void) | undefined
 }
 
 export interface GetOptions extends RequestOptions {
-  /** Left out: the whole object. An object that ends before the range does is `damaged`. An empty range needs no request. */
+  /** Default: the whole object. A range past the end of the object fails as `damaged`. An empty range makes no request. */
   range?: { position: number; length: number }
-  /** Receives the bytes, so that the caller can reuse its memory. The result is a view of its start. */
+  /** A buffer for the bytes, so that the caller can reuse memory. The result is a view of its start. */
   into?: Uint8Array
-  /** A longer answer, or one that does not fit `into`, is refused as `damaged`. */
+  /** A response that is longer, or does not fit `into`, fails as `damaged`. */
   bytesMax: number
 }
 
 export interface ListOptions extends RequestOptions {
-  /** The `next` of the page before. */
+  /** The `next` value of the previous page. */
   from?: string | undefined
   keysMax?: number
 }
 
 export interface Listing {
-  /** Not every server sorts them. A page may be short, or empty, without being the last. */
+  /** Not sorted on every server. A short or empty page is not necessarily the last. */
   objects: { key: string; bytes: number }[]
   /** Undefined on the last page. */
   next: string | undefined
 }
 
 /**
- * A call repeats its request for a limited time, and then rejects with `STORE_UNAVAILABLE`; `faultOf` says why. An aborted call rejects with
- * the signal's reason, and one that `close` ends with `CLOSED`. The caller's buffers are in use until the call settles.
+ * A call retries for a limited time, and then rejects with `STORE_UNAVAILABLE`; `faultOf` gives the reason. An aborted call rejects with
+ * the signal's reason, and a call interrupted by `close` rejects with `CLOSED`. The caller's buffers are in use until the call settles.
  *
- * A `put` or `delete` that has failed may still take effect, at any later time.
- * Reads and listings show every write that was answered before them.
+ * A failed `put` or `delete` may still take effect at any later time.
+ * Reads and listings reflect every write that completed before them.
  */
 export interface ObjectStore {
-  /** The object is the concatenation of `parts`. With `ifAbsent`, `'exists'` may be the result of an earlier attempt of this very call. */
+  /** Stores the concatenation of `parts`. With `ifAbsent`, `'exists'` may be caused by an earlier attempt of the same call. */
   put(key: string, parts: readonly Uint8Array[], options?: PutOptions): Promise<'stored' | 'exists'>
-  /** Undefined: there is no such object. */
+  /** Resolves to undefined if the object does not exist. */
   get(key: string, options: GetOptions): Promise<Uint8Array | undefined>
   list(prefix: string, options?: ListOptions): Promise<Listing>
-  /** Also resolves if there is no such object. */
+  /** Succeeds even if the object does not exist. */
   delete(key: string, options?: RequestOptions): Promise<void>
   close(): Promise<void>
 }

@@ -1,4 +1,4 @@
-// Turns the `store` option and the environment into checked settings. No message quotes a text that could hold a secret.
+// Builds validated settings from the `store` option and the environment. Error messages never quote text that could contain a secret.
 
 import { createSecretKey, type KeyObject, randomUUID } from 'node:crypto'
 import { isIP } from 'node:net'
@@ -13,22 +13,22 @@ export interface Credentials {
 
 /** Survives `postMessage` and `workerData`, but not JSON or msgpack. */
 export interface StoreSettings {
-  /** `s3://bucket/prefix`, without a final slash. */
+  /** `s3://bucket/prefix`, without a trailing slash. */
   readonly url: string
   readonly bucket: string
   /** Empty, or ends with a slash. */
   readonly prefix: string
-  /** Without a final slash. Undefined: Amazon. */
+  /** Without a trailing slash. Undefined for Amazon. */
   readonly endpoint: string | undefined
   readonly region: string
-  /** Whether the bucket is in the path or in the host name. Undefined: see `bucketUrl`. */
+  /** Whether the bucket name goes in the path or the host name. See `bucketUrl` for the default. */
   readonly addressing: (typeof ADDRESSINGS)[number] | undefined
-  /** Undefined: as the bucket's default says. */
+  /** If undefined, the bucket's default applies. */
   readonly encryption: (typeof ENCRYPTIONS)[number] | undefined
   readonly kmsKeyId: string | undefined
-  /** See `credentialsOf`. A key object shows nothing when it is logged. Undefined: a function or Amazon's provider finds them. */
+  /** See `credentialsOf`. A `KeyObject` hides its contents when logged. Undefined if a function or Amazon's provider supplies the keys. */
   readonly keys: KeyObject | undefined
-  /** Set if the credentials are a function. The thread that has it must call `serveCredentials`. */
+  /** Set if the credentials are a function. The thread that owns the function must call `serveCredentials`. */
   readonly credentialsChannel: string | undefined
   readonly everyMs: number
   readonly graceMs: number
@@ -57,7 +57,7 @@ const OPTIONS = [
 ]
 const ADDRESSINGS = ['path', 'virtual'] as const
 const ENCRYPTIONS = ['AES256', 'aws:kms', 'aws:kms:dsse'] as const
-/** What can go into a header. */
+/** Text that is safe in an HTTP header. */
 const WORD = /^[!-~]+$/
 const EVERY_MS_DEFAULT = 1000
 const GRACE_MS_DEFAULT = 600_000
@@ -65,9 +65,8 @@ const LEASE_MS_DEFAULT = 30_000
 const TIMEOUT_MS_DEFAULT = 30_000
 const HOUR_MS = 3_600_000
 const GRACE_MS_MAX = 30 * 24 * HOUR_MS
-/** The longest delay of a timer. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
-/** S3 allows keys of 1,024 bytes. The rest is for a topic's name and a file's. */
+/** S3 allows keys of 1,024 bytes. The rest is reserved for topic and file names. */
 const PREFIX_BYTES_MAX = 512
 
 export const isStoreUrl = (value: unknown): value is string => typeof value === 'string' && /^s3:\/\//i.test(value)
@@ -108,7 +107,7 @@ export function credentialsOf({ keys }: Pick<StoreSettings, 'keys'>): Credential
   return keys && (JSON.parse(keys.export().toString()) as Credentials)
 }
 
-/** The prefix is taken literally, as Amazon's command takes it: `%` escapes nothing. */
+/** The prefix is taken literally, as in the AWS CLI: `%` is not an escape character. */
 function parseUrl(url: unknown): Pick<StoreSettings, 'url' | 'bucket' | 'prefix'> {
   if (!isStoreUrl(url))
     throw invalid("the store's URL must have the form s3://bucket/prefix; give an https address as the endpoint")
@@ -201,7 +200,7 @@ function checkCredentials(option: unknown, env: Environment): Credentials | unde
   return checkKeys(given('accessKeyId'), given('secretAccessKey'), given('sessionToken'))
 }
 
-/** Checks what a `credentials` function has returned. */
+/** Validates the result of a `credentials` function. */
 export function checkProvided(result: unknown): Credentials & { expiration: Date | undefined } {
   if (!isRecord(result)) throw invalid('it must return { accessKeyId, secretAccessKey, sessionToken, expiration }')
   const given = (name: string): Given => [result[name], `its ${name}`]

@@ -1,8 +1,8 @@
 import { isWalrusError, WalrusError } from '@walrus-log/core'
 
 /**
- * Why a call to the store failed. Only a `transient` fault is expected to end by itself. `damaged`: an object has not the size that
- * the caller knows. `unsupported`: the server lacks a feature, or is no S3 server.
+ * Why a call to the store failed. Only a `transient` fault is expected to clear by itself. `damaged`: an object does not have the expected
+ * size. `unsupported`: the server lacks a feature, or is not an S3 server.
  */
 export type StoreFault =
   | 'transient'
@@ -20,7 +20,7 @@ export function storeError(fault: StoreFault, message: string, cause?: unknown):
   return Object.assign(new WalrusError('STORE_UNAVAILABLE', message, { cause }), { fault })
 }
 
-/** Undefined for an error that is not the store's. */
+/** Undefined if the error did not come from the store. */
 export function faultOf(error: unknown): StoreFault | undefined {
   if (!isWalrusError(error) || error.code !== 'STORE_UNAVAILABLE') return undefined
   return (error as { fault?: StoreFault }).fault ?? 'transient'

@@ -1,5 +1,3 @@
-// DescribeConfigs, for topics and brokers.
-
 import type { TopicConfig } from '@walrus-log/core'
 import { type Context, ErrorCode, type Item, type Request, type Response } from '../wire/index.js'
 import { attempt, distinct, Refusal, requireRight, requireTopic } from './outcome.js'
@@ -52,10 +50,10 @@ export function describeTopic(topics: Topics, config: TopicConfig): Entry[] {
   return entries
 }
 
-/** The settings that tools read to learn what a new topic gets. Every broker answers only for itself. */
+/** The settings from which tools learn the defaults for new topics. Each broker describes only itself. */
 function describeBroker(topics: Topics, id: string): Entry[] {
   const { backend } = topics
-  // The empty name stands for the settings that were changed for the whole cluster at run time.
+  // An empty name selects the dynamic cluster-wide settings, of which there are none.
   if (id === '') return []
   if (id !== String(backend.brokerId))
     throw new Refusal(ErrorCode.INVALID_REQUEST, `this is broker ${backend.brokerId}; ask broker ${quoted(id)} itself`)

@@ -6,7 +6,6 @@ import { describeCluster, metadata } from './metadata.js'
 import { createPartitions, createTopics, deleteTopics } from './topic-lifecycle.js'
 import { Topics } from './topics.js'
 
-/** The handlers that describe the cluster, and that create, change and delete topics. */
 export function adminHandlers(backend: Backend): Handlers {
   const topics = new Topics(backend)
   return {
@@ -18,7 +17,7 @@ export function adminHandlers(backend: Backend): Handlers {
     DescribeConfigs: (request, context) => describeConfigs(topics, request, context),
     AlterConfigs: (request, context) => alterConfigs(topics, request, context),
     IncrementalAlterConfigs: (request, context) => incrementalAlterConfigs(topics, request, context),
-    // MirrorMaker asks, and skips its copying of ACLs only for this code.
+    // MirrorMaker sends this request, and skips ACL sync only if it gets this code.
     DescribeAcls: () => ({
       errorCode: ErrorCode.SECURITY_DISABLED,
       errorMessage: "there are no ACLs; rights belong to tokens, which 'walrus token list' shows",

@@ -1,5 +1,3 @@
-// Metadata and DescribeCluster: the brokers, the topics, and who leads their partitions.
-
 import { isName } from '@walrus-log/core'
 import type { Backend, BackendTopic } from '../backend.js'
 import {
@@ -17,14 +15,14 @@ import { isInternalName, type Topics } from './topics.js'
 type Wanted = Item<Request<'Metadata'>['topics']>
 type Described = Item<Response<'Metadata'>['topics']>
 
-/** One request creates at most this many topics. The client asks again for the others. */
+/** Limit on topics created by one request. The client retries for the rest. */
 export const AUTO_CREATIONS_MAX = 100
 const ENDPOINT_OF_BROKERS = 1
 
 const bits = (...operations: number[]): number => operations.reduce((all, operation) => all | (1 << operation), 0)
 const ACL = { read: 3, write: 4, create: 5, delete: 6, alter: 7, describe: 8, describeConfigs: 10, alterConfigs: 11 }
 const ACL_IDEMPOTENT_WRITE = 12
-/** The operations of Kafka's ACLs that each of ours allows. */
+/** The Kafka ACL operations that each of our operations allows. */
 const TOPIC_OPERATIONS: [Operation, number][] = [
   ['describe', bits(ACL.describe, ACL.describeConfigs)],
   ['read', bits(ACL.read)],
@@ -59,7 +57,7 @@ export async function metadata(
   const lookUp = (one: Wanted): Described => {
     const topic = find(backend, one)
     const name = isById(one) ? topic?.config.name : (one.name ?? '')
-    // A client that knows only an id is not told the name, and has to be told its own request's id.
+    // A lookup by id must echo the id, and an error must not reveal the name.
     const asked = isById(one) ? { name: context.version >= 12 ? null : '', topicId: one.topicId } : { name: name ?? '' }
     if (name === undefined) return { ...asked, errorCode: ErrorCode.UNKNOWN_TOPIC_ID }
     if (!context.may('describe', 'topic', name)) return { ...asked, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }
@@ -82,7 +80,7 @@ const isById = ({ name, topicId }: Wanted): boolean => !name && topicId !== ZERO
 const find = (backend: Backend, one: Wanted): BackendTopic | undefined =>
   isById(one) ? backend.topicById(Buffer.from(one.topicId, 'base64url')) : backend.topic(one.name ?? '')
 
-/** Learns of the wanted topics that this broker does not know, or creates them. Returns the codes of those that were not created. */
+/** Refreshes the metadata if requested topics are unknown, then auto-creates them. Returns error codes for any that are still missing. */
 async function findMissing(
   topics: Topics,
   wanted: readonly Wanted[],
@@ -96,7 +94,7 @@ async function findMissing(
     find(backend, one) === undefined
   const missing = wanted.filter(isMissing)
   if (missing.length === 0) return codes
-  // Chosen before the wait, so that a request that arrives during a deletion does not bring the topic back after it.
+  // Computed before the wait, so that a request that arrives during a deletion does not recreate the topic.
   const creatable = missing.flatMap(({ name }) =>
     allowsCreation && backend.autoCreate && name && !isInternalName(name) && !topics.isBeingDeleted(name) ? [name] : [],
   )

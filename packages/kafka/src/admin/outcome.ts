@@ -1,4 +1,4 @@
-// How the work on one topic or resource of an administrative request ends.
+// The result for one topic or resource of an admin request.
 
 import { checkName, isWalrusError } from '@walrus-log/core'
 import { type Backend, BackendError, type BackendTopic, ExpectedError, type Failure } from '../backend.js'
@@ -25,7 +25,7 @@ const CODES: { [Name in Failure]?: ErrorCode } = {
   'invalid-name': ErrorCode.INVALID_TOPIC_EXCEPTION,
   'owned-topic': ErrorCode.POLICY_VIOLATION,
   storage: ErrorCode.KAFKA_STORAGE_ERROR,
-  // The one code after which admin clients send the request again by themselves.
+  // The only code on which admin clients retry automatically.
   unavailable: ErrorCode.NOT_CONTROLLER,
   'unknown-outcome': ErrorCode.REQUEST_TIMED_OUT,
 }
@@ -41,12 +41,12 @@ function codeOf(error: unknown): ErrorCode {
     return error.failure === 'invalid'
       ? codeOfField(error.field)
       : (CODES[error.failure] ?? ErrorCode.UNKNOWN_SERVER_ERROR)
-  // From the log's own rules, which the handlers apply before they call the backend.
+  // Thrown by the log's validation, which the handlers run before they call the backend.
   if (isWalrusError(error) && error.code === 'INVALID_ARGUMENT') return codeOfField(error.field)
   throw error
 }
 
-/** Resolves to the result with no error code, or to the code and message of a refusal. Rejects only for a bug. */
+/** Resolves to the result, or to the error code and message if the work is refused. Rejects only on a bug. */
 export async function attempt<Result extends object>(
   work: () => Result | Promise<Result | undefined>,
 ): Promise<Outcome | (Outcome & Result)> {
@@ -70,7 +70,7 @@ export function requireTopic(backend: Backend, name: string): BackendTopic {
   throw new Refusal(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `there is no topic ${quoted(name)}; create it first`)
 }
 
-/** The first item of each key, with a function that refuses it if the request has that key more than once. */
+/** The first item for each key, with a function that throws if the request repeats that key. */
 export function distinct<Item>(
   items: readonly Item[],
   keyOf: (item: Item) => string,

@@ -1,30 +1,30 @@
-// The topic settings that Kafka's clients may name, and the values that each one takes.
+// The topic settings that Kafka clients may use, and their valid values.
 
 import { SEGMENT_BYTES_MIN } from '@walrus-log/core'
 import { BackendError } from '../backend.js'
 
-/** Settings by Kafka's names, with values as `parseSetting` returns them. */
+/** Keyed by Kafka's setting names, with values normalized by `parseSetting`. */
 export type Settings = ReadonlyMap<string, string>
 
 export type SettingType = 'boolean' | 'string' | 'int' | 'long' | 'double' | 'list'
 
 interface Setting {
   readonly type: SettingType
-  /** The value of a topic that does not set it. Without one, it depends on the topic, or the setting is shown only where it is set. */
+  /** The default. If undefined, the default depends on the topic, or the setting is shown only when set. */
   readonly fallback: string | undefined
-  /** What a valid value is, for an error message. */
+  /** Describes the valid values, for error messages. */
   readonly expected: string
-  /** The value in its normal form, or undefined if it is invalid. */
+  /** Returns the normalized value, or undefined if it is invalid. */
   parse(text: string): string | undefined
 }
 
 export const LONG_MAX = '9223372036854775807'
 const INT_MAX = 2 ** 31 - 1
-/** The size of the largest batch that a topic takes by default, as in Kafka. */
+/** The default limit on a batch's size, as in Kafka. */
 export const MESSAGE_BYTES_DEFAULT = '1048588'
 const VALUE_LENGTH_MAX = 2048
 
-function whole(type: 'int' | 'long', min: number, fallback?: string, max: number | string = INT_MAX): Setting {
+function integer(type: 'int' | 'long', min: number, fallback?: string, max: number | string = INT_MAX): Setting {
   const limit = BigInt(type === 'long' ? LONG_MAX : max)
   return {
     type,
@@ -73,52 +73,52 @@ export const TOPIC_SETTINGS: ReadonlyMap<string, Setting> = new Map(
     // These have an equivalent in `TopicConfig`, or are enforced by the listener.
     'cleanup.policy': list(/^(compact|delete)$/, 'compact, delete, or both', 'delete'),
     'compression.type': choice(['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'], 'producer'),
-    'delete.retention.ms': whole('long', 0, '86400000'),
-    'local.retention.bytes': whole('long', -2, '-2'),
-    'local.retention.ms': whole('long', -2, '-2'),
-    'max.message.bytes': whole('int', 0, MESSAGE_BYTES_DEFAULT),
-    'retention.bytes': whole('long', -1, '-1'),
-    'retention.ms': whole('long', -1, '-1'),
-    'segment.bytes': whole('int', SEGMENT_BYTES_MIN),
-    'segment.ms': whole('long', 1),
+    'delete.retention.ms': integer('long', 0, '86400000'),
+    'local.retention.bytes': integer('long', -2, '-2'),
+    'local.retention.ms': integer('long', -2, '-2'),
+    'max.message.bytes': integer('int', 0, MESSAGE_BYTES_DEFAULT),
+    'retention.bytes': integer('long', -1, '-1'),
+    'retention.ms': integer('long', -1, '-1'),
+    'segment.bytes': integer('int', SEGMENT_BYTES_MIN),
+    'segment.ms': integer('long', 1),
 
-    // These promise something about durability or retention, and are accepted only where the topic keeps the promise.
-    'flush.messages': whole('long', 1),
-    'flush.ms': whole('long', 0),
-    'max.compaction.lag.ms': whole('long', 1, LONG_MAX),
+    // These are guarantees of durability or retention, and are accepted only if the topic meets them.
+    'flush.messages': integer('long', 1),
+    'flush.ms': integer('long', 0),
+    'max.compaction.lag.ms': integer('long', 1, LONG_MAX),
     'message.timestamp.type': choice(['CreateTime', 'LogAppendTime'], 'CreateTime'),
-    'min.compaction.lag.ms': whole('long', 0, '0'),
-    'min.insync.replicas': whole('int', 1),
+    'min.compaction.lag.ms': integer('long', 0, '0'),
+    'min.insync.replicas': integer('int', 1),
     'remote.storage.enable': flag,
 
     // These are stored and shown, and have no effect.
-    'compression.gzip.level': whole('int', -1, '-1', 9),
-    'compression.lz4.level': whole('int', 1, '9', 17),
-    'compression.zstd.level': whole('int', -131072, '3', 22),
-    'file.delete.delay.ms': whole('long', 0, '60000'),
+    'compression.gzip.level': integer('int', -1, '-1', 9),
+    'compression.lz4.level': integer('int', 1, '9', 17),
+    'compression.zstd.level': integer('int', -131072, '3', 22),
+    'file.delete.delay.ms': integer('long', 0, '60000'),
     'follower.replication.throttled.replicas': replicas,
-    'index.interval.bytes': whole('int', 0, '4096'),
+    'index.interval.bytes': integer('int', 0, '4096'),
     'leader.replication.throttled.replicas': replicas,
-    'message.timestamp.after.max.ms': whole('long', 0, LONG_MAX),
-    'message.timestamp.before.max.ms': whole('long', 0, LONG_MAX),
+    'message.timestamp.after.max.ms': integer('long', 0, LONG_MAX),
+    'message.timestamp.before.max.ms': integer('long', 0, LONG_MAX),
     'min.cleanable.dirty.ratio': ratio,
     preallocate: flag,
     'remote.log.copy.disable': flag,
     'remote.log.delete.on.disable': flag,
-    'segment.index.bytes': whole('int', 4, '10485760'),
-    'segment.jitter.ms': whole('long', 0, '0'),
+    'segment.index.bytes': integer('int', 4, '10485760'),
+    'segment.jitter.ms': integer('long', 0, '0'),
     'unclean.leader.election.enable': flag,
 
     // Kafka 4 has dropped these, but MirrorMaker copies them from older clusters.
     'message.downconversion.enable': { ...flag, fallback: undefined },
     'message.format.version': { type: 'string', fallback: undefined, expected: 'a version', parse: (text) => text },
-    'message.timestamp.difference.max.ms': whole('long', 0),
+    'message.timestamp.difference.max.ms': integer('long', 0),
   } satisfies Record<string, Setting>),
 )
 
 export const invalidSetting = (message: string): BackendError => new BackendError('invalid', message)
 
-/** Text from a request, short enough for a message. */
+/** Quotes text from a request, truncated to fit an error message. */
 export const quoted = (text: string | null): string => JSON.stringify(text?.slice(0, 255) ?? null)
 
 export function settingNamed(name: string): Setting {
@@ -127,7 +127,7 @@ export function settingNamed(name: string): Setting {
   return setting
 }
 
-/** The value in its normal form. Throws for an unknown name or an invalid value. */
+/** Returns the normalized value. Throws on an unknown name or an invalid value. */
 export function parseSetting(name: string, text: string | null): string {
   const { parse, expected } = settingNamed(name)
   const value = text === null || text.length > VALUE_LENGTH_MAX ? undefined : parse(text.trim())

@@ -1,5 +1,3 @@
-// CreateTopics, CreatePartitions and DeleteTopics.
-
 import { COPIES_MAX, checkNewTopicName, PARTITIONS_MAX, type TopicRequest } from '@walrus-log/core'
 import { type Context, ErrorCode, type Item, type Request, type Response, ZERO_UUID } from '../wire/index.js'
 import { describeTopic } from './describe-configs.js'
@@ -10,12 +8,12 @@ import { type Topics, unknownId } from './topics.js'
 
 type NewTopic = Item<Request<'CreateTopics'>['topics']>
 
-/** The partitions that one request may create, as in Kafka. */
+/** Limit on partitions created by one request, as in Kafka. */
 export const NEW_PARTITIONS_MAX = 10_000
-/** In place of a number of partitions or replicas. */
+/** Requests the default number of partitions or replicas. */
 const DEFAULT = -1
 
-/** Returns a function that counts a request's new partitions, and throws once they are too many. */
+/** Returns a function that counts a request's new partitions, and throws when they exceed the limit. */
 function partitionBudget(): (count: number) => void {
   let left = NEW_PARTITIONS_MAX
   return (count) => {
@@ -43,7 +41,7 @@ export async function createTopics(
     const request = newTopicRequest(topics, topic)
     const preview = topics.preview(name, request)
     spend(preview.partitions)
-    // Otherwise the backend makes these checks.
+    // In a real creation, the backend makes these checks.
     if (validateOnly) {
       checkNewTopicName(name, [namesInLowerCase.get(name.toLowerCase()) ?? name])
       topics.backend.checkRequest(request)
@@ -87,7 +85,6 @@ function chosen<const Choice extends string>(name: string, value: string | null,
   return choice
 }
 
-/** The numbers of partitions and replicas. */
 function shapeOf(topics: Topics, { numPartitions, replicationFactor, assignments }: NewTopic): TopicRequest {
   const { backend } = topics
   const nodes = backend.nodeCount()
@@ -99,7 +96,7 @@ function shapeOf(topics: Topics, { numPartitions, replicationFactor, assignments
       throw new Refusal(ErrorCode.INVALID_REQUEST, message)
     }
     const indexes = assignments.map(({ partitionIndex }) => partitionIndex).sort((one, other) => one - other)
-    if (indexes.some((index, place) => index !== place))
+    if (indexes.some((index, position) => index !== position))
       throw new Refusal(ErrorCode.INVALID_REPLICA_ASSIGNMENT, 'number the partitions from 0, without gaps')
     requireAllNodes(topics, assignments)
     partitions = assignments.length
@@ -109,7 +106,7 @@ function shapeOf(topics: Topics, { numPartitions, replicationFactor, assignments
     const message = `a topic cannot have ${partitions} partitions; use 1 to ${PARTITIONS_MAX}`
     throw new Refusal(ErrorCode.INVALID_PARTITIONS, message)
   }
-  // Tools send the most that the brokers allow. Such a topic gains replicas like any other when nodes are added.
+  // Tools send the highest factor that the brokers allow. Treat it as the default, so that the topic gains replicas when nodes are added.
   if (replicas === DEFAULT || replicas === topics.surroundingsOf({}).replicas) return { partitions }
   const replicasMax = Math.min(nodes, COPIES_MAX)
   if (replicas < 1 || replicas > replicasMax) {
@@ -119,7 +116,7 @@ function shapeOf(topics: Topics, { numPartitions, replicationFactor, assignments
   return { partitions, copies: replicas }
 }
 
-/** The cluster places and moves replicas by itself, so it can follow only an assignment that leaves no choice. */
+/** The cluster places and moves replicas automatically, so it can honor only an assignment that lists every node. */
 function requireAllNodes({ backend }: Topics, assignments: readonly { brokerIds: readonly number[] }[]): void {
   const brokers = backend.brokers()
   const namesAll = ({ brokerIds }: (typeof assignments)[number]): boolean =>
@@ -142,14 +139,14 @@ export async function createPartitions(
         const message = `topic ${quoted(name)} has ${config.partitions} partitions; ask for more, up to ${PARTITIONS_MAX}`
         throw new Refusal(ErrorCode.INVALID_PARTITIONS, message)
       }
-      // Frameworks take INVALID_PARTITIONS to mean that the topic has enough already.
+      // Not INVALID_PARTITIONS, which frameworks interpret as "the topic already has enough partitions".
       if (config.cleanup === 'compact' || config.owner) {
         const reason = config.owner ? 'belongs to a journal or to entities' : 'is compacted'
         const message = `topic ${quoted(name)} ${reason}, so its keys must stay in their partitions; use a new topic with more partitions`
         throw new Refusal(ErrorCode.POLICY_VIOLATION, message)
       }
       const added = count - config.partitions
-      // KafkaJS sends an empty list for none.
+      // KafkaJS sends an empty list instead of null.
       if (assignments !== null && assignments.length > 0) {
         const { replicas } = topics.surroundingsOf(config)
         if (assignments.length !== added || assignments[0].brokerIds.length !== replicas) {

@@ -1,7 +1,7 @@
 // Translates between Kafka's topic settings and a `TopicConfig`. Pure.
 //
-// `config.kafka` keeps what Kafka's clients have set, as they wrote it. The other fields of the config decide what the log does, and
-// native clients change them too. So a stored setting is shown only while it agrees with them, and the field's value is shown otherwise.
+// `config.kafka` stores the settings as Kafka clients wrote them. The other config fields control the log, and native clients can change
+// them too. A stored setting is therefore shown only while it matches those fields; otherwise the field's value is shown.
 
 import {
   DELETE_GRACE_MS_DEFAULT,
@@ -13,11 +13,9 @@ import {
 } from '@walrus-log/core'
 import { invalidSetting, itemsOf, LONG_MAX, type Settings, TOPIC_SETTINGS } from './settings-table.js'
 
-/** What a topic's settings are judged by, beside its config. */
+/** Facts outside a topic's config that its settings depend on. */
 export interface Surroundings {
-  /** The size of segments where a topic names none. */
   readonly segmentBytes: number
-  /** How many replicas each of the topic's partitions has. */
   readonly replicas: number
 }
 
@@ -26,7 +24,7 @@ type Equivalents = Pick<
   'cleanup' | 'retention' | 'localRetention' | 'segmentBytes' | 'segmentMs' | 'compression' | 'deleteGraceMs'
 >
 
-/** Sealed segments are compressed with the nearest method that the log has. */
+/** Maps each Kafka codec to the closest one available for sealed segments. */
 const COMPRESSIONS: Record<string, 'lz4' | 'zstd' | undefined> = {
   gzip: 'zstd',
   zstd: 'zstd',
@@ -34,7 +32,7 @@ const COMPRESSIONS: Record<string, 'lz4' | 'zstd' | undefined> = {
   lz4: 'lz4',
 }
 
-/** Each setting's value according to a config. `segment.ms` comes after `retention.ms`, which is its default. */
+/** Derives each setting from a config. `segment.ms` must follow `retention.ms`, which is its default. */
 const VALUES: Record<string, (config: Equivalents) => string | number> = {
   'retention.ms': ({ retention }) => retention?.ms ?? -1,
   'retention.bytes': ({ retention }) => retention?.bytes ?? -1,
@@ -88,7 +86,7 @@ function flushMsOf({ durability }: TopicConfig): string {
   return durability === 'disk' || durability === 'store' ? '0' : LONG_MAX
 }
 
-/** The value of a setting that the topic does not set. Undefined if it is not shown then. */
+/** The default value of a setting, or undefined if the setting is shown only when set. */
 export function defaultOf(name: string, config: TopicConfig, surroundings: Surroundings): string | undefined {
   switch (name) {
     case 'segment.bytes':
@@ -106,7 +104,7 @@ export function defaultOf(name: string, config: TopicConfig, surroundings: Surro
   }
 }
 
-/** Why the topic would not keep what the setting promises, and what to do. Undefined if it would. */
+/** Explains why the topic cannot meet the setting's guarantee, and what to do. Undefined if it can. */
 function whyBroken(name: string, value: string, config: TopicConfig, surroundings: Surroundings): string | undefined {
   const actual = defaultOf(name, config, surroundings)
   if (value === actual) return undefined
@@ -131,7 +129,7 @@ function whyBroken(name: string, value: string, config: TopicConfig, surrounding
   }
 }
 
-/** The settings in which the topic differs from the defaults, or which a Kafka client has set. */
+/** The settings that differ from the defaults, or that a Kafka client has set. */
 export function settingsOf(config: TopicConfig, surroundings: Surroundings): Map<string, string> {
   const stored = Object.entries(config.kafka ?? {}).filter(
     ([name, value]) =>
@@ -149,8 +147,8 @@ export function settingsOf(config: TopicConfig, surroundings: Surroundings): Map
 }
 
 /**
- * What must change in `config` for the topic to have exactly these settings. Other fields are left out, so that a journal's topic can
- * take a harmless setting. Throws if the topic would not keep what a setting promises.
+ * Returns the changes to `config` that give the topic exactly these settings. Unchanged fields are omitted, so that a journal's topic can
+ * accept a harmless setting. Throws if the topic cannot meet a setting's guarantee.
  */
 export function requestFor(settings: Settings, config: TopicConfig, surroundings: Surroundings): TopicRequest {
   const wanted = equivalentsOf(settings, surroundings, config.retention?.records)
@@ -175,7 +173,7 @@ export function requestFor(settings: Settings, config: TopicConfig, surroundings
   return request
 }
 
-/** The settings that Kafka has no name for. They are shown as read-only, which also keeps MirrorMaker from sending them to Kafka. */
+/** Settings with no Kafka equivalent. They are shown as read-only, which also keeps MirrorMaker from sending them to Kafka. */
 export function ownSettingsOf({ codec, durability, retention }: TopicConfig): Map<string, string> {
   const settings = new Map([
     ['walrus.codec', codec],

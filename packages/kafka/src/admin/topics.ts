@@ -13,12 +13,12 @@ import { Refusal, requireTopic } from './outcome.js'
 import { quoted } from './settings-table.js'
 import type { Surroundings } from './topic-settings.js'
 
-/** A cluster's number of replicas for a topic that names none, given enough nodes. */
+/** The default replication factor, if the cluster has enough nodes. */
 const REPLICAS_DEFAULT = 3
-/** A broker without a quorum answers a read from what it knows after this time. */
+/** After this time, a broker without a quorum serves reads from its local metadata. */
 const CATCH_UP_MS_MAX = 1000
 
-/** Ours and Kafka's. Tools would take a topic with one of Kafka's names for the real one. */
+/** Our internal topics and Kafka's. Tools would mistake a topic with one of Kafka's names for the real one. */
 const INTERNAL_TOPICS = [
   CURSOR_TOPIC,
   '__shared_cursors',
@@ -30,7 +30,7 @@ const INTERNAL_TOPICS = [
 
 export const isInternalName = (name: string): boolean => name.startsWith('__walrus_') || INTERNAL_TOPICS.includes(name)
 
-/** The changes that one listener makes to topics. Those of one topic take turns, because each is computed from the last one's result. */
+/** Applies one listener's topic changes. Changes to the same topic are serialized, because each builds on the previous result. */
 export class Topics {
   readonly backend: Backend
   readonly #turns = new Map<string, Promise<unknown>>()
@@ -45,7 +45,7 @@ export class Topics {
     return { segmentBytes: backend.topicDefaults.segmentBytes, replicas: Math.min(copies, backend.nodeCount()) }
   }
 
-  /** Lets a client see a change that it has just made through another broker. Never fails. */
+  /** Lets a client see a change that it just made through another broker. Never rejects. */
   catchUp(): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.backend.clock.after(CATCH_UP_MS_MAX, resolve)
@@ -61,7 +61,6 @@ export class Topics {
     return this.#deleting.has(name)
   }
 
-  /** Throws unless a topic could be created under this name now. */
   requireFree(name: string): void {
     if (this.backend.topic(name) !== undefined)
       throw new Refusal(ErrorCode.TOPIC_ALREADY_EXISTS, `topic ${quoted(name)} already exists`)
@@ -79,12 +78,11 @@ export class Topics {
     return this.#inTurn(name, () => this.backend.createTopic(name, request))
   }
 
-  /** Answers the items of one request. */
   answerAll<Item, Answer>(items: readonly Item[], answer: (item: Item) => Promise<Answer>): Promise<Answer[]> {
     return new Turns(this.backend.clock).map(items, answer)
   }
 
-  /** `requestOf` sees the topic's latest config, and throws to refuse. With `isRepeatable`, it sees every later one too: see `rebase`. */
+  /** `requestOf` receives the latest config, and throws to refuse. With `isRepeatable`, it is also the backend's `rebase` function. */
   alter(
     name: string,
     { validateOnly, isRepeatable }: { validateOnly: boolean; isRepeatable: boolean },
@@ -102,7 +100,7 @@ export class Topics {
     })
   }
 
-  /** With `id`, it deletes no later topic of the same name. */
+  /** If `id` is given, a newer topic with the same name is not deleted. */
   delete(name: string, id?: Buffer): Promise<BackendTopic> {
     return this.#inTurn(name, async () => {
       this.#deleting.add(name)

@@ -17,7 +17,7 @@ import { topicIdOf } from '../topic-id.js'
 import { EmbeddedPartition, leaderEpochOf, type Rethrow } from './embedded-partition.js'
 
 const BROKER_ID = 1
-/** Clients retry a storage error many times a second. One is reported in so long. */
+/** Minimum time between reports of storage errors, because clients retry many times per second. */
 const REPORT_MS = 10_000
 const LEADERSHIP: Omit<Leadership, 'leaderEpoch'> = {
   leader: BROKER_ID,
@@ -48,14 +48,14 @@ export class EmbeddedBackend implements Backend {
   readonly #log: RawLog
   readonly #topics = new WeakMap<RawTopic, BackendTopic>()
   readonly #partitions = new WeakMap<RawPartition, EmbeddedPartition>()
-  /** The last lookup of each topic that has to wait. Later ones wait for it, to keep their order. */
+  /** For each topic, the last lookup that had to wait. Later lookups queue after it, to preserve their order. */
   readonly #lookups = new Map<string, Promise<unknown>>()
   readonly #onError: (error: unknown) => void
   #byId = { version: -1, topics: new Map<string, BackendTopic>() }
   #brokers: Broker[] = []
   #reportedMs = Number.NEGATIVE_INFINITY
 
-  /** `onError` is told why the disk has failed a request, which clients are not. */
+  /** `onError` receives the details of disk errors, which are hidden from clients. */
   constructor(log: RawLog, options: { autoCreate: boolean; partitions: number }, onError: (error: unknown) => void) {
     this.#onError = onError
     this.#log = log
@@ -68,7 +68,7 @@ export class EmbeddedBackend implements Backend {
       .toString('base64url', 0, 16)
   }
 
-  /** To be called once the port is known. */
+  /** Call this once the port is known. */
   advertise(host: string, port: number): void {
     this.#brokers = [{ id: BROKER_ID, host, port }]
   }
@@ -97,7 +97,7 @@ export class EmbeddedBackend implements Backend {
   }
 
   topicById(id: Uint8Array): BackendTopic | undefined {
-    // The getter takes in the latest changes.
+    // The getter applies pending changes.
     const { topics, topicsVersion: version } = this.#log
     if (this.#byId.version !== version) {
       const described = Array.from(topics.values(), (raw) => this.#describe(raw))
@@ -138,7 +138,7 @@ export class EmbeddedBackend implements Backend {
   partition(name: string, index: number): BackendPartition | Promise<BackendPartition> {
     const earlier = this.#lookups.get(name)
     if (earlier === undefined && this.#require(name).partitions !== undefined) return this.#partitionOf(name, index)
-    // The topic could not be opened so far.
+    // Earlier attempts to open the topic failed.
     const opening = earlier ?? this.#log.reopen(name).catch(this.#rethrow)
     const lookup = opening.then(() => this.#partitionOf(name, index))
     if (earlier === undefined) {

@@ -2,7 +2,7 @@ import type { LogClient } from '@walrus-log/actors/internal/log/client/log-clien
 import { connectKafkaGroups } from '@walrus-log/actors/internal/log/groups/kafka-group-client.js'
 import type { GroupStore } from '../group-store.js'
 
-/** An embedded log has one listener, which coordinates all groups in one term. Rejects with `INVALID_ARGUMENT` for a second one. */
+/** An embedded log has one listener, which coordinates all groups in a single term. A second listener gets `INVALID_ARGUMENT`. */
 export async function openGroupStore(
   client: LogClient,
   brokerId: number,

@@ -16,10 +16,9 @@ import {
   type StoredBatches,
 } from '../backend.js'
 
-/** An embedded partition never has another leader, so its epoch rises only when it is opened, and may have lost records. */
+/** An embedded partition never changes its leader. Its epoch increases only when it is opened after a possible loss of records. */
 export const leaderEpochOf = (raw: RawPartition | undefined): number => raw?.place.divergences?.at(-1)?.leaderEpoch ?? 0
 
-/** Throws the `BackendError` for an error of the log. */
 export type Rethrow = (error: unknown) => never
 
 export class EmbeddedPartition implements BackendPartition {
@@ -108,7 +107,7 @@ export class EmbeddedPartition implements BackendPartition {
     )
   }
 
-  /** A batch that was stored before this holds would be stored again if it were retried after a crash. */
+  /** Requires that the topic recovers producer state. Otherwise a batch retried after a crash would be stored twice. */
   #requireRecovery(): void {
     if (this.#log.topics.get(this.#topic)?.recoversProducers !== false) return
     if (!this.#isReopening) {
@@ -122,11 +121,11 @@ export class EmbeddedPartition implements BackendPartition {
   }
 }
 
-/** Another lane's batch may come between two of these. No first offset then gives the offsets of all records. */
+/** Returns -1 if another lane's batch was stored between these batches. */
 function firstIfConsecutive(batches: readonly NewBatch[], offsets: readonly number[]): number {
   const follows = (offset: number, index: number): boolean => offset === offsets[index] + batches[index].recordCount
   return offsets.slice(1).every(follows) ? knownOffset(offsets[0]) : -1
 }
 
-/** A fraction says that the writer has the batch, and has forgotten its offset. */
+/** A fractional result means that the batch is stored, but its offset is no longer known. */
 const knownOffset = (outcome: number): number => (Number.isInteger(outcome) ? outcome : -1)

@@ -1,4 +1,4 @@
-// The application's end of an embedded listener: starts its thread, and runs the application's hooks for it.
+// The application side of an embedded listener: starts the listener thread, and runs the application's hooks on its behalf.
 
 import { existsSync } from 'node:fs'
 import type { Walrus } from '@walrus-log/actors'
@@ -15,25 +15,26 @@ import {
 import { DENIED, type FromListener, HOOK_FAILED, type ListenerData, PERMITTED, type ToListener } from './messages.js'
 import { checkKafkaOptions, type Hooks, type KafkaEvent, type KafkaOptions } from './options.js'
 
-/** A port on which Kafka's clients reach a log. It keeps the process alive until it or its log is closed. */
+/** A port that serves a log to Kafka clients. It keeps the process alive until the listener or its log is closed. */
 export interface KafkaListener {
   /** The `host:port` to give to clients as their bootstrap server. */
   readonly address: string
-  /** The port that is bound. */
+  /** The bound port. */
   readonly port: number
-  /** Answers the Produce requests that are running, closes all connections, and frees the port. The log stays open. */
+  /** Completes in-flight Produce requests, closes all connections, and releases the port. The log stays open. */
   close(): Promise<void>
   /** The same as `close`. */
   [Symbol.asyncDispose](): Promise<void>
 }
 
 /**
- * Serves an embedded log to Kafka's clients, from a thread of its own. Opens all topics of the log. Rejects with `READ_ONLY`, or with
- * `INVALID_ARGUMENT` if an option is wrong, the port cannot be bound, the log has a listener already, or it is not from `Walrus.open`.
+ * Serves an embedded log to Kafka clients from a dedicated thread, and opens all of the log's topics. Rejects with `READ_ONLY`, or with
+ * `INVALID_ARGUMENT` if an option is invalid, the port cannot be bound, the log already has a listener, or it did not come from
+ * `Walrus.open`.
  */
 export async function listenKafka(walrus: Walrus, options: KafkaOptions = {}): Promise<KafkaListener> {
   if (typeof walrus?.handle !== 'function') {
-    const message = `listenKafka takes the result of Walrus.open, but ${shown(walrus)} was given`
+    const message = `the first argument of listenKafka must be the result of Walrus.open; got ${shown(walrus)}`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'walrus' })
   }
   const { settings, hooks } = checkKafkaOptions(options)
@@ -69,14 +70,14 @@ export async function listenKafka(walrus: Walrus, options: KafkaOptions = {}): P
 }
 
 function startListener(data: ListenerData): StartedThread {
-  // The build joins the thread's modules into one file, which loads faster.
+  // The build bundles the thread's modules into one file, which loads faster.
   const bundle = new URL('./listener.worker.bundle.js', import.meta.url)
   const entry = existsSync(bundle) ? bundle : new URL('./listener.worker.js', import.meta.url)
   try {
     return startThread(entry, {
       name: 'walrus-kafka',
       data,
-      // Dead socket buffers are freed when the young generation is collected. A small one lowered the peak from 176 to 152 MiB.
+      // Unused socket buffers are freed when the young generation is collected. This limit cut peak memory from 176 to 152 MiB.
       resourceLimits: { maxYoungGenerationSizeMb: 6 },
     })
   } catch (error) {
@@ -84,7 +85,7 @@ function startListener(data: ListenerData): StartedThread {
   }
 }
 
-/** Passes an event or a question to the application's hook. */
+/** Passes an event or a request from the listener thread to the application's hook. */
 async function serve(thread: StartedThread, hooks: Hooks, message: FromListener): Promise<void> {
   if (message.type === 'refused') report(hooks, message)
   else if (message.type === 'error') report(hooks, { type: 'error', error: asError(decodeError(message.error)) })
@@ -93,7 +94,7 @@ async function serve(thread: StartedThread, hooks: Hooks, message: FromListener)
     try {
       const verdict: unknown = hooks.authorize!(principal, operation, resource)
       if (isPromise(verdict)) {
-        // Its rejection would end the process.
+        // An unhandled rejection would terminate the process.
         verdict.catch(() => {})
         throw new WalrusError('INVALID_ARGUMENT', 'authorize must return true or false, not a promise; remove async')
       }
@@ -109,7 +110,7 @@ async function serve(thread: StartedThread, hooks: Hooks, message: FromListener)
       const principal = await hooks.authenticate!(message.user, message.password)
       if (typeof principal === 'string') answer.principal = principal
       else if (principal) {
-        const message = `authenticate must return a string, such as the user's name, but its result is of type ${typeof principal}`
+        const message = `authenticate must return a string, such as the user's name; got a value of type ${typeof principal}`
         report(hooks, { type: 'error', error: new WalrusError('INVALID_ARGUMENT', message) })
       }
     } catch {
@@ -124,7 +125,7 @@ async function serve(thread: StartedThread, hooks: Hooks, message: FromListener)
 function report({ onEvent }: Hooks, event: KafkaEvent): void {
   try {
     if (onEvent !== undefined) onEvent(event)
-    else if (event.type !== 'refused') warn(event.type === 'failed' ? 'has stopped' : 'has met an error', event.error)
+    else if (event.type !== 'refused') warn(event.type === 'failed' ? 'has stopped' : 'had an error', event.error)
   } catch (error) {
     warn('has an onEvent that threw', asError(error))
   }

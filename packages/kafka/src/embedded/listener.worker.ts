@@ -1,4 +1,4 @@
-// The thread of an embedded listener. It has the sockets and runs the handlers, so a busy application does not delay clients.
+// The thread of an embedded listener. It owns the sockets and runs the handlers, so a busy application does not delay clients.
 
 import { hostname } from 'node:os'
 import { RawLog } from '@walrus-log/actors/internal/log/raw/raw-log.js'
@@ -49,10 +49,10 @@ async function serve({ handle, settings }: ListenerData, opened: { close(): unkn
   const advertisedPort = settings.advertise?.port ?? bound.port
   backend.advertise(host, advertisedPort)
   post({ type: 'listening', host, port: advertisedPort, bound: bound.port })
-  const asked = new Promise<void>((resolve) => {
+  const closeRequested = new Promise<void>((resolve) => {
     port.on('message', (message: ToListener) => message.type === 'close' && resolve())
   })
-  await Promise.race([asked, log.closing])
+  await Promise.race([closeRequested, log.closing])
 }
 
 function cannotListen({ host, port, tls }: ListenerSettings, cause: unknown): WalrusError {
@@ -76,7 +76,7 @@ async function run(): Promise<void> {
   }
   for (const part of opened.reverse()) await part.close()
   port.postMessage(THREAD_STOPPED)
-  // Ends only this thread, whatever a handler still waits for.
+  // Exits only this thread, even if a handler is still waiting.
   process.exit()
 }
 

@@ -1,8 +1,8 @@
-// What the application's thread and the listener's thread say to each other.
+// The messages between the application thread and the listener thread, in order:
 //
-//   listener: `listening`, or `not-started` and its end
-//   listener: any number of events and questions; the application answers each question
-//   application: `close`, unless the log closes first; the listener's thread then ends by itself
+//   listener: `listening`, or `not-started` before it exits
+//   listener: any number of events and requests; the application replies to each request
+//   application: `close`, unless the log closes first, in which case the listener thread exits by itself
 
 import type { WalrusHandle } from '@walrus-log/actors'
 import type { EncodedError } from '@walrus-log/core'
@@ -13,14 +13,14 @@ export interface ListenerData {
   settings: ListenerSettings
 }
 
-/** The values of a cell in shared memory, in which the application answers `authorize`. */
+/** The values of the shared-memory cell in which the application stores the result of `authorize`. */
 export const UNANSWERED = 0
 export const PERMITTED = 1
 export const DENIED = 2
 export const HOOK_FAILED = 3
 
 export type FromListener =
-  /** The advertised address, and the port that is bound. */
+  /** The advertised address and the bound port. */
   | { type: 'listening'; host: string; port: number; bound: number }
   | { type: 'not-started' | 'error'; error: EncodedError }
   | KafkaRefusedEvent

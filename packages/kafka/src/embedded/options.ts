@@ -2,7 +2,7 @@ import type { TlsOptions } from 'node:tls'
 import * as z from '@walrus-log/actors/internal/runtime/schema.js'
 import { checkOptions, PARTITIONS_MAX } from '@walrus-log/core'
 
-/** What a Kafka client wants to do with a topic or a group. */
+/** An operation that a Kafka client requests on a topic or a group. */
 export type KafkaOperation = 'describe' | 'read' | 'write' | 'create' | 'alter' | 'delete'
 
 /** A topic or a group that a Kafka client wants to use. */
@@ -13,27 +13,27 @@ export interface KafkaResource {
   readonly name: string
 }
 
-/** A connection was closed because its client broke a rule, or could not authenticate. */
+/** A connection was closed because its client violated the protocol or a limit, or failed to authenticate. */
 export interface KafkaRefusedEvent {
   /** The kind of event. */
   type: 'refused'
-  /** A stable word, such as `credentials` or `malformed`. */
+  /** A stable identifier, such as `credentials` or `malformed`. */
   reason: string
-  /** What happened. It contains no secret. */
+  /** A description of the problem. It contains no secrets. */
   message: string
   /** The client's IP address. */
   address: string
 }
 
-/** Something has gone wrong in the listener. */
+/** An error in the listener. */
 export interface KafkaErrorEvent {
-  /** `error`: a request or a background task has failed, and the listener continues. `failed`: its thread has ended, and its port is closed. */
+  /** `error`: a request or background task failed, and the listener continues. `failed`: the listener thread exited, and its port is closed. */
   type: 'error' | 'failed'
   /** The cause. */
   error: Error
 }
 
-/** What a Kafka listener reports to `onEvent`. */
+/** An event that a Kafka listener passes to `onEvent`. */
 export type KafkaEvent = KafkaRefusedEvent | KafkaErrorEvent
 
 /** Options of `listenKafka`. */
@@ -42,28 +42,27 @@ export interface KafkaOptions {
   port?: number | undefined
   /** The address to bind. Default: `127.0.0.1`. */
   host?: string | undefined
-  /** The `host` or `host:port` that clients are told to connect to. Default: the bound address, or for `0.0.0.0` the machine's name. */
+  /** The `host` or `host:port` advertised to clients. Default: the bound address, or the machine's host name if that is `0.0.0.0`. */
   advertise?: string | undefined
   /** Whether clients may create a topic by using it. Default: true. */
   autoCreate?: boolean | undefined
-  /** The number of partitions of a topic whose creator names none. Default: 1. */
+  /** The number of partitions for topics created without one. Default: 1. */
   partitions?: number | undefined
-  /** Deletes a group of Kafka's clients, with its offsets, after this long without members and commits. Default: never. */
+  /** Deletes a Kafka consumer group and its offsets after this long without members or commits. Default: never. */
   offsetsRetentionMs?: number | undefined
-  /** Makes every connection use TLS. These are the options of `tls.createServer`, without functions or a `secureContext`. */
+  /** Requires TLS on every connection. Accepts the options of `tls.createServer`, except functions and `secureContext`. */
   tls?: TlsOptions | undefined
-  /** Makes every client use SASL/PLAIN. Returns the client's principal, or undefined to refuse it. */
+  /** Requires SASL/PLAIN from every client. Return the client's principal, or undefined to refuse it. */
   authenticate?: ((user: string, password: string) => string | undefined | Promise<string | undefined>) | undefined
   /**
-   * Only `true` permits the operation. Without `authenticate`, the principal is the CN of a verified client certificate, or
-   * `anonymous`. An answer is reused for up to 10 seconds.
+   * Return `true` to permit the operation. Without `authenticate`, the principal is the CN of a verified client certificate, or
+   * `anonymous`. Results are cached for up to 10 seconds.
    */
   authorize?: ((principal: string, operation: KafkaOperation, resource: KafkaResource) => boolean) | undefined
-  /** Receives refused connections and errors. Without it, errors become warnings of the process. */
+  /** Receives refused connections and errors. By default, errors are emitted as process warnings. */
   onEvent?: ((event: KafkaEvent) => void) | undefined
 }
 
-/** The options that the listener's thread gets. */
 export interface ListenerSettings {
   host: string
   port: number
@@ -80,7 +79,7 @@ export type Hooks = Pick<KafkaOptions, 'authenticate' | 'authorize' | 'onEvent'>
 
 const PORT_DEFAULT = 9092
 const PORT_MAX = 65_535
-/** A name, an IPv4 address or an IPv6 address in brackets, and perhaps a port. */
+/** A host name, IPv4 address or bracketed IPv6 address, with an optional port. */
 const ADDRESS = /^(?:([\w.-]+)|\[([\da-f:.]+)\])(?::(\d{1,5}))?$/i
 
 const kafkaOptions = z.later(() =>

@@ -1,14 +1,14 @@
-// The application's `authenticate` and `authorize`, as the listener's thread calls them.
+// Calls the application's `authenticate` and `authorize` hooks from the listener thread.
 
 import type { MessagePort } from 'node:worker_threads'
 import { OpenRequests } from '@walrus-log/core'
 import { type FromListener, HOOK_FAILED, PERMITTED, type ToListener, UNANSWERED } from './messages.js'
 import type { KafkaOperation, KafkaResource } from './options.js'
 
-/** An answer that is older is still used, but is asked for again in the background. */
+/** An older cached result is still used, but is refreshed in the background. */
 const REFRESH_MS = 1000
 const EXPIRY_MS = 10_000
-/** All clients wait while this thread waits for an answer. After so long, the connection that needs it is closed instead. */
+/** Waiting for a result blocks all clients. After this timeout, the connection that needs the result is closed. */
 const WAIT_MS_MAX = 1000
 const ANSWERS_MAX = 10_000
 
@@ -17,7 +17,7 @@ export class RemoteHooks {
   readonly #nowMs: () => number
   readonly #logins = new OpenRequests<string | undefined, undefined>()
   readonly #answers = new Map<string, { cell: Int32Array; askedMs: number }>()
-  /** A question that was waited for in vain. While it has no answer, the application is blocked, and no other is waited for. */
+  /** The request that last timed out. Until it completes, the application is assumed to be blocked, and other requests do not wait. */
   #overdue: Int32Array | undefined
 
   constructor(port: MessagePort, nowMs: () => number) {
@@ -33,7 +33,7 @@ export class RemoteHooks {
   readonly authenticate = (user: string, password: string): Promise<string | undefined> =>
     this.#logins.ask((id) => void this.#post({ type: 'authenticate', id, user, password }))
 
-  /** Handlers need the answer at once, so the first question for each right blocks this thread. Throws if there is no answer. */
+  /** Handlers need the result synchronously, so the first check of each permission blocks this thread. Throws on a timeout. */
   readonly authorize = (principal: string, operation: KafkaOperation, resource: KafkaResource): boolean => {
     const key = JSON.stringify([principal, operation, resource.type, resource.name])
     const nowMs = this.#nowMs()

@@ -16,16 +16,16 @@ type Listed = Required<Item<Response<'ListGroups'>['groups']>>
 type Described = Item<Response<'DescribeGroups'>['groups']>
 type ConsumerDescribed = Item<Response<'ConsumerGroupDescribe'>['groups']>
 
-/** Kafka's numbers of the operations on a group. */
+/** Kafka's ACL operation codes for groups. */
 const OPERATION_BITS = [
   ['read', 3],
   ['delete', 6],
   ['describe', 8],
 ] as const
 const CONSUMER_MEMBER_TYPE = 1
-/** So many groups share a round of calls to the store. */
+/** The number of groups whose store calls run concurrently. */
 const GROUPS_AT_ONCE = 16
-/** What tools show as the assignor and the client id of Walrus's own consumers. */
+/** The assignor and client id that tools show for native consumers. */
 const NATIVE = 'walrus'
 
 const DELETE_ERRORS: Readonly<Record<GroupRefusal | 'unknown', number>> = {
@@ -50,7 +50,7 @@ function summarize(groupId: string, group: Group | undefined, listing: GroupList
   return { groupId, groupType, groupState: group?.state ?? 'Empty', protocolType: group?.protocolType ?? '' }
 }
 
-/** Clients that know only this request see a group of the consumer protocol in the classic protocol's terms. */
+/** Describes every group in classic terms, for clients that support only DescribeGroups. */
 function describe(
   groupId: string,
   group: Group | undefined,
@@ -118,7 +118,7 @@ function describeConsumers(group: ConsumerGroup, context: Context): ConsumerDesc
 }
 
 export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
-  /** Answers for each group once. */
+  /** Calls `answer` once for each distinct group. */
   function forEachGroup<T extends { errorCode?: number }>(
     groupIds: readonly string[],
     operation: 'describe' | 'delete',
@@ -137,7 +137,7 @@ export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
     )
   }
 
-  /** The same for an answer that needs the group's cursors and native members. */
+  /** Like `forEachGroup`, but also supplies each group's cursors and native members. */
   async function forEachListed<T extends { errorCode?: number }>(
     groupIds: readonly string[],
     operation: 'describe' | 'delete',
@@ -147,7 +147,7 @@ export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
     const all = await coordinator.listings(groupIds.length)
     return forEachGroup(groupIds, operation, context, async (durable, groupId) => {
       const isUnknown = all !== undefined && !all.has(groupId) && durable.group === undefined
-      // The right to delete a group depends on its present topics.
+      // The right to delete a group depends on its current topics.
       const isListed = all !== undefined && (operation === 'describe' || isUnknown)
       const listing = isListed ? all.get(groupId) : (await durable.call(durable.term.list(groupId)))[0]
       return answer(durable, groupId, listing)
@@ -163,7 +163,7 @@ export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
         const listing = listings.value.get(id)
         return { errorCode: ErrorCode.NONE, listed: (group ?? listing) && summarize(id, group, listing) }
       })
-      // Clients ask every broker, and repeat the request after this code.
+      // Clients query every broker, and retry on this code.
       if (answers.some(({ errorCode }) => errorCode)) return { errorCode: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS }
       const [states, types] = [statesFilter, typesFilter].map(
         (names) => new Set(names.map((name) => name.toLowerCase())),
@@ -184,7 +184,7 @@ export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
 
     ConsumerGroupDescribe: async ({ groupIds, includeAuthorizedOperations }, context) => ({
       groups: await forEachListed<ConsumerDescribed>(groupIds, 'describe', context, ({ group }, groupId, listing) => {
-        // On this code, clients ask again with DescribeGroups.
+        // On this code, clients fall back to DescribeGroups.
         if (!(group instanceof ConsumerGroup) || isNative(group, listing)) {
           return { errorCode: ErrorCode.GROUP_ID_NOT_FOUND, errorMessage: 'No such group uses the consumer protocol.' }
         }
@@ -198,7 +198,7 @@ export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
     DeleteGroups: async ({ groupsNames }, context) => ({
       results: await forEachListed(groupsNames, 'delete', context, async (durable, _groupId, listing) => {
         if (durable.group === undefined && listing === undefined) return { errorCode: DELETE_ERRORS.unknown }
-        // A group's id is shared by all topics, so deleting it needs the right on each topic in which it has cursors.
+        // A group spans topics, so deleting it requires read access to every topic in which it has cursors.
         const topics = listing?.topics ?? []
         if (!topics.every((topic) => context.may('read', 'topic', topic))) {
           return { errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }

@@ -1,23 +1,20 @@
-// The assignors of KIP-848, which compute on the server which member should own which partition. Both are pure and
-// deterministic.
+// The server-side assignors of KIP-848. Both are pure and deterministic.
 
 import { type PartitionKey, partitionKey, topicOf } from './partitions.js'
 
 export interface Subscriber {
   /** The instance id of a static member, so that its rank survives a restart. Otherwise the member id. */
   readonly name: string
-  /** The ids of the topics that it subscribes to. */
   readonly topics: ReadonlySet<string>
   readonly previous: ReadonlySet<PartitionKey>
 }
 
-/** Gives each partition of each subscribed topic to one of its subscribers. The result is in the subscribers' order. */
+/** Assigns each partition of each subscribed topic to one subscriber. The result is parallel to `subscribers`. */
 export type Assignor = (
   subscribers: readonly Subscriber[],
   partitionCounts: ReadonlyMap<string, number>,
 ) => Set<PartitionKey>[]
 
-/** The indexes of each topic's subscribers. */
 function subscribersByTopic(subscribers: readonly Subscriber[]): Map<string, number[]> {
   const byTopic = new Map<string, number[]>()
   subscribers.forEach(({ topics }, index) => {
@@ -30,36 +27,38 @@ function subscribersByTopic(subscribers: readonly Subscriber[]): Map<string, num
 }
 
 /**
- * Splits each topic into contiguous ranges, in the order of the members' names. Topics with the same subscribers and
- * the same number of partitions are split alike, which joins rely on.
+ * Splits each topic into contiguous ranges, ordered by member name. Topics with the same subscribers and partition count are split
+ * identically, which stream joins rely on.
  */
 const range: Assignor = (subscribers, partitionCounts) => {
-  const shares = subscribers.map(() => new Set<PartitionKey>())
+  const assignments = subscribers.map(() => new Set<PartitionKey>())
   for (const [topic, indexes] of subscribersByTopic(subscribers)) {
     const count = partitionCounts.get(topic)!
     indexes.sort((a, b) => (subscribers[a].name < subscribers[b].name ? -1 : 1))
     let partition = 0
     indexes.forEach((index, rank) => {
       const end = partition + Math.ceil((count - partition) / (indexes.length - rank))
-      while (partition < end) shares[index].add(partitionKey(topic, partition++))
+      while (partition < end) assignments[index].add(partitionKey(topic, partition++))
     })
   }
-  return shares
+  return assignments
 }
 
 /**
- * Balances the total number of partitions. A member keeps a partition unless another subscriber of that topic has at
- * least two fewer. With equal subscriptions, shares therefore differ by at most one, after the fewest possible moves.
+ * Balances the total number of partitions. A member keeps a partition unless another subscriber of that topic has at least two fewer. With
+ * equal subscriptions, assignment sizes therefore differ by at most one, with the fewest possible moves.
  */
 const uniform: Assignor = (subscribers, partitionCounts) => {
   const byTopic = subscribersByTopic(subscribers)
-  const shares = subscribers.map(
+  const assignments = subscribers.map(
     ({ previous, topics }) => new Set([...previous].filter((key) => topics.has(topicOf(key)))),
   )
   const leastLoaded = (topic: string): Set<PartitionKey> =>
-    shares[byTopic.get(topic)!.reduce((best, index) => (shares[index].size < shares[best].size ? index : best))]
+    assignments[
+      byTopic.get(topic)!.reduce((best, index) => (assignments[index].size < assignments[best].size ? index : best))
+    ]
 
-  const kept = new Set(shares.flatMap((share) => [...share]))
+  const kept = new Set(assignments.flatMap((assignment) => [...assignment]))
   // Topics with few subscribers leave the least choice, so they go first.
   for (const [topic] of [...byTopic].sort(([, a], [, b]) => a.length - b.length)) {
     for (let partition = 0; partition < partitionCounts.get(topic)!; partition++) {
@@ -82,18 +81,21 @@ const uniform: Assignor = (subscribers, partitionCounts) => {
     }
     return false
   }
-  // Each move lowers the sum of the squared sizes, so this ends.
+  // Each move lowers the sum of the squared sizes, so the loop terminates.
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false
-    const donors = [...shares]
+    const donors = [...assignments]
     while (donors.length > 0) {
-      const largest = donors.reduce((best, share, index) => (share.size > donors[best].size ? index : best), 0)
-      if (shares.every(({ size }) => size + 2 > donors[largest].size)) break
+      const largest = donors.reduce(
+        (best, assignment, index) => (assignment.size > donors[best].size ? index : best),
+        0,
+      )
+      if (assignments.every(({ size }) => size + 2 > donors[largest].size)) break
       if (maybeMoveOne(donors[largest])) hasMoved = true
       else donors.splice(largest, 1)
     }
   }
-  return shares
+  return assignments
 }
 
 export const DEFAULT_ASSIGNOR = 'uniform'

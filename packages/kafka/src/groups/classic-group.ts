@@ -34,12 +34,12 @@ import { isSameList } from './partitions.js'
 interface Member {
   id: string
   profile: Profile
-  /** Of the profile. */
+  /** The size of `profile`. */
   bytes: number
   assignment: Uint8Array
-  /** It is in no generation yet, and is not stored. */
+  /** The member is not part of a generation yet, and is not stored. */
   isNew: boolean
-  /** Does not apply while one of its requests waits. */
+  /** Ignored while the member has a pending join or sync. */
   expiresMs: number
   joining?: (answer: JoinAnswer) => void
   syncing?: (answer: SyncAnswer) => void
@@ -57,16 +57,16 @@ export class ClassicGroup implements Group {
   protocolName: string | null = null
   #leader = ''
   readonly #members = new Map<string, Member>()
-  /** Ids that were given out with MEMBER_ID_REQUIRED, and when they expire. They hold up no rebalance. */
-  readonly #promised = new Map<string, number>()
-  /** When the members that have not joined, or not synced, are removed. */
+  /** Ids issued with MEMBER_ID_REQUIRED, and their expiry times. They do not delay a rebalance. */
+  readonly #pendingIds = new Map<string, number>()
+  /** The deadline for members to join or sync. Those that miss it are removed. */
   #phaseEndsMs = Infinity
 
   constructor(generation: number) {
     this.generation = generation
   }
 
-  /** The members' sessions, and a rebalance that was under way, begin again at `sinceMs`. */
+  /** Session timeouts, and the timeout of any rebalance in progress, restart at `sinceMs`. */
   static restore(record: ClassicRecord, sinceMs: number): ClassicGroup {
     const group = new ClassicGroup(record.generation)
     group.protocolType = record.protocolType
@@ -102,7 +102,7 @@ export class ClassicGroup implements Group {
   get bytes(): number {
     return (
       sumOf(this.#members.values(), ({ bytes, assignment }) => bytes + assignment.length) +
-      sumOf(this.#promised.keys(), (id) => MEMBER_BYTES + id.length)
+      sumOf(this.#pendingIds.keys(), (id) => MEMBER_BYTES + id.length)
     )
   }
 
@@ -111,14 +111,14 @@ export class ClassicGroup implements Group {
   }
 
   get deadlineMs(): number {
-    return Math.min(this.#phaseEndsMs, ...this.#promised.values(), ...[...this.#members.values()].map(expiryOf))
+    return Math.min(this.#phaseEndsMs, ...this.#pendingIds.values(), ...[...this.#members.values()].map(expiryOf))
   }
 
   /** The error code for this join, or 0. */
   checkJoin(join: Join): number {
     const known = this.#find(join)
-    const isPromised = join.instanceId === null && this.#promised.has(join.memberId)
-    if (join.memberId !== '' && !isPromised) {
+    const isPending = join.instanceId === null && this.#pendingIds.has(join.memberId)
+    if (join.memberId !== '' && !isPending) {
       if (known === undefined) return ErrorCode.UNKNOWN_MEMBER_ID
       if (known.id !== join.memberId) return ErrorCode.FENCED_INSTANCE_ID
     }
@@ -127,7 +127,7 @@ export class ClassicGroup implements Group {
     if (!isShared || join.protocolType === '' || (others.length > 0 && join.protocolType !== this.protocolType)) {
       return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
     }
-    const isFull = known === undefined && !isPromised && others.length + this.#promised.size >= MEMBERS_MAX
+    const isFull = known === undefined && !isPending && others.length + this.#pendingIds.size >= MEMBERS_MAX
     const bytes = this.bytes + this.growthBy(join) + textBytes(join.protocolType)
     return isFull || bytes > GROUP_BYTES_MAX ? ErrorCode.GROUP_MAX_SIZE_REACHED : ErrorCode.NONE
   }
@@ -136,16 +136,16 @@ export class ClassicGroup implements Group {
     return profileBytes(join) - (this.#find(join)?.bytes ?? 0)
   }
 
-  /** Whether the join only asks for an id. A client whose answer is lost then leaves no member behind. */
+  /** Whether the join only requests a member id. This extra step prevents an orphaned member if the response is lost. */
   needsId(join: Join): boolean {
     return join.memberId === '' && join.instanceId === null && join.canRejoinWithId
   }
 
-  /** The join has passed `checkJoin`. Calls `reply` once: now, or when the rebalance has all its members. */
+  /** The join must have passed `checkJoin`. Calls `reply` once: immediately, or when all members have joined. */
   join(join: Join, nowMs: number, reply: (answer: JoinAnswer) => void): void {
     const known = this.#find(join)
     if (this.needsId(join)) {
-      this.#promised.set(join.newMemberId, nowMs + join.sessionMs)
+      this.#pendingIds.set(join.newMemberId, nowMs + join.sessionMs)
       return reply(refusedJoin(ErrorCode.MEMBER_ID_REQUIRED, join.newMemberId))
     }
     const isSameType = join.protocolType === this.protocolType
@@ -163,7 +163,7 @@ export class ClassicGroup implements Group {
     this.#rebalance(nowMs)
   }
 
-  /** Calls `reply` once: now, or when the leader has sent the assignments. */
+  /** Calls `reply` once: immediately, or when the leader has sent the assignments. */
   sync(sync: Sync, nowMs: number, reply: (answer: SyncAnswer) => void): void {
     const errorCode = this.heartbeat(sync, nowMs)
     if (errorCode !== ErrorCode.NONE) return reply(refusedSync(errorCode))
@@ -195,7 +195,7 @@ export class ClassicGroup implements Group {
     return errorCode || (this.state === 'PreparingRebalance' ? ErrorCode.REBALANCE_IN_PROGRESS : ErrorCode.NONE)
   }
 
-  /** Members commit while a rebalance is prepared, but not between their new generation and its assignments. */
+  /** Members may commit during PreparingRebalance, but not during CompletingRebalance. */
   checkCommit(sender: Sender, nowMs: number): number {
     if (sender.generation < 0 && this.state === 'Empty') return ErrorCode.NONE
     const errorCode = this.#renew(sender, nowMs)
@@ -205,7 +205,7 @@ export class ClassicGroup implements Group {
   leave(leavers: readonly Omit<Sender, 'generation'>[], nowMs: number): number[] {
     const count = this.#members.size
     const errorCodes = leavers.map((leaver) => {
-      if (this.#promised.delete(leaver.memberId)) return ErrorCode.NONE
+      if (this.#pendingIds.delete(leaver.memberId)) return ErrorCode.NONE
       const member = this.#find(leaver)
       if (member === undefined) return ErrorCode.UNKNOWN_MEMBER_ID
       if (leaver.memberId !== '' && leaver.memberId !== member.id) return ErrorCode.FENCED_INSTANCE_ID
@@ -217,12 +217,12 @@ export class ClassicGroup implements Group {
   }
 
   expire(nowMs: number): void {
-    for (const [id, expiresMs] of this.#promised) if (expiresMs <= nowMs) this.#promised.delete(id)
+    for (const [id, expiresMs] of this.#pendingIds) if (expiresMs <= nowMs) this.#pendingIds.delete(id)
     const count = this.#members.size
     const isOverdue = this.#phaseEndsMs <= nowMs
     const isJoining = this.state === 'PreparingRebalance'
     for (const member of this.#members.values()) {
-      // A static member that is late for a rebalance keeps its place until its session ends.
+      // A static member that misses a rebalance stays in the group until its session expires.
       const isLate = isJoining ? !member.joining && member.profile.instanceId === null : !member.syncing
       if (expiryOf(member) <= nowMs || (isOverdue && isLate)) this.#remove(member)
     }
@@ -238,7 +238,7 @@ export class ClassicGroup implements Group {
     })
   }
 
-  /** Metadata and assignments are shown only while they are settled. */
+  /** Metadata and assignments are shown only while the group is stable. */
   describeMembers(): (JoinAnswer['members'][number] & Profile & { assignment: Uint8Array })[] {
     return [...this.#members.values()].map((member) => ({
       ...member.profile,
@@ -253,7 +253,7 @@ export class ClassicGroup implements Group {
     return [...this.#members.values()].find(({ profile }) => profile.instanceId === instanceId)
   }
 
-  /** Extends the session of a member of the present generation. */
+  /** Extends the session of a member of the current generation. */
   #renew(sender: Sender, nowMs: number): number {
     const member = this.#find(sender)
     if (member === undefined) return ErrorCode.UNKNOWN_MEMBER_ID
@@ -266,18 +266,18 @@ export class ClassicGroup implements Group {
   #add(id: string, profile: Profile, nowMs: number): Member {
     const expiresMs = nowMs + profile.sessionMs
     const member = { id, profile, bytes: profileBytes(profile), assignment: NO_BYTES, isNew: true, expiresMs }
-    this.#promised.delete(id)
+    this.#pendingIds.delete(id)
     this.#members.set(id, member)
     return member
   }
 
-  /** The answer, if the member only missed the last one. The leader of a stable group joins to have it rebalanced. */
+  /** Returns the last response again if the member merely missed it. A join by the leader of a stable group triggers a rebalance. */
   #rejoin(member: Member, join: Join): JoinAnswer | undefined {
     const isSettled = this.state === 'CompletingRebalance' || (this.state === 'Stable' && member.id !== this.#leader)
     return isSettled && isSameProtocols(member.profile.protocols, join.protocols) ? this.#joinAnswer(member) : undefined
   }
 
-  /** A static member has restarted. It gets a new id, which fences its predecessor. The answer, if no rebalance is needed. */
+  /** Gives a restarted static member a new id, which fences its predecessor. Returns the response if no rebalance is needed. */
   #replace(member: Member, join: Join): JoinAnswer | undefined {
     const formerLeader = this.#leader
     this.#remove(member, ErrorCode.FENCED_INSTANCE_ID)
@@ -288,7 +288,7 @@ export class ClassicGroup implements Group {
     const isSame = names(member.profile) === names(join) && isSameList(member.profile.topics, join.topics)
     if (this.state !== 'Stable' || !isSame) return undefined
     const answer = this.#joinAnswer(member)
-    // A stable group would ignore new assignments, so an older client must not learn that it leads.
+    // A stable group would ignore new assignments, so an older client must not learn that it is the leader.
     if (!join.canSkipAssignment) return { ...answer, leader: formerLeader, members: [] }
     return { ...answer, skipAssignment: member.id === this.#leader }
   }

@@ -1,5 +1,3 @@
-// FindCoordinator, and the requests of the classic protocol's members.
-
 import { isName } from '@walrus-log/core'
 import { type Context, ErrorCode, type Handlers, type Request } from '../wire/index.js'
 import { ClassicGroup } from './classic-group.js'
@@ -12,7 +10,7 @@ import { asMember, clientOf } from './membership.js'
 
 const GROUP_KEY = 0
 const TRANSACTION_KEY = 1
-/** Of a client's id, in the id of its member. An id must fit into a string of the protocol. */
+/** Limit on the client id within a member id, which must fit into a protocol string. */
 const ID_PREFIX_LENGTH_MAX = 255
 
 export function classicHandlers(coordinator: GroupCoordinator): Handlers {
@@ -50,7 +48,7 @@ export function classicHandlers(coordinator: GroupCoordinator): Handlers {
         const refused = (errorCode: number, errorMessage: string | null = null) =>
           ({ key: id, nodeId: -1, host: '', port: -1, errorCode, errorMessage }) as const
         if (keyType === TRANSACTION_KEY) {
-          // Clients retry most other codes until their time is up.
+          // Clients retry most other codes until they time out.
           const message = 'Walrus does not support transactions. Remove transactional.id; idempotence works without it.'
           return refused(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
         }

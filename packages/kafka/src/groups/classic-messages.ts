@@ -1,5 +1,3 @@
-// The requests, answers and stored record of a classic group.
-
 import { type Client, type Sender, sumOf, textBytes } from './group.js'
 import { MEMBER_BYTES } from './limits.js'
 
@@ -10,21 +8,20 @@ export interface Protocol {
   readonly metadata: Uint8Array
 }
 
-/** What a member says about itself when it joins. */
 export interface Profile extends Client {
   readonly instanceId: string | null
   readonly sessionMs: number
   readonly rebalanceMs: number
-  /** In the order of its preference. */
+  /** In order of preference. */
   readonly protocols: readonly Protocol[]
-  /** Those that it subscribes to and may read, if it is a consumer. */
+  /** For a consumer, the subscribed topics that it may read. */
   readonly topics: readonly string[]
 }
 
 export interface Join extends Profile {
   /** Empty for a client that has no id yet. */
   readonly memberId: string
-  /** The id that such a client gets. */
+  /** The id to assign if `memberId` is empty. */
   readonly newMemberId: string
   readonly protocolType: string
   /** The client understands MEMBER_ID_REQUIRED (KIP-394). */
@@ -41,7 +38,7 @@ export interface JoinAnswer {
   leader: string
   skipAssignment: boolean
   memberId: string
-  /** Only the leader gets them. */
+  /** Sent only to the leader. */
   members: { memberId: string; groupInstanceId: string | null; metadata: Uint8Array }[]
 }
 
@@ -58,7 +55,7 @@ export interface SyncAnswer {
   assignment: Uint8Array
 }
 
-/** Bytes are in base64. */
+/** Binary fields are stored as base64. */
 export interface ClassicRecord {
   type: 'classic'
   generation: number

@@ -1,8 +1,8 @@
-// A group of the consumer protocol (KIP-848). The coordinator computes a target for each member, and each member moves
-// towards its target in its own heartbeats, while the others go on reading:
+// A group of the consumer protocol (KIP-848). The coordinator computes a target assignment for each member. Each member converges on its
+// target through its own heartbeats, while the others continue reading:
 //
-//   1. It is told to revoke what is not in its target, and stays at its epoch.
-//   2. When it reports that it owns none of that, it advances to the group's epoch.
+//   1. The member is asked to revoke the partitions outside its target, and stays at its epoch.
+//   2. When it reports that it has released them, it advances to the group's epoch.
 //   3. It is assigned each partition of its target as soon as no other member holds it.
 //
 // Invariants:
@@ -36,16 +36,16 @@ export interface ConsumerMember {
   id: string
   readonly instanceId: string | null
   settings: ConsumerSettings
-  /** Of the settings. */
+  /** The size of `settings`. */
   bytes: number
-  /** The names that it subscribes to, and the topics that match its pattern. */
+  /** The topics that the member subscribes to, by name or by pattern. */
   topics: readonly string[]
   epoch: number
-  /** The epoch in its last heartbeat, which it sends again if the answer was lost. */
+  /** The epoch in the member's last heartbeat. The member resends it if the response was lost. */
   reportedEpoch: number
   /** Commits from this epoch on are valid. */
   firstEpoch: number
-  /** A static member has left in order to restart. Its partitions wait for it until its session ends. */
+  /** A static member has left in order to restart. Its partitions are reserved until its session expires. */
   isAway: boolean
   target: Set<PartitionKey>
   assigned: Set<PartitionKey>
@@ -54,7 +54,6 @@ export interface ConsumerMember {
   revokeByMs: number
 }
 
-/** Looks up a topic as it is now. */
 export type TopicLookup = (name: string) => GroupTopic | undefined
 
 const deadlineOf = ({ expiresMs, revokeByMs }: ConsumerMember): number => Math.min(expiresMs, revokeByMs)
@@ -69,7 +68,6 @@ export class ConsumerGroup implements Group {
   readonly #members = new Map<string, ConsumerMember>()
   /** The topics from which the targets were computed, by name. */
   #topics = new Map<string, GroupTopic>()
-  /** All names that members subscribe to. */
   #subscribed = new Set<string>()
   /** Members or topics have changed since the targets were computed. */
   #isOutdated = false
@@ -78,7 +76,7 @@ export class ConsumerGroup implements Group {
     this.generation = generation
   }
 
-  /** The members' sessions, and their time for revoking, begin again at `sinceMs`. */
+  /** Session and revocation timeouts restart at `sinceMs`. */
   static restore(record: ConsumerRecord, sinceMs: number): ConsumerGroup {
     const group = new ConsumerGroup(record.generation)
     group.#topics = new Map(record.topics.map((topic) => [topic.name, topic]))
@@ -132,13 +130,13 @@ export class ConsumerGroup implements Group {
     return Math.min(...this.members.map(deadlineOf))
   }
 
-  /** The sender's settings once this heartbeat is applied. A heartbeat leaves out what has not changed. */
+  /** The sender's settings after this heartbeat, which omits unchanged fields. */
   settingsAfter(heartbeat: ConsumerHeartbeat): ConsumerSettings {
     const known = heartbeat.generation === JOIN_EPOCH ? undefined : this.#members.get(heartbeat.memberId)
     return { ...(known?.settings ?? NO_SETTINGS), ...heartbeat.settings }
   }
 
-  /** The answer if the heartbeat is refused. */
+  /** Returns the error response if the heartbeat is refused. */
   checkHeartbeat(heartbeat: ConsumerHeartbeat): HeartbeatAnswer | undefined {
     const known = this.#find(heartbeat)
     const { memberId, generation: epoch, owned } = heartbeat
@@ -176,15 +174,15 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * The heartbeat has passed `checkHeartbeat`. `topics` are the names in `settingsAfter(heartbeat)`, and the topics that
-   * match its pattern and that it may read. With `mayPutOff`, new targets wait for `settle`, so that many joins share one computation.
+   * The heartbeat must have passed `checkHeartbeat`. `topics` lists the names in `settingsAfter(heartbeat)` and the readable topics that
+   * match its pattern. With `mayDefer`, new targets are not computed until `settle`, so that many joins share one computation.
    */
   heartbeat(
     heartbeat: ConsumerHeartbeat,
     topics: readonly string[],
     lookUp: TopicLookup,
     nowMs: number,
-    mayPutOff = false,
+    mayDefer = false,
   ): HeartbeatAnswer {
     const { memberId, generation: epoch, owned } = heartbeat
     const known = this.#find(heartbeat)
@@ -201,11 +199,11 @@ export class ConsumerGroup implements Group {
     const hasResubscribed = this.#update(member, settings, topics)
     const haveTopicsChanged = this.#refreshTopics(lookUp)
     if (known === undefined || hasResubscribed || haveTopicsChanged) this.#isOutdated = true
-    if (!mayPutOff) this.settle()
+    if (!mayDefer) this.settle()
     // A new member needs an epoch of its own, even without partitions.
     else if (known === undefined) this.generation++
     const hasMoved = this.#reconcile(member, epoch === JOIN_EPOCH ? new Set() : owned, nowMs)
-    // A client that has missed an answer sends all fields again.
+    // A client that missed a response resends all fields.
     const isFull = heartbeat.settings.rebalanceMs !== undefined
     const mayDiffer = hasMoved || isFull || epoch !== member.epoch || (owned && !isSameSet(owned, member.assigned))
     const isWaiting = member.revoking.size === 0 && (this.#isOutdated || !this.#isReconciled(member))
@@ -217,7 +215,7 @@ export class ConsumerGroup implements Group {
     }
   }
 
-  /** An older epoch passes if the member has lost nothing since, so a commit that crosses a heartbeat does not fail. */
+  /** Accepts an older epoch if the member has lost no partition since, so a commit that races with a heartbeat does not fail. */
   checkCommit({ memberId, generation: epoch }: Sender): number {
     if (epoch < 0 && this.#members.size === 0) return ErrorCode.NONE
     const member = this.#members.get(memberId)
@@ -255,7 +253,7 @@ export class ConsumerGroup implements Group {
     })
   }
 
-  /** By id. */
+  /** Maps topic ids to names. */
   topicNames(): Map<string, string> {
     return new Map([...this.#topics.values()].map(({ id, name }) => [id, name]))
   }
@@ -265,7 +263,7 @@ export class ConsumerGroup implements Group {
     return [...this.#members.values()].find((member) => member.instanceId === instanceId)
   }
 
-  /** A known member has given up its partitions, or is the successor of a static one. It keeps its target. */
+  /** A known member keeps its target. It has either released its partitions, or is a restarted static member. */
   #join({ memberId, instanceId }: ConsumerHeartbeat, known: ConsumerMember | undefined): ConsumerMember {
     const member: ConsumerMember = known ?? {
       id: memberId,
@@ -343,7 +341,7 @@ export class ConsumerGroup implements Group {
     this.#isOutdated = false
     const members = [...this.#members.values()]
     this.#subscribed = new Set(members.flatMap(({ topics }) => topics))
-    // A topic that a member has yet to revoke keeps its name, and with that its claim.
+    // Keep a topic that a member has yet to revoke, so that it stays claimed.
     const held = new Set(members.flatMap(({ assigned, revoking }) => [...assigned, ...revoking].map(topicOf)))
     this.#topics = new Map([...this.#topics].filter(([name, { id }]) => this.#subscribed.has(name) || held.has(id)))
     const subscribers = members.map(({ id, instanceId, topics, target }) => ({
@@ -389,7 +387,7 @@ export class ConsumerGroup implements Group {
     return lost.length + gained.length > 0
   }
 
-  /** Each member costs the smaller of the number of keys and the number of its partitions. */
+  /** The keys that no member holds. Iterates over the smaller of the two sets for each member. */
   #unheld(keys: readonly PartitionKey[]): PartitionKey[] {
     const unheld = new Set(keys)
     for (const other of this.#members.values()) {

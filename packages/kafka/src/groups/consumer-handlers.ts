@@ -1,4 +1,4 @@
-// ConsumerGroupHeartbeat, the only request with which members of the consumer protocol join, report and leave.
+// ConsumerGroupHeartbeat, which members of the consumer protocol use to join, report their partitions and leave.
 
 import { isName } from '@walrus-log/core'
 import { type Context, ErrorCode, type Handlers, type Request } from '../wire/index.js'
@@ -76,7 +76,7 @@ export function consumerHandlers(coordinator: GroupCoordinator): Handlers {
     }
   }
 
-  /** Each heartbeat looks at the topics and rights as they are now, so no timer has to watch them. */
+  /** Topics and permissions are checked on every heartbeat, so no timer has to watch them. */
   function topicsOf({ names, pattern }: ConsumerSettings, context: Context): string[] | HeartbeatAnswer {
     const mayRead = (name: string): boolean => context.may('read', 'topic', name)
     if (!names.every(mayRead)) return refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED)

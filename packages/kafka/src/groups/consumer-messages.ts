@@ -1,10 +1,8 @@
-// The heartbeats, answers and stored record of a group of the consumer protocol.
-
 import { type Client, type Sender, sumOf, textBytes } from './group.js'
 import { MEMBER_BYTES } from './limits.js'
 import type { PartitionKey, TopicPartitions } from './partitions.js'
 
-/** Epochs with a meaning of their own. With -1 a member leaves. */
+/** Special member epochs. A member sends -1 to leave. */
 export const JOIN_EPOCH = 0
 export const RESTART_EPOCH = -2
 
@@ -19,7 +17,7 @@ export interface ConsumerSettings extends Client {
   /** Members with the same principal have the same rights. */
   readonly principal: string
   readonly rackId: string | null
-  /** How long it may take to revoke partitions. */
+  /** How long the member may take to revoke partitions. */
   readonly rebalanceMs: number
   readonly names: readonly string[]
   /** Empty if there is none. */
@@ -39,9 +37,9 @@ export const NO_SETTINGS: ConsumerSettings = {
 }
 
 export interface ConsumerHeartbeat extends Sender {
-  /** Only those that it sent. */
+  /** Only the settings that the member sent. */
   readonly settings: Partial<ConsumerSettings>
-  /** Undefined if they are the same as in its last heartbeat. */
+  /** Undefined if unchanged since the last heartbeat. */
   readonly owned: ReadonlySet<PartitionKey> | undefined
 }
 
@@ -51,11 +49,11 @@ export interface HeartbeatAnswer {
   memberId: string | null
   memberEpoch: number
   heartbeatIntervalMs: number
-  /** Null if the member knows it. */
+  /** Null if the member already knows its assignment. */
   assignment: TopicPartitions[] | null
 }
 
-/** `ConsumerMember` explains the members' fields. */
+/** See `ConsumerMember` for the member fields. */
 export interface ConsumerRecord {
   type: 'consumer'
   generation: number

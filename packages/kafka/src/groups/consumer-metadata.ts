@@ -8,7 +8,7 @@ export const CONSUMER_PROTOCOL_TYPE = 'consumer'
 
 const VERSION_BYTES = 2
 
-/** Each topic with its partitions. Empty if the bytes have another form, which members are free to agree on. */
+/** Maps each topic to its partitions. Empty if the members use a custom format, which the protocol allows. */
 function readTopics(bytes: Uint8Array, hasPartitions: boolean): Map<string, number[]> {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const topics = new Map<string, number[]>()
@@ -42,7 +42,7 @@ export const subscribedTopics = (protocolType: string, protocols: readonly { met
 
 export const assignedPartitions = (assignment: Uint8Array): Map<string, number[]> => readTopics(assignment, true)
 
-/** An assignment of version 0 without user data, by which tools show the members that do not speak this protocol. */
+/** Encodes a version 0 assignment without user data, so that tools can display members of other protocols. */
 export function encodeAssignment(topics: readonly { topic: string; partitions: readonly number[] }[]): Buffer {
   const int = (bytes: number, value: number): Buffer => {
     const buffer = Buffer.alloc(bytes)

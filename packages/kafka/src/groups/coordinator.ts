@@ -1,4 +1,4 @@
-// The group coordinator of one listener. It holds the groups of the present term, and forgets them when the term ends.
+// The group coordinator of one listener. It caches the groups of the current term, and drops them when the term ends.
 
 import { GROUP_ID_BYTES_MAX } from '@walrus-log/core'
 import type { Backend } from '../backend.js'
@@ -12,13 +12,13 @@ import { COORDINATOR_BYTES_MAX, GROUPS_MAX } from './limits.js'
 
 /** From this version of OffsetCommit on, the generation may be a member's epoch. */
 const COMMIT_VERSION_WITH_EPOCH = 9
-/** Records that one new group tries to replace, before it is refused. */
+/** How many group records to try to evict before a new group is refused. */
 const EVICTION_ATTEMPTS_MAX = 8
 
-/** A request that names this many groups is answered from a list of all. */
+/** For a request with at least this many groups, all groups are listed in one store call. */
 const LISTED_GROUPS_MIN = 16
 
-/** Before groups are loaded again after a failure of the store, if no request has loaded them. */
+/** The delay before groups are reloaded after a store failure, unless a request reloads them first. */
 const RELOAD_MS = 10_000
 
 const NOT_COORDINATOR = { error: ErrorCode.NOT_COORDINATOR }
@@ -32,11 +32,11 @@ export class GroupCoordinator {
   readonly backend: GroupBackend
   readonly #onError: (error: unknown) => void
   readonly #findRedriven: FindRedriven | undefined
-  #present: { tenure: Tenure; isReady: Promise<boolean> } | undefined
+  #current: { tenure: Tenure; isReady: Promise<boolean> } | undefined
   #reload: { cancel(): void } | undefined
   #isClosed = false
 
-  /** `onError` is told of failures in work that no request waits for. */
+  /** `onError` receives the failures of background work. */
   constructor(
     store: GroupStore,
     backend: GroupBackend,
@@ -55,18 +55,18 @@ export class GroupCoordinator {
     this.#resign()
   }
 
-  /** Runs the step in the group's turn, if this listener is the coordinator. */
+  /** Queues the step on the group, if this listener is the coordinator. */
   async run<T>(groupId: string, step: Step<T>): Promise<Outcome<T>> {
     if (textBytes(groupId) > GROUP_ID_BYTES_MAX) return { error: ErrorCode.INVALID_GROUP_ID }
     const tenure = await this.#tenure()
-    if (tenure === undefined || tenure !== this.#present?.tenure) return NOT_COORDINATOR
+    if (tenure === undefined || tenure !== this.#current?.tenure) return NOT_COORDINATOR
     if (!tenure.groups.has(groupId)) tenure.groups.set(groupId, new DurableGroup(groupId, tenure))
     return tenure.groups.get(groupId)!.run(step)
   }
 
   /**
-   * Calls `write` in the same tick in which the sender is found valid, so the write precedes any later generation.
-   * `takenOver`: topics that are claimed and checked for redriven letters first, as for a join.
+   * Calls `write` in the same tick in which the sender is validated, so the write precedes any later generation.
+   * `takenOver` lists topics to claim and check for redriven dead letters first, as for a join.
    */
   async commit<T>(
     groupId: string,
@@ -76,7 +76,7 @@ export class GroupCoordinator {
   ): Promise<Outcome<T>> {
     const commit: Step<Outcome<T> | Promise<Outcome<T>>> = ({ group, term }, reply) => {
       const hasEpochs = sender.version >= COMMIT_VERSION_WITH_EPOCH
-      // A member's group may have expired, or lost its record with the end of the log. Java joins again only on this code.
+      // The group may have expired, or its record may have been lost with the log's tail. The Java client rejoins only on this code.
       const missing = sender.memberId === '' ? ErrorCode.GROUP_ID_NOT_FOUND : ErrorCode.UNKNOWN_MEMBER_ID
       const unknown = hasEpochs ? missing : ErrorCode.ILLEGAL_GENERATION
       let error = group?.checkCommit(sender, this.backend.clock.nowMs()) ?? (sender.generation < 0 ? 0 : unknown)
@@ -92,14 +92,14 @@ export class GroupCoordinator {
     const takeOver: typeof commit = async (durable, reply) => {
       const error = await durable.claim(takenOver!, 0)
       if (error === ErrorCode.NONE) return commit(durable, reply)
-      // As for a commit while native consumers are in the group. Clients do not expect a join's code here.
+      // Use the code for a commit to a group with native consumers. Clients do not expect a JoinGroup error here.
       reply({ error: error === ErrorCode.INCONSISTENT_GROUP_PROTOCOL ? ErrorCode.UNKNOWN_MEMBER_ID : error })
     }
     const outcome = await this.run(groupId, takenOver === undefined ? commit : takeOver)
     return 'error' in outcome ? outcome : outcome.value
   }
 
-  /** The error code for an OffsetFetch, or 0. Only members of the consumer protocol name themselves there. */
+  /** The error code for an OffsetFetch, or 0. Only members of the consumer protocol identify themselves in that request. */
   async checkFetch(groupId: string, sender: { memberId: string | null; memberEpoch: number }): Promise<number> {
     const { memberId, memberEpoch: generation } = sender
     const outcome = await this.run<number>(groupId, ({ group }, reply) => {
@@ -109,7 +109,7 @@ export class GroupCoordinator {
     return 'error' in outcome ? outcome.error : outcome.value
   }
 
-  /** The topics whose offsets are in use. NON_EMPTY_GROUP if the members are no consumers, so that it is not known. */
+  /** The topics whose offsets are in use. Fails with NON_EMPTY_GROUP if the members are not consumers, as their topics are unknown. */
   async subscribedTopics(groupId: string): Promise<Outcome<ReadonlySet<string>>> {
     const outcome = await this.run<Outcome<ReadonlySet<string>>>(groupId, ({ group }, reply) => {
       if (group?.memberCount && group.protocolType !== CONSUMER_PROTOCOL_TYPE)
@@ -119,7 +119,7 @@ export class GroupCoordinator {
     return flatten(outcome)
   }
 
-  /** Every group with a record, members or cursors, and what it has in the cursor log. Empty if this is not the coordinator. */
+  /** Every group with a record, members or cursors, and its listing from the cursor log. Empty if this is not the coordinator. */
   async list(): Promise<Outcome<Map<string, GroupListing | undefined>>> {
     const tenure = await this.#tenure()
     if (tenure === undefined) return { value: new Map() }
@@ -131,16 +131,16 @@ export class GroupCoordinator {
     return { value: groups }
   }
 
-  /** The groups that have cursors, in one call to the store. Undefined if each group has to be asked for by itself. */
+  /** Lists all groups that have cursors in one store call. Undefined if the caller must query each group separately. */
   async listings(groupCount: number): Promise<ReadonlyMap<string, GroupListing> | undefined> {
     if (groupCount < LISTED_GROUPS_MIN) return undefined
     const listings = await (await this.#tenure())?.term.list(null).catch(() => undefined)
     return listings && new Map(listings.map((listing) => [listing.group, listing]))
   }
 
-  /** Whether the group may grow by that many bytes, and be created if it is new. Called from that group's step. */
+  /** Whether the group may grow by `bytes`, or be created if it is new. Call it from one of the group's steps. */
   async hasRoom({ group }: DurableGroup, bytes: number): Promise<boolean> {
-    const tenure = this.#present?.tenure
+    const tenure = this.#current?.tenure
     if (tenure === undefined || (bytes > 0 && tenure.bytes + bytes > COORDINATOR_BYTES_MAX)) return false
     if (group !== undefined) return true
     for (let attempt = 0; attempt < EVICTION_ATTEMPTS_MAX && tenure.recorded.size >= GROUPS_MAX; attempt++) {
@@ -153,12 +153,12 @@ export class GroupCoordinator {
 
   async #tenure(): Promise<Tenure | undefined> {
     const term = await this.store.term().catch(() => undefined)
-    if (term !== this.#present?.tenure.term) this.#resign()
+    if (term !== this.#current?.tenure.term) this.#resign()
     if (term === undefined || this.#isClosed) return undefined
-    this.#present ??= this.#begin(term)
-    const present = this.#present
+    this.#current ??= this.#begin(term)
+    const present = this.#current
     if (await present.isReady) return present.tenure
-    if (present === this.#present) this.#resign()
+    if (present === this.#current) this.#resign()
     return undefined
   }
 
@@ -193,7 +193,7 @@ export class GroupCoordinator {
   #resign(): void {
     this.#reload?.cancel()
     this.#reload = undefined
-    for (const durable of this.#present?.tenure.groups.values() ?? []) durable.drop()
-    this.#present = undefined
+    for (const durable of this.#current?.tenure.groups.values() ?? []) durable.drop()
+    this.#current = undefined
   }
 }

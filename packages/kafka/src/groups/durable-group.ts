@@ -1,7 +1,7 @@
-// Runs one group's state machine: loads it, feeds it requests and time, stores it, and only then sends its answers.
+// Runs one group's state machine: loads it, applies requests and timeouts, stores it, and only then sends the responses.
 //
 // Requests run one at a time. Those that arrive during a write run together afterwards, and share the next write.
-// After any failure the group is dropped from memory, and the next request loads what was stored.
+// After any failure the group is dropped from memory, and the next request reloads it from the store.
 
 import { type Clock, GROUP_RECORD_BYTES_MAX, shown } from '@walrus-log/core'
 import { BackendError } from '../backend.js'
@@ -13,34 +13,32 @@ import { decodeGroup, encodeGroup } from './group-record.js'
 
 export type Outcome<T> = { error: number } | { value: T }
 
-/** Works on `durable.group`, and calls `reply` once: now, or from a later step. */
+/** Operates on `durable.group`, and calls `reply` once: immediately, or from a later step. */
 export type Step<T> = (durable: DurableGroup, reply: (value: T) => void) => void | Promise<void>
 
-/** The offset of the first redriven dead letter that waits for the group after the cursor. */
+/** Finds the offset of the group's first redriven dead letter after the cursor. */
 export type FindRedriven = (group: string, cursor: KafkaCursor) => Promise<number | undefined>
 
-/** What the groups of one term share. */
 export interface Tenure {
   readonly term: GroupTerm
   readonly clock: Clock
-  /** Those in memory: the groups with members, and those with a request under way. */
+  /** The groups in memory: those with members or with a request in progress. */
   readonly groups: Map<string, DurableGroup>
-  /** The groups that have a record, the least recently written first. */
+  /** The groups that have a record, least recently written first. */
   readonly recorded: Set<string>
-  /** No member of a group that is not in memory has been heard since then. */
+  /** Groups that are not in memory have had no contact with their members since this time. */
   sinceMs: number
-  /** Of the groups in memory. */
   bytes: number
-  /** Groups that were dropped while they may have had a claim. Only loading them again can release it. */
+  /** Groups that were dropped while they may have held a claim. They must be reloaded to release it. */
   readonly failed: Set<string>
   /** Called after a group was added to `failed`. */
   onFailure(): void
   readonly findRedriven: FindRedriven | undefined
-  /** Reports a failure that no request has met. */
+  /** Reports a failure that was not returned to any request. */
   onError(error: unknown): void
 }
 
-/** Why a member may not join, for each refusal of its claim. */
+/** The error code for a join whose claim is refused. */
 const CLAIM_ERRORS: Readonly<Record<GroupRefusal, number>> = {
   active: ErrorCode.INCONSISTENT_GROUP_PROTOCOL,
   busy: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -48,10 +46,9 @@ const CLAIM_ERRORS: Readonly<Record<GroupRefusal, number>> = {
   invalid: ErrorCode.INVALID_GROUP_ID,
 }
 
-/** The largest delay that a timer takes. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** Drops the group, and answers its open requests with this code. */
+/** Drops the group, and fails its pending requests with this code. */
 class Dropped extends Error {
   constructor(
     readonly errorCode: number,
@@ -69,13 +66,13 @@ export class DurableGroup {
   #isRunning = false
   #isDropped = false
   readonly #steps: (() => void | Promise<void>)[] = []
-  /** Of those that share the next write. */
+  /** The steps remaining before the next write. */
   #stepsLeft = 0
-  /** Each fails one request that has no answer yet. */
+  /** A function to fail each pending request. */
   readonly #open = new Set<(reason: unknown) => void>()
-  /** Answers that wait for the next write. */
+  /** Responses that wait for the next write. */
   readonly #answers: (() => void)[] = []
-  /** The revision of `#group` that is stored; -1 if the record is outdated in any case. */
+  /** The stored revision of `#group`, or -1 to force a write. */
   #storedRevision = 0
   #claimed = new Set<string>()
   #isClaimOutdated = false
@@ -88,7 +85,6 @@ export class DurableGroup {
     this.#tenure = tenure
   }
 
-  /** Undefined if there is no such group. */
   get group(): Group | undefined {
     return this.#group
   }
@@ -131,20 +127,20 @@ export class DurableGroup {
     this.#storedRevision = -1
   }
 
-  /** Closes the topics of a future member, or of a commit, to the group's native consumers. Returns an error code, or 0. */
+  /** Locks the group's native consumers out of these topics, before a join or a commit. Returns an error code, or 0. */
   async claim(topics: readonly string[], sessionMs: number): Promise<number> {
     const added = topics.filter((topic) => !this.#claimed.has(topic))
     if (added.length === 0) return ErrorCode.NONE
     let refusal = await this.#claim(topics, sessionMs)
     this.#isClaimOutdated ||= refusal === null
-    // After the claim, which refuses further redrives.
+    // Check after the claim, which blocks further redrives.
     refusal ??= await this.#checkRedriven(added)
     if (refusal === null) return ErrorCode.NONE
     for (const topic of added) this.#claimed.delete(topic)
     return CLAIM_ERRORS[refusal]
   }
 
-  /** Kafka's clients would pass over the letters that were redriven for the group's native consumers. */
+  /** Kafka clients would skip dead letters that were redriven for the group's native consumers. */
   async #checkRedriven(topics: readonly string[]): Promise<GroupRefusal | null> {
     const { findRedriven, onError } = this.#tenure
     if (findRedriven === undefined) return null
@@ -156,8 +152,8 @@ export class DurableGroup {
       if (this.#isDropped) throw new Dropped(ErrorCode.NOT_COORDINATOR)
       if (offset === 'busy') return offset
       if (offset === undefined) continue
-      const place = `offset ${offset} of ${cursor.topic}/${cursor.partition}`
-      const message = `Kafka's clients cannot take over group ${shown(this.#id)}, because they would miss its redriven dead letter at ${place}; let a Walrus consumer finish the group's letters, or reset the group past them`
+      const location = `offset ${offset} of ${cursor.topic}/${cursor.partition}`
+      const message = `Kafka's clients cannot take over group ${shown(this.#id)}, because they would miss its redriven dead letter at ${location}; let a Walrus consumer finish the group's letters, or reset the group past them`
       onError(new Error(message))
       return 'active'
     }
@@ -172,7 +168,7 @@ export class DurableGroup {
     return refusal
   }
 
-  /** Deletes the group if it has no members, and is still as the store found it idle. */
+  /** Deletes the group if it has no members and has not changed since the store found it idle. */
   async expire(): Promise<void> {
     if (!this.#group?.memberCount && (await this.call(this.term.expire(this.#id)))) this.#noteDeleted()
   }
@@ -215,17 +211,17 @@ export class DurableGroup {
         await this.#store()
         for (const answer of this.#answers.splice(0)) answer()
       }
-      if (!this.#isDropped) this.#rest()
+      if (!this.#isDropped) this.#sleepUntilDeadline()
     } catch (error) {
       if (!this.#isDropped && this.#mayHaveClaim) {
         this.#tenure.sinceMs = this.#tenure.clock.nowMs()
         this.#tenure.failed.add(this.#id)
         this.#tenure.onFailure()
       }
-      // A timer has begun this run.
+      // No request is pending, so a timer started this run.
       if (!this.#isDropped && this.#open.size === 0) {
         const cause = error instanceof Dropped ? error.cause : error
-        const message = `group ${shown(this.#id)} could not be updated, and is loaded again: ${cause}`
+        const message = `group ${shown(this.#id)} could not be updated, and will be reloaded: ${cause}`
         if (cause !== undefined) this.#tenure.onError(new Error(message, { cause }))
       }
       this.drop(error)
@@ -243,7 +239,7 @@ export class DurableGroup {
     this.#group = group
     group.expire(this.#tenure.clock.nowMs())
     if (group.memberCount === 0) return
-    // The members of an earlier run may have positions in records that a rollback has lost. They rejoin, and resume at the cursors.
+    // Members from an earlier run may be positioned in records that a rollback lost. They must rejoin and resume at the cursors.
     if (!(await this.call(this.term.isFromEarlierRun(this.#id)))) {
       const refusal = await this.#claim([], 0)
       if (refusal === 'busy') throw new Dropped(CLAIM_ERRORS.busy)
@@ -270,7 +266,7 @@ export class DurableGroup {
     if (revision !== this.#storedRevision) {
       const record = this.#group === undefined ? null : encodeGroup(this.#group, GROUP_RECORD_BYTES_MAX)
       if (record === undefined) throw new Dropped(ErrorCode.GROUP_MAX_SIZE_REACHED)
-      // Noted first, because a write that fails may still have happened.
+      // Update this first, because a failed write may still have taken effect.
       this.#tenure.recorded.delete(this.#id)
       this.#tenure.recorded.add(this.#id)
       await this.call(this.term.save(this.#id, record))
@@ -278,19 +274,19 @@ export class DurableGroup {
       this.#storedRevision = revision
       this.#isClaimOutdated = true
     }
-    // This names no new topic, so it is refused only if the claim was lost.
+    // This claims no new topic, so it is refused only if the claim was lost.
     if (this.#isClaimOutdated && (await this.#claim([], 0)) !== null) throw new Dropped(CLAIM_ERRORS.busy)
     this.#isClaimOutdated = false
   }
 
-  /** Sleeps until the next deadline. A group without one has no members, and leaves the memory. */
-  #rest(): void {
+  /** Sets the timer for the next deadline. A group without a deadline has no members, and is dropped from memory. */
+  #sleepUntilDeadline(): void {
     const atMs = this.#group?.deadlineMs ?? Infinity
     if (this.#group === undefined || atMs === Infinity) return this.drop()
     const { bytes } = this.#group
     this.#tenure.bytes += bytes - this.#bytes
     this.#bytes = bytes
-    // Heartbeats only move the deadline back, so they leave the timer alone.
+    // Heartbeats only postpone the deadline, so they need not reset the timer.
     if (this.#timer !== undefined && this.#timer.atMs <= atMs) return
     this.#timer?.cancel()
     const { clock } = this.#tenure

@@ -2,13 +2,13 @@
 
 import type { GroupCoordinator } from './coordinator.js'
 
-/** Groups are checked ten times in a retention time, within these limits. */
+/** Bounds on the check interval, which is a tenth of the retention time. */
 const CHECK_MS_MIN = 100
 const CHECK_MS_MAX = 60_000
-/** So many deletions share a write. */
+/** The number of deletions per write. */
 const GROUPS_AT_ONCE = 256
 
-/** Checks for as long as the listener runs, and acts while it is the coordinator. Returns a function that stops it. */
+/** Starts a periodic check, which acts only while this listener is the coordinator. Returns a function that stops it. */
 export function startExpiry(
   coordinator: GroupCoordinator,
   retentionMs: number,
@@ -25,7 +25,7 @@ export function startExpiry(
   async function check(): Promise<void> {
     const term = await coordinator.store.term()
     const due = (await term?.idle(clock.dateMs(), retentionMs)) ?? []
-    // Two checks must agree, so a date that is wrong for a moment deletes nothing.
+    // Two checks must agree, so a brief jump of the wall clock deletes nothing.
     const confirmed = due.filter((groupId) => wasDue.has(groupId))
     wasDue = new Set(due)
     for (let at = 0; at < confirmed.length && !isStopped; at += GROUPS_AT_ONCE)
@@ -36,7 +36,8 @@ export function startExpiry(
     try {
       await check()
     } catch (cause) {
-      if (!isStopped) onError(new Error(`idle groups could not be expired, which is retried: ${cause}`, { cause }))
+      if (!isStopped)
+        onError(new Error(`idle groups could not be expired, and will be checked again: ${cause}`, { cause }))
     }
     if (!isStopped) timer = clock.after(checkMs, checkAndRepeat)
   }

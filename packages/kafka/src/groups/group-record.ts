@@ -1,4 +1,4 @@
-// The stored form of a group: one byte that names the encoding, then the JSON of a `ClassicRecord` or a `ConsumerRecord`.
+// The stored form of a group: an encoding byte, then the JSON of a `ClassicRecord` or a `ConsumerRecord`.
 
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 import { ClassicGroup } from './classic-group.js'
@@ -14,7 +14,7 @@ const PLAIN_BYTES_MAX = 16 * 1024
 const JSON_BYTES_MAX = 32 * 1024 * 1024
 const FAST = { params: { [constants.BROTLI_PARAM_QUALITY]: 2 } }
 
-/** Undefined if it would have more than `bytesMax`. */
+/** Returns undefined if the record would exceed `bytesMax`. */
 export function encodeGroup(group: Group, bytesMax: number): Uint8Array | undefined {
   const json = Buffer.from(JSON.stringify(group.toRecord()))
   if (json.length > JSON_BYTES_MAX) return undefined

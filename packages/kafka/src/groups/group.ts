@@ -1,14 +1,13 @@
-// What the coordinator needs of a group, whichever protocol its members speak.
+// The coordinator's interface to a group of either protocol.
 
 import type { KafkaMember } from '../group-store.js'
 
-/** Who sent a request. */
 export interface Client {
   readonly clientId: string
   readonly clientHost: string
 }
 
-/** The sender of a commit or a heartbeat. A client that is no member sends no ids, and -1. */
+/** The sender of a commit or a heartbeat. A non-member sends no ids, and generation -1. */
 export interface Sender {
   readonly memberId: string
   readonly instanceId: string | null
@@ -16,24 +15,23 @@ export interface Sender {
   readonly generation: number
 }
 
-/** A pure state machine. Times are arguments, and the coordinator stores it and wakes it. */
+/** A pure state machine. The coordinator passes in the time, stores the group, and runs its timer. */
 export interface Group {
-  /** The generation, or the group's epoch. It continues when an empty group changes its protocol. */
+  /** The generation, or the group epoch. It is preserved when an empty group changes its protocol. */
   readonly generation: number
-  /** Rises with each change that must be durable before any further answer is sent. */
+  /** Increases with each change that must be durable before another response is sent. */
   readonly revision: number
   readonly memberCount: number
   readonly protocolType: string
-  /** As Kafka names it. */
+  /** Kafka's name for the state. */
   readonly state: string
-  /** What counts towards `GROUP_BYTES_MAX`. */
+  /** The size counted against `GROUP_BYTES_MAX`. */
   readonly bytes: number
-  /** The longest session timeout of a member. */
   readonly sessionMs: number
   /** When `expire` next has something to do. Infinity if never. */
   readonly deadlineMs: number
   expire(nowMs: number): void
-  /** Does the work that a run of requests has put off. Called before the group is stored. */
+  /** Does the work deferred by a series of requests. Called before the group is stored. */
   settle?(): void
   /** The error code for a commit from this sender, or 0. */
   checkCommit(sender: Sender, nowMs: number): number
@@ -54,7 +52,7 @@ export function sumOf<T>(items: Iterable<T>, amountOf: (item: T) => number): num
   return sum
 }
 
-/** The most frequent choice. Of equally frequent ones, the first. */
+/** The most frequent choice. Ties go to the first. */
 export function majority(choices: readonly string[]): string | undefined {
   const votes = new Map<string, number>()
   for (const choice of choices) votes.set(choice, (votes.get(choice) ?? 0) + 1)

@@ -1,14 +1,12 @@
-// What the handlers of both protocols do first with a member's request.
-
 import { type Context, ErrorCode } from '../wire/index.js'
 import type { GroupCoordinator } from './coordinator.js'
 import type { Step } from './durable-group.js'
 import type { Client } from './group.js'
 
-/** Kafka's tools expect the slash, with which Java prints an address. */
+/** Kafka tools expect the leading slash that Java prints before an address. */
 export const clientOf = ({ clientId, clientHost }: Context): Client => ({ clientId, clientHost: `/${clientHost}` })
 
-/** Runs the step if the client may be a member of the group. `refused` makes the answer for an error code. */
+/** Runs the step if the client is authorized to join the group. `refused` builds the response for an error code. */
 export async function asMember<T>(
   coordinator: GroupCoordinator,
   groupId: string,

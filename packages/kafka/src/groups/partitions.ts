@@ -1,6 +1,4 @@
-// Sets of partitions from several topics, as the consumer protocol assigns them.
-
-/** A topic's id and a partition's index. A topic that is deleted and created again has other keys. */
+/** A topic id and a partition index. A recreated topic has different keys. */
 export type PartitionKey = `${string}:${number}`
 
 export interface TopicPartitions {
@@ -28,7 +26,7 @@ export function byTopic(keys: Iterable<PartitionKey>): TopicPartitions[] {
 export const isSameSet = <T>(a: ReadonlySet<T>, b: ReadonlySet<T>): boolean =>
   a.size === b.size && [...a].every((item) => b.has(item))
 
-/** In any order. Neither list has a name twice. */
+/** Ignores order. Neither list may contain duplicates. */
 export const isSameList = (a: readonly string[], b: readonly string[]): boolean =>
   a === b ||
   (a.length === b.length && (a.every((name, index) => name === b[index]) || isSameSet(new Set(a), new Set(b))))

@@ -1,20 +1,20 @@
-// Remembers which topics match the patterns in use, because every heartbeat asks again.
+// Caches which topics match each pattern, because every heartbeat needs the result.
 
 import { isErrorOf } from '@walrus-log/core'
 import { PATTERN_LENGTH_MAX, PATTERN_WORK_MAX } from './limits.js'
 import { TopicPattern } from './topic-pattern.js'
 
-/** Beyond this, the least recently used pattern is forgotten. */
+/** Above this limit, the least recently used pattern is evicted. */
 const PATTERNS_MAX = 128
 
 interface Matches {
   readonly pattern: TopicPattern
-  /** For the names of the last call. */
+  /** The results for the names passed to the last call. */
   readonly verdicts: ReadonlyMap<string, boolean>
 }
 
 export class PatternMatches {
-  /** A string says why the pattern is refused. */
+  /** A string value is the reason why the pattern is refused. */
   readonly #known = new Map<string, Matches | string>()
 
   /** The names that match, or why the pattern is refused. */

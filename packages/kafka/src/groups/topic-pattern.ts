@@ -1,7 +1,7 @@
 // Regular expressions of subscriptions, in RE2's syntax. They come from clients, and JavaScript's engine backtracks, so
 // they run as a Thompson automaton here: the time is at most the pattern's size times the name's length.
 
-/** After counted repetitions are expanded. */
+/** Counted after repetitions such as `{3}` are expanded. */
 const STATES_MAX = 16_384
 /** As in RE2. */
 const REPEAT_MAX = 1000
@@ -15,12 +15,12 @@ type Node =
 
 type Assertion = (name: string, at: number) => boolean
 
-/** With `test`, it consumes one character. Without, it leads on at once, provided that `holds` does. */
+/** A state with `test` consumes one character. Any other state is an epsilon transition, taken if `holds` is absent or true. */
 interface State {
   readonly test?: RegExp
   readonly holds?: Assertion
   readonly next: State[]
-  /** The step in which it was last reached. */
+  /** The step in which the state was last reached. */
   seen: number
 }
 
@@ -151,14 +151,14 @@ class Parser {
 }
 
 export class TopicPattern {
-  /** The states visited so far, by which a caller bounds its work. */
+  /** The number of states visited so far, so that the caller can limit the work. */
   work = 0
   readonly #accept: State = { next: [], seen: 0 }
   readonly #start: State
   #size = 0
   #step = 0
 
-  /** Throws a `SyntaxError` that says what is wrong. */
+  /** Throws a `SyntaxError` if the pattern is invalid. */
   constructor(source: string) {
     this.#start = this.#compile(new Parser(source).parse(), this.#accept)
   }

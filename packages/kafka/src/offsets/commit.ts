@@ -5,7 +5,6 @@ import type { GroupRefusal, GroupTerm, KafkaCursor } from '../group-store.js'
 import { type Context, ErrorCode, type Request, type Response } from '../wire/index.js'
 import { lookUp, type OffsetParts, partitionKey, termFailure, textOf, withoutRepeats } from './parts.js'
 
-/** One partition of a request. */
 interface Wanted {
   topic: string
   partition: number
@@ -47,11 +46,11 @@ async function commit(
 ): Promise<void> {
   if (checked.length === 0) return
   const member = { memberId, instanceId: groupInstanceId, generation: generationIdOrMemberEpoch, version }
-  // Kafka gives this answer to a commit from outside a group that has members.
+  // Kafka returns this code when a non-member commits to a group that has members.
   const active = ErrorCode.UNKNOWN_MEMBER_ID
   const result = await members.commit(groupId, member, (term) => write(term, groupId, checked, active))
   if ('error' in result) return fail(checked, result.error)
-  // A client that assigns itself partitions has not joined, so its first commit takes the topic over.
+  // A client with manually assigned partitions never joins, so its first commit takes over the topic.
   const left = result.value
   if (left.length === 0) return
   const topics = [...new Set(left.map(({ topic }) => topic))]
@@ -84,7 +83,7 @@ export async function offsetDelete(
   fail(checked.filter(isInUse), ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
   const free = checked.filter((each) => !isInUse(each))
   await write(term, groupId, free, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
-  // Clients retry a deletion only for an error of the whole request.
+  // Clients retry a deletion only on a top-level error.
   const retriable = checked.find(
     ({ errorCode }) => errorCode === ErrorCode.NOT_COORDINATOR || errorCode === REFUSALS.busy,
   )
@@ -95,7 +94,7 @@ function wanted(topic: string, partition: number, offset: number, metadata: stri
   return { topic, partition, offset, metadata, errorCode: ErrorCode.NONE }
 }
 
-/** Returns the partitions that may be written, and gives the others their errors. */
+/** Returns the partitions that may be written, and sets the error codes of the others. */
 async function check(parts: OffsetParts, context: Context, all: readonly Wanted[]): Promise<Wanted[]> {
   const permitted = all.filter(({ topic }) => context.may('read', 'topic', topic))
   fail(all, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
@@ -112,7 +111,7 @@ async function check(parts: OffsetParts, context: Context, all: readonly Wanted[
   return permitted.filter(({ cursor }) => cursor !== undefined)
 }
 
-/** `active`: the code for a topic that native consumers of the group read. Returns the partitions that were left out as `unchecked`. */
+/** `active` is the error code for a topic that the group's native consumers read. Returns the partitions skipped as `unchecked`. */
 async function write(
   term: GroupTerm,
   groupId: string,

@@ -1,4 +1,4 @@
-// OffsetFetch. No failure may look like a missing cursor, because the client would then begin where `auto.offset.reset` says.
+// OffsetFetch. A failure must never look like a missing cursor, or the client would apply `auto.offset.reset`.
 
 import { isGroupId, NO_CURSOR } from '@walrus-log/core'
 import type { KafkaCursor } from '../group-store.js'
@@ -12,9 +12,9 @@ type WantedTopics = NonNullable<GroupRequest['topics']>
 
 const FIRST_WITH_GROUP_ERROR = 2
 const FIRST_WITH_GROUPS = 8
-/** How often one request may name a group again. */
+/** Limit on repeated group ids in one request. */
 const REPEATS_MAX = 8
-/** So many groups share a round of calls to the store. */
+/** The number of groups whose store calls run concurrently. */
 const GROUPS_AT_ONCE = 16
 
 export async function offsetFetch(
@@ -78,8 +78,8 @@ async function fetchGroup(
 }
 
 /**
- * A native consumer commits past the offsets without records at a partition's end, and Kafka's clients are told that the partition ends
- * before them. Such a cursor would show a negative lag, and librdkafka would never report the end. Both offsets lead to the same records.
+ * A native consumer commits past any empty offsets at the end of a partition, but Kafka clients see the partition end before them. Such a
+ * cursor would show a negative lag, and librdkafka would never report EOF. Both offsets lead to the same records.
  */
 async function lowered({ backend }: OffsetParts, cursor: KafkaCursor): Promise<KafkaCursor> {
   if (cursor.offset <= 0 || cursor.metadata !== '') return cursor
@@ -105,7 +105,7 @@ function answers(
   }))
 }
 
-/** Tells whether a value comes for the first time. A cursor may take kilobytes, so repeats would let a small request exhaust the memory. */
+/** Returns a test for a value's first occurrence. A cursor can take kilobytes, so duplicates would let a small request exhaust memory. */
 function firstTimes<Value = string>(): (value: Value) => boolean {
   const seen = new Set<Value>()
   return (value) => seen.size < seen.add(value).size

@@ -5,7 +5,6 @@ import { offsetCommit, offsetDelete } from './commit.js'
 import { offsetFetch } from './fetch.js'
 import type { Membership } from './parts.js'
 
-/** `members` is the listener's group coordinator. */
 export function offsetHandlers(backend: Backend, store: GroupStore, members: Membership): Handlers {
   const parts = { backend, store, members }
   return {

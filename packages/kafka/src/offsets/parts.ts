@@ -1,5 +1,3 @@
-// What the handlers of committed offsets share.
-
 import { PARTITIONS_MAX, systemErrorCode } from '@walrus-log/core'
 import type { Backend } from '../backend.js'
 import type { GroupStore, GroupTerm, PartitionKey } from '../group-store.js'
@@ -7,9 +5,9 @@ import { ErrorCode } from '../wire/index.js'
 
 type Checked<Value> = { error: number } | { value: Value }
 
-/** What the group coordinator decides, because it knows the members. */
+/** The checks that need the group's members, implemented by the group coordinator. */
 export interface Membership {
-  /** Calls `write` in the same tick as it finds that the member may commit, so no later change of the group is stored before it. */
+  /** Calls `write` in the same tick in which the member is validated, so no later change to the group is stored first. */
   commit<Value>(
     groupId: string,
     member: { memberId: string; instanceId: string | null; generation: number; version: number },
@@ -19,7 +17,7 @@ export interface Membership {
   ): Promise<Checked<Value>>
   /** Resolves to an error code. */
   checkFetch(groupId: string, member: { memberId: string | null; memberEpoch: number }): Promise<number>
-  /** The groups that have cursors, if a request names so many that listing all is cheaper. */
+  /** The groups that have cursors, if `groupCount` is so large that listing all groups is cheaper. */
   listings(groupCount: number): Promise<ReadonlyMap<string, unknown> | undefined>
   subscribedTopics(groupId: string): Promise<Checked<ReadonlySet<string>>>
 }
@@ -30,7 +28,7 @@ export interface OffsetParts {
   members: Membership
 }
 
-/** Afterwards the backend's lookups find each of these partitions that exists. Returns false if that cannot be known now. */
+/** Refreshes the backend's metadata if any of these partitions is unknown. Returns false if the refresh fails. */
 export async function lookUp(
   { backend }: OffsetParts,
   partitions: readonly { topic: string; partition: number }[],
@@ -52,13 +50,13 @@ export function partitionKey(
   return { topic, createdMs: config.createdMs, partition }
 }
 
-/** A request may name a partition very often, and each time would cost a read or a write. A short list is not worth the check. */
+/** Removes duplicates, each of which would cost a read or a write. A short list is not worth the check. */
 export const withoutRepeats = <Key extends PartitionKey>(keys: Key[]): Key[] =>
   keys.length <= PARTITIONS_MAX ? keys : [...new Map(keys.map((key) => [textOf(key), key])).values()]
 
 export const textOf = ({ topic, partition }: { topic: string; partition: number }): string => `${topic}/${partition}`
 
-/** The term has ended, or the cursor log cannot be used. As in Kafka, the client looks for the coordinator and tries again. */
+/** The code for an ended term or an unusable cursor log. As in Kafka, the client rediscovers the coordinator and retries. */
 export function termFailure(error: unknown): ErrorCode {
   // An error without a code is a bug.
   if (systemErrorCode(error) === 'UNKNOWN') throw error

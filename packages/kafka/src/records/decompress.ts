@@ -6,33 +6,31 @@ import { decompressLz4 } from './lz4-frame.js'
 import { Refusal } from './refusal.js'
 import { workspace } from './workspace.js'
 
-/** The records of one batch, after decompression. */
 export const DECOMPRESSED_BYTES_MAX = 16 * 1024 * 1024
 
-/** Kafka numbers them in this order. */
+/** Indexed by Kafka's codec number. */
 export const COMPRESSIONS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 export type Compression = (typeof COMPRESSIONS)[number]
 
-/** Java's Snappy streams begin with this, and with two version numbers of 4 bytes. Each block then has its length before it. */
+/** Java's Snappy streams begin with this magic and two 4-byte version numbers. Each block is prefixed with its length. */
 const SNAPPY_STREAM_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1')
 const SNAPPY_STREAM_HEADER_BYTES = SNAPPY_STREAM_MAGIC.length + 8
-/** The first attempt at an LZ4 frame has room for this much, which the workspace holds without growing. */
+/** The output limit for the first attempt at an LZ4 frame. The workspace holds this much without growing. */
 const LZ4_USUAL_BYTES = 2 * 1024 * 1024
 
-/** A range of the workspace. */
 export interface Span {
   readonly from: number
   readonly to: number
 }
 
-/** Adds up the bytes that were decompressed, also in vain. */
+/** Counts decompressed bytes, including those of failed attempts. */
 export interface Tally {
   bytes: number
 }
 
 type Fault = 'malformed' | 'too-large'
 
-/** Puts a batch's records into the workspace, decompressed. Throws a `Refusal`. */
+/** Decompresses a batch's records into the workspace. Throws a `Refusal`. */
 export function decompress(compression: Compression, stored: Uint8Array, tally: Tally): Span {
   const result = DECOMPRESSORS[compression](stored)
   tally.bytes += typeof result === 'string' ? DECOMPRESSED_BYTES_MAX : result.to - result.from
@@ -88,7 +86,7 @@ const DECOMPRESSORS: Record<Compression, (stored: Uint8Array) => Span | Fault> =
   },
 }
 
-/** Appends to the `usedBytes` that the workspace has, and returns all of them. */
+/** Appends `content` after the first `usedBytes` of the workspace, and returns the combined span. */
 function load(content: Uint8Array, usedBytes = 0): Span {
   workspace.reserve(usedBytes + content.length, usedBytes)
   workspace.bytes.set(content, usedBytes)
@@ -97,7 +95,7 @@ function load(content: Uint8Array, usedBytes = 0): Span {
 
 let uncompress: ReturnType<typeof snappyUncompressor> | undefined
 
-/** A block begins with its content's length, which is checked before the library allocates that much. */
+/** A block begins with its uncompressed length, which is checked before the library allocates that much. */
 function loadSnappyBlock(block: Uint8Array, usedBytes: number): Span | Fault {
   let length = 0
   for (let at = 0; ; at++) {
@@ -110,7 +108,7 @@ function loadSnappyBlock(block: Uint8Array, usedBytes: number): Span | Fault {
   try {
     return load(uncompress(block, length), usedBytes)
   } catch {
-    // It may have stopped in any state.
+    // The error may have left the decompressor in an invalid state.
     uncompress = undefined
     return 'malformed'
   }

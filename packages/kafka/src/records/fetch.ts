@@ -1,5 +1,5 @@
-// Fetch. Every request is a full one: the answer has session id 0, so clients never begin a session. A long poll keeps what it has
-// read, and continues from there each time it wakes.
+// Fetch. Responses carry session id 0, so clients never use incremental fetch sessions. A long poll keeps what it has read, and continues
+// from there each time it wakes.
 
 import type { Backend, BackendPartition, BackendTopic } from '../backend.js'
 import { type Context, ErrorCode, type Handler, type Item, type Request, type Response } from '../wire/index.js'
@@ -15,17 +15,17 @@ type AskedTopic = Item<Request<'Fetch'>['topics']>
 type AskedPartition = Item<AskedTopic['partitions']>
 type PartitionResponse = Item<Item<Response<'Fetch'>['responses']>['partitions']>
 
-/** The records of one answer, unless its first record alone is larger. */
+/** Limit on the record bytes in a response, unless its first record alone is larger. */
 export const FETCH_BYTES_MAX = 8 * 1024 * 1024
-/** The same while many answers are unread. */
+/** The limit while many responses are unread. */
 const CONGESTED_BYTES_MAX = 64 * 1024
-/** A read asks for at least this much, so that a small limit does not make it crawl over hidden records. */
+/** The minimum read size, so that hidden records are skipped quickly even if the client's limit is small. */
 const READ_BYTES_MIN = 16 * 1024
-/** For less than this, reading ahead would save less than a round trip takes. */
+/** Below this response size, reading ahead would save less time than a round trip takes. */
 const CATCHING_UP_BYTES = 64 * 1024
 const TOPIC_ID_VERSION_MIN = 13
 const READ_COMMITTED = 1
-/** Producers retry after these, but Java's consumer throws. */
+/** Producers retry on these codes, but the Java consumer throws. */
 const UNEXPECTED_CODES: readonly ErrorCode[] = [ErrorCode.LEADER_NOT_AVAILABLE, ErrorCode.REQUEST_TIMED_OUT]
 
 /** One partition of a request, and what has been read for it. */
@@ -37,7 +37,7 @@ class Progress {
   errorCode: ErrorCode = ErrorCode.NONE
   readonly chunks: Uint8Array[] = []
   bytes = 0
-  /** Where the next read begins. */
+  /** The offset for the next read. */
   next: number
   /** The offset after the last record in `chunks`. */
   takenEnd = -1
@@ -54,7 +54,7 @@ class Progress {
 export function fetchHandler(backend: Backend): Handler<'Fetch'> {
   const readAhead = new ReadAhead(backend.clock)
   return (request, context) => {
-    // Epoch 0 asks for a session and -1 for none. Any other continues one.
+    // Epoch 0 requests a new session, and -1 requests none. A positive epoch continues a session.
     if (request.sessionEpoch > 0) return { errorCode: ErrorCode.FETCH_SESSION_ID_NOT_FOUND }
     return new Fetch(backend, readAhead, request, context).answer()
   }
@@ -67,7 +67,7 @@ class Fetch {
   readonly #context: Context
   readonly #pace: ReadPace
   readonly #bytesMax: number
-  /** By topic and index. A partition that was named again would be read and watched again. */
+  /** Keyed by topic and index, to detect duplicate partitions, which would be read and watched twice. */
   readonly #asked = new Map<string, Progress>()
   #bytes = 0
   /** A partition has failed or has reached a limit, so waiting would gain nothing. */
@@ -97,15 +97,15 @@ class Fetch {
     }
     for (const progress of all) this.#maybeReadAhead(progress)
     const redirects = new Redirects(this.#backend)
-    const responses = topics.map(({ topic, topicId }, place) => ({
+    const responses = topics.map(({ topic, topicId }, position) => ({
       topic,
       topicId,
-      partitions: byTopic[place].map((progress) => this.#responseFor(progress, redirects)),
+      partitions: byTopic[position].map((progress) => this.#responseFor(progress, redirects)),
     }))
     return { responses, nodeEndpoints: redirects.endpoints() }
   }
 
-  /** Resolves to true if a partition may have changed, and to false if the time is up or the client has gone. */
+  /** Resolves to true if a partition may have changed, and to false on a timeout or a disconnect. */
   #wait(all: readonly Progress[], ms: number): Promise<boolean> {
     return new Promise((resolve) => {
       const finish = (hasChanged: boolean): void => {
@@ -171,7 +171,7 @@ class Fetch {
     throw new Refusal('UNKNOWN_TOPIC_OR_PARTITION', 'the topic was deleted')
   }
 
-  /** Goes on until it has a record: a client that got none would ask for the same offset again, and never pass hidden records. */
+  /** Reads until it finds a record. After an empty response, the client would fetch the same offset again and never get past hidden records. */
   async #read(progress: Progress, topic: BackendTopic, partition: BackendPartition, end: number): Promise<void> {
     const { leaderEpoch } = partition
     const { minBytes } = this.#request

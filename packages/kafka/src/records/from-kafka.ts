@@ -18,31 +18,30 @@ import { NO_TRANSACTIONS, type RecordFault, Refusal } from './refusal.js'
 import { isJson, isUtf8 } from './text-checks.js'
 import { workspace } from './workspace.js'
 
-/** What a topic accepts. */
 export interface BatchRules {
   readonly codec: Codec
   readonly requiresKeys: boolean
-  /** Of the batch as it was sent. */
+  /** Limit on the batch's size as sent. */
   readonly batchBytesMax: number
-  /** Produce has zstd from version 7 on. */
+  /** Produce supports zstd from version 7. */
   readonly allowsZstd: boolean
-  /** Checking ends at this many bad records, or at the first. Default: `FAULTS_MAX`. */
+  /** Validation stops after this many invalid records, but reports at least one. Default: `FAULTS_MAX`. */
   readonly faultsMax?: number
 }
 
 export interface TranscodedBatch {
-  /** More than one if the times lie too far apart for one of our batches. Valid until this thread transcodes again. */
+  /** Several batches if the timestamps are too far apart for one. Valid until this thread transcodes again. */
   readonly batches: NewBatch[]
   readonly producer: KafkaProducer | undefined
 }
 
-/** The latest time that a `Date` can have. */
+/** The latest time that a `Date` can represent. */
 const TIMESTAMP_MAX = 8.64e15
-/** A batch in our format, which takes more bytes than Kafka's for each record. */
+/** Limit on a batch's size in our format, which needs more bytes per record than Kafka's. */
 const TRANSCODED_BYTES_MAX = 64 * 1024 * 1024
 /** Each part costs a batch header and an entry in the producer table. */
 const PARTS_MAX = 16_384
-/** The bad records that the answer to one request names, if each batch's first is not counted. It is librdkafka's largest batch. */
+/** Limit on invalid records reported per request, not counting each batch's first. It matches librdkafka's largest batch. */
 export const FAULTS_MAX = 10_000
 
 const VALUE_CHECKS: Record<Codec, ((bytes: Uint8Array, from: number, end: number) => boolean) | undefined> = {
@@ -52,7 +51,7 @@ const VALUE_CHECKS: Record<Codec, ((bytes: Uint8Array, from: number, end: number
   msgpack: isMsgpack,
 }
 
-/** `nowMs` is the time of records that have none. Throws a `Refusal`. */
+/** `nowMs` is used for records without a timestamp. Throws a `Refusal`. */
 export function fromKafka(batch: Uint8Array | null, rules: BatchRules, nowMs: number, tally: Tally): TranscodedBatch {
   if (batch === null || batch.length === 0) throw invalid('the request has no batch for this partition')
   const view = kafka.viewOf(batch)
@@ -104,16 +103,16 @@ function producerOf(view: DataView): KafkaProducer | undefined {
   const epoch = view.getInt16(kafka.PRODUCER_EPOCH_AT)
   const sequenceFirst = view.getInt32(kafka.BASE_SEQUENCE_AT)
   if (epoch < 0 || sequenceFirst < 0) throw invalid('a batch with a producer id needs an epoch and a sequence')
-  // Any other id could be that of a native producer.
+  // Any other id could belong to a native producer.
   if (!isKafkaProducerId(id)) throw new Refusal('UNKNOWN_PRODUCER_ID', 'InitProducerId has not issued this producer id')
   return { id, epoch, sequenceFirst }
 }
 
-/** Reads Kafka's records from the workspace, and writes ours after them. Trusts no length. */
+/** Reads Kafka records from the workspace, and writes ours after them. Validates every length. */
 class RecordTranscoder {
   readonly #rules: BatchRules
   readonly #inputEnd: number
-  /** The next byte to read, and the end of the record that it is in. */
+  /** The read position, and the end of the current record. */
   #at: number
   #end = 0
   #index = 0
@@ -128,13 +127,13 @@ class RecordTranscoder {
 
   transcode(count: number, baseTimestamp: number, nowMs: number): NewBatch[] {
     const parts: { from: number; index: number; timestampFirst: number; timestampMax: number }[] = []
-    // The gap keeps a copy from reading what it has written.
+    // The gap keeps a copy from reading its own output.
     const outputFrom = (this.#inputEnd + 15) & ~7
     let to = outputFrom
     let part: (typeof parts)[number] | undefined
     for (; this.#index < count; this.#index++) {
       const length = this.#beginRecord()
-      // A header takes at least 2 bytes in Kafka's format, and its heads at most twice as many in ours.
+      // A header's length fields take at least 2 bytes in Kafka's format, and at most twice as much space in ours.
       workspace.reserve(to + RECORD_HEADER_BYTES + HEAD_BYTES_MAX + 2 * length + 8, to)
       let timestamp = baseTimestamp + this.#varlong()
       if (timestamp === kafka.NO_TIMESTAMP) timestamp = nowMs
@@ -150,15 +149,15 @@ class RecordTranscoder {
     }
     if (this.#faults.length > 0) throw this.#refusal()
     if (this.#at !== this.#inputEnd) throw invalid(`the batch has more than the ${count} records that it states`)
-    return parts.map(({ from, index, timestampFirst, timestampMax }, place) => ({
-      records: workspace.bytes.subarray(from, parts[place + 1]?.from ?? to),
-      recordCount: (parts[place + 1]?.index ?? count) - index,
+    return parts.map(({ from, index, timestampFirst, timestampMax }, position) => ({
+      records: workspace.bytes.subarray(from, parts[position + 1]?.from ?? to),
+      recordCount: (parts[position + 1]?.index ?? count) - index,
       timestampFirst,
       timestampMax,
     }))
   }
 
-  /** Reads the length, which it returns, and skips the unused attributes. */
+  /** Reads and returns the record's length, and skips the unused attributes. */
   #beginRecord(): number {
     this.#end = this.#inputEnd
     const length = this.#length()
@@ -168,10 +167,10 @@ class RecordTranscoder {
     return length
   }
 
-  /** Transcodes the rest of the record to `target`, and returns where the next one goes. */
+  /** Transcodes the rest of the record to `target`, and returns the position for the next record. */
   #record(target: number, timestampDelta: number): number {
     const { bytes, view } = workspace
-    // Offsets follow from the order of the records, whatever their deltas say.
+    // Skip the offset delta: offsets follow from the order of the records.
     this.#varint()
     const keyLength = this.#length()
     let to = target + RECORD_HEADER_BYTES
@@ -198,7 +197,7 @@ class RecordTranscoder {
     return to
   }
 
-  /** Writes a msgpack map, which keeps the order and repeated names. */
+  /** Writes a msgpack map, preserving order and duplicate names. */
   #headers(target: number, count: number): number {
     const { bytes } = workspace
     let to = putMapHead(bytes, target, count)
@@ -222,7 +221,7 @@ class RecordTranscoder {
     )
   }
 
-  /** The batch is refused, but first its other records are checked, so that the client can send the sound ones again. */
+  /** The batch will be refused, but its other records are still checked, so that the client can resend the valid ones. */
   #noteFault(message: string): void {
     if (this.#faults.at(-1)?.index !== this.#index) this.#faults.push({ index: this.#index, message })
   }
@@ -251,7 +250,7 @@ class RecordTranscoder {
     throw this.#malformed()
   }
 
-  /** Exact up to 2^53: the sign is taken off first, so the sum never has more bits than the result. */
+  /** Exact up to 2^53: the sign is removed first, so the sum never has more bits than the result. */
   #varlong(): number {
     const { bytes } = workspace
     let byte = bytes[this.#at++]
@@ -269,7 +268,7 @@ class RecordTranscoder {
     return invalid(`record ${this.#index} of the batch is malformed or missing`)
   }
 
-  /** Returns a time with which the record can still be checked. */
+  /** Returns a substitute timestamp, so that validation can continue. */
   #noteInvalidTime(timestamp: number, nowMs: number): number {
     this.#hasInvalidTime = true
     this.#noteFault(
@@ -278,7 +277,7 @@ class RecordTranscoder {
     return nowMs
   }
 
-  /** As in Kafka, an invalid time decides the code. */
+  /** As in Kafka, an invalid timestamp takes precedence over other faults. */
   #refusal(): Refusal {
     const reason = this.#hasInvalidTime ? 'INVALID_TIMESTAMP' : 'INVALID_RECORD'
     return new Refusal(reason, this.#faults[0].message, this.#faults)

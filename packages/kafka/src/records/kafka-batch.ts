@@ -9,11 +9,11 @@
  */
 
 export const BASE_OFFSET_AT = 0
-/** Counts the bytes after itself. */
+/** The number of bytes after this field. */
 export const LENGTH_AT = 8
 export const LEADER_EPOCH_AT = 12
 export const MAGIC_AT = 16
-/** CRC-32C of the bytes after itself. */
+/** CRC-32C of the bytes after this field. */
 export const CRC_AT = 17
 export const ATTRIBUTES_AT = 21
 export const LAST_OFFSET_DELTA_AT = 23
@@ -33,7 +33,7 @@ export const NO_TIMESTAMP = -1
 
 const TWO_32 = 2 ** 32
 
-/** Not exact beyond 2^53, which callers refuse by range. */
+/** Not exact above 2^53. Callers reject such values with a range check. */
 export const getInt64 = (view: DataView, at: number): number => view.getInt32(at) * TWO_32 + view.getUint32(at + 4)
 
 export function setInt64(view: DataView, at: number, value: number): void {
@@ -46,7 +46,7 @@ export const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer
 /** The size of a 32-bit number as a varint. */
 export const varintBytes = (value: number): number => ((38 - Math.clz32(((value << 1) ^ (value >> 31)) | 1)) / 7) | 0
 
-/** Writes a 32-bit number, and returns where it ends. */
+/** Writes a 32-bit number, and returns the end position. */
 export function putVarint(bytes: Uint8Array, from: number, value: number): number {
   let at = from
   let rest = (value << 1) ^ (value >> 31)

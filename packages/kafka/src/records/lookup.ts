@@ -1,4 +1,4 @@
-// Finds the partition that a request names, and tells a client that came to the wrong broker where to go.
+// Finds the partition for a request, and redirects clients that contacted the wrong broker.
 
 import type { Divergence } from '@walrus-log/core'
 import type { Backend, BackendPartition, BackendTopic, Broker } from '../backend.js'
@@ -28,14 +28,14 @@ export async function findPartition(
   throw new Refusal(reason, `the leader epoch is ${partition.leaderEpoch}`)
 }
 
-/** A consumer that was running has noticed by then that its group has forgotten it. */
+/** Within this time, any running consumer notices that it has been removed from its group. */
 const REJOIN_MS = 5 * 60_000
-/** By connection: the divergences that it has fetched past, or from before. */
+/** For each connection, the divergences that its fetches have already been checked against. */
 const seenDivergences = new WeakMap<object, WeakSet<Divergence>>()
 
 /**
- * A client without leader epochs cannot tell that records were lost before its position. So its first fetch past a recent divergence is
- * refused. KafkaJS then rejoins its group and resumes at the cursor, and other clients retry. Throws a `Refusal`.
+ * A client without leader epochs cannot detect that records before its position were lost, so its first fetch past a recent divergence is
+ * refused. KafkaJS then rejoins its group and resumes at the cursor; other clients retry. Throws a `Refusal`.
  */
 export function requireRejoin({ clock }: Backend, context: Context, partition: BackendPartition, offset: number): void {
   const { divergence } = partition
@@ -51,12 +51,12 @@ export function requireRejoin({ clock }: Backend, context: Context, partition: B
     )
 }
 
-/** By connection: the topic's id at the last fetch of each partition. */
+/** For each connection and partition, the topic id at the last fetch. */
 const fetchedTopics = new WeakMap<object, Map<string, Buffer>>()
-/** Beyond this many, a connection forgets the oldest. */
+/** Limit per connection. The oldest entry is evicted first. */
 const FETCHED_PARTITIONS_MAX = 10_000
 
-/** As `requireRejoin`, for a topic that was deleted and created again since the connection last fetched the partition `key`. */
+/** Like `requireRejoin`, for a topic that was recreated since the connection last fetched the partition `key`. */
 export function requireSameTopic({ connection }: Context, key: string, { id }: BackendTopic, offset: number): void {
   if (connection === undefined) return
   const ids = fetchedTopics.get(connection) ?? new Map<string, Buffer>()
@@ -68,7 +68,7 @@ export function requireSameTopic({ connection }: Context, key: string, { id }: B
     throw new Refusal('NOT_LEADER_OR_FOLLOWER', 'the topic was deleted and created again')
 }
 
-/** The leaders that one response names (KIP-951). They save the client a Metadata request and its backoff. */
+/** The leader hints in one response (KIP-951). They save the client a Metadata request and its backoff. */
 export class Redirects {
   readonly #backend: Backend
   readonly #brokers = new Map<number, Broker>()
@@ -77,13 +77,12 @@ export class Redirects {
     this.#backend = backend
   }
 
-  /** The field `currentLeader` for a partition with this error. */
   leaderFor(code: ErrorCode, name: string, index: number): { leaderId: number; leaderEpoch: number } | undefined {
     if (code !== ErrorCode.NOT_LEADER_OR_FOLLOWER && code !== ErrorCode.FENCED_LEADER_EPOCH) return undefined
     const topic = this.#backend.topic(name)
     if (topic === undefined || index < 0 || index >= topic.config.partitions) return undefined
     const { leader, leaderEpoch } = topic.leadership(index)
-    // A broker that is still taking over, or has yet to learn of its successor, has nowhere to send the client.
+    // A broker that is still taking over, or does not know its successor yet, cannot redirect the client.
     if (code === ErrorCode.NOT_LEADER_OR_FOLLOWER && leader === this.#backend.brokerId) return undefined
     const broker = this.#backend.brokers().find(({ id }) => id === leader)
     if (broker === undefined) return undefined
@@ -91,7 +90,6 @@ export class Redirects {
     return { leaderId: leader, leaderEpoch }
   }
 
-  /** The field `nodeEndpoints`. */
   endpoints(): { nodeId: number; host: string; port: number; rack: string | null }[] {
     return [...this.#brokers.values()].map(({ id, host, port, rack = null }) => ({ nodeId: id, host, port, rack }))
   }

@@ -1,5 +1,5 @@
-// Decompresses LZ4 frames. Core's library for LZ4 cannot: it needs each block's exact length, which a frame does not state.
-// The frame's own checksums are skipped, because the batch's CRC has covered the same bytes.
+// Decompresses LZ4 frames. Core's LZ4 library needs each block's exact length, which a frame does not contain.
+// Frame checksums are skipped, because the batch's CRC covers the same bytes.
 
 import { viewOf } from './kafka-batch.js'
 
@@ -15,15 +15,15 @@ const FRAME_HEADER_BYTES = 7
 const MATCH_BYTES_MIN = 4
 /** A length of this value continues in the following bytes. */
 const LENGTH_CONTINUES = 15
-/** Up to here a loop is faster than a call. */
+/** Up to this length, a loop is faster than `copyWithin`. */
 const LOOP_BYTES_MAX = 64
 
 const MALFORMED = -1
 const TOO_LARGE = -2
 
 /**
- * Decompresses the frames in `bytes` from 0 up to `end` into the same array, from `end` on and at most up to `limit`. The array must
- * have 8 more bytes, which may be overwritten. Returns where the content ends.
+ * Decompresses the frames in `bytes[0, end)` into `bytes[end, limit)`. The array must have 8 spare bytes after `limit`, which may be
+ * overwritten. Returns the end of the output.
  */
 export function decompressLz4(bytes: Uint8Array, end: number, limit: number): number | 'malformed' | 'too-large' {
   const view = viewOf(bytes)
@@ -52,7 +52,7 @@ export function decompressLz4(bytes: Uint8Array, end: number, limit: number): nu
   return at === end ? to : 'malformed'
 }
 
-/** `first`: where the frame's content begins. A match may reach back into its earlier blocks, and no further. */
+/** `first` is the start of the frame's output. A match may reference earlier blocks of the frame, but nothing before it. */
 function decompressBlock(
   bytes: Uint8Array,
   view: DataView,
@@ -95,7 +95,7 @@ function decompressBlock(
   return MALFORMED
 }
 
-/** A match that overlaps its own output repeats a pattern. Each step doubles what there is to copy from. */
+/** A match that overlaps its own output repeats a pattern. Each step doubles the length available to copy. */
 function repeat(bytes: Uint8Array, view: DataView, from: number, target: number, length: number): number {
   const end = target + length
   for (let to = target; to < end; ) to = copy(bytes, view, from, to, Math.min(to - from, end - to))

@@ -1,10 +1,9 @@
-// The parts of msgpack that transcoding needs, in place: the heads of maps, strings and binary data, and a check of whole values.
+// In-place msgpack helpers for transcoding: the heads (type and length) of maps, strings and binary data, and validation of values.
 
 import { unpackValue } from '@walrus-log/actors/internal/log/record-parts.js'
 import { DEPTH_MAX } from './text-checks.js'
 
 export const NIL = 0xc0
-/** The largest head of a map, a string or binary data. */
 export const HEAD_BYTES_MAX = 5
 
 const FIXMAP = 0x80
@@ -20,7 +19,7 @@ const ARRAY_16 = 0xdc
 const MAP_16 = 0xde
 const NEGATIVE_FIXINT = 0xe0
 
-// Each `put` returns where the head ends.
+// Each `put` function returns the position after the head.
 
 export function putMapHead(bytes: Uint8Array, at: number, count: number): number {
   if (count < 16) return putHead(bytes, at, FIXMAP | count, 0, 0)
@@ -54,13 +53,13 @@ const ARRAY = 4
 export const MAP = 5
 const INVALID = 6
 
-/** What `readHead` found. `length` counts the members of an array or a map, and otherwise the bytes that follow the head. */
+/** The result of `readHead`. `length` is the number of entries for an array or a map, and otherwise the bytes after the head. */
 export const head = { kind: SCALAR, length: 0 }
 
-/** Of the numbers, from `FLOAT_32` on. */
+/** The sizes of the number types, starting at `FLOAT_32`. */
 const NUMBER_BYTES = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8]
 
-/** Fills `head`, and returns where the head ends. An extension's type counts as its first byte. */
+/** Fills `head`, and returns the position after the head. An extension's type byte counts as part of its content. */
 export function readHead(bytes: Uint8Array, at: number): number {
   const type = bytes[at]
   if (type < FIXMAP || type >= NEGATIVE_FIXINT) return found(SCALAR, 0, at)
@@ -100,7 +99,7 @@ export function isMsgpack(bytes: Uint8Array, from: number, end: number): boolean
   hasExtensions = false
   if (skipValue(bytes, from, end, 0) !== end) return false
   if (!hasExtensions) return true
-  // Only the decoder knows whether an extension's content is sound.
+  // Only the decoder can validate an extension's content.
   try {
     unpackValue(bytes.subarray(from, end))
     return true
@@ -109,7 +108,7 @@ export function isMsgpack(bytes: Uint8Array, from: number, end: number): boolean
   }
 }
 
-/** Returns where the value ends, which is past `end` if it is not valid. */
+/** Returns the position after the value, or a position past `end` if the value is invalid. */
 function skipValue(bytes: Uint8Array, from: number, end: number, depth: number): number {
   if (from >= end || depth > DEPTH_MAX) return end + 1
   let at = readHead(bytes, from)

@@ -1,4 +1,4 @@
-// Transcoding shares its thread with all connections, and on a node with Raft's heartbeats. So it works in turns of the event loop.
+// Transcoding shares its thread with all connections and, on a node, with Raft heartbeats, so it regularly yields to the event loop.
 
 import type { Clock } from '@walrus-log/core'
 import { nextTurn } from '../turns.js'
@@ -9,10 +9,9 @@ export const TURN_BYTES = 1024 * 1024
 const READ_BYTES_MIN = 4096
 /** Each append counts as at least this much. */
 const APPEND_BYTES_MIN = 1024
-/** Decompression can inflate the bytes that the server has admitted a thousandfold. So what it adds has a bound of its own. */
+/** Decompression can inflate admitted requests a thousandfold, so the added bytes have their own limit. */
 export const INFLATED_BYTES_MAX = 128 * 1024 * 1024
 
-/** Paces a loop of reads. */
 export class ReadPace {
   readonly #clock: Pick<Clock, 'soon'>
   #bytes = 0
@@ -25,7 +24,7 @@ export class ReadPace {
     this.#bytes += Math.max(bytes, READ_BYTES_MIN)
   }
 
-  /** Await it before each read. */
+  /** Await this before each read. */
   turn(): Promise<void> | undefined {
     if (this.#bytes < TURN_BYTES) return undefined
     this.#bytes = 0
@@ -33,22 +32,22 @@ export class ReadPace {
   }
 }
 
-/** Starts the appends of all connections in the order in which they came. */
+/** Starts the appends of all connections in arrival order. */
 export class AppendQueue {
   readonly #clock: Pick<Clock, 'soon'>
-  /** Those from `#head` on are waiting. */
+  /** The entries from `#head` on are still waiting. */
   #waiting: (() => void)[] = []
   #head = 0
-  /** Since the queue last gave way. */
+  /** Bytes processed since the queue last yielded. */
   #workedBytes = 0
-  /** Held by unanswered appends, beyond the bytes that were sent. */
+  /** Bytes held by in-flight appends, in excess of their size as sent. */
   #inflatedBytes = 0
 
   constructor(clock: Pick<Clock, 'soon'>) {
     this.#clock = clock
   }
 
-  /** Calls `start` at once if nothing is waiting and the bounds allow it. */
+  /** Calls `start` immediately if the queue is empty and the limits allow it. */
   run<T>(start: () => Promise<T>): Promise<T> {
     if (this.#head === this.#waiting.length && this.#isOpen) return start()
     return new Promise((resolve) => this.#waiting.push(() => resolve(start())))

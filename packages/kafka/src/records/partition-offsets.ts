@@ -1,5 +1,3 @@
-// ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
-
 import { isKept } from '@walrus-log/core'
 import { type Backend, BackendError, type BackendPartition, type BackendTopic } from '../backend.js'
 import { Turns } from '../turns.js'
@@ -10,13 +8,13 @@ import { codeOf, Refusal } from './refusal.js'
 import { TimeSearch } from './time-search.js'
 import { visibleEnd } from './visible-end.js'
 
-// What ListOffsets asks for in place of a time.
+// The special timestamps of ListOffsets.
 const LATEST = -1
 const EARLIEST = -2
 const LATEST_TIME = -3
 const EARLIEST_LOCAL = -4
 const LATEST_TIERED = -5
-/** The first version that has each of them. */
+/** The first version that supports each special timestamp. */
 const VERSION_MIN: Record<number, number | undefined> = {
   [LATEST]: 1,
   [EARLIEST]: 1,
@@ -24,10 +22,10 @@ const VERSION_MIN: Record<number, number | undefined> = {
   [EARLIEST_LOCAL]: 8,
   [LATEST_TIERED]: 9,
 }
-/** DeleteRecords names the high watermark so. */
+/** In DeleteRecords, this offset means the high watermark. */
 const ALL_RECORDS = -1
 
-/** Where nothing is found, each field keeps its default of -1. */
+/** If nothing is found, each field keeps its default of -1. */
 type Found = { offset?: number; timestamp?: number; leaderEpoch?: number }
 
 export function listOffsetsHandler(backend: Backend): Handler<'ListOffsets'> {
@@ -70,7 +68,7 @@ async function findOffset(
   const { leaderEpoch } = partition
   // The epoch tells a client which leader's log the offset is valid in.
   if (timestamp === EARLIEST || timestamp === EARLIEST_LOCAL) return { offset: first, leaderEpoch }
-  // Clients read a tier like the rest of the log, so none is reported.
+  // Tiered storage is transparent to clients, so it is not reported.
   if (timestamp === LATEST_TIERED) return {}
   const end = await visibleEnd(topic, index, partition, pace)
   if (timestamp === LATEST) return { offset: end, leaderEpoch }
@@ -91,7 +89,7 @@ export function offsetForLeaderEpochHandler(backend: Backend): Handler<'OffsetFo
           const topic = findTopic(backend, context, 'describe', name)
           requireOnce(name, index)
           const partition = await findPartition(backend, topic, index, currentLeaderEpoch)
-          // A client takes an end below its position for lost records, so the end must not be stale.
+          // A client interprets an end below its position as data loss, so the end must not be stale.
           await partition.confirmedOffsets()
           const found = leaderEpoch < 0 ? undefined : partition.endOfEpoch(leaderEpoch)
           return { partition: index, leaderEpoch: found?.leaderEpoch, endOffset: found?.end }
@@ -149,7 +147,7 @@ async function deleteRecords(
   return partition.trim(before)
 }
 
-/** Returns a function that refuses the partitions that a request names more than once. Each time would cost a search, or a sync. */
+/** Returns a function that refuses partitions that a request lists more than once. Each duplicate would cost a search or a sync. */
 function repeatsIn(named: readonly [topic: string, index: number][]): (topic: string, index: number) => void {
   const seen = new Set<string>()
   const keys = named.map(([topic, index]) => `${topic}/${index}`)
@@ -159,7 +157,7 @@ function repeatsIn(named: readonly [topic: string, index: number][]): (topic: st
   }
 }
 
-/** So many partitions share a round of confirmations. A request may name far more than should be read at once. */
+/** The number of partitions per round of leadership confirmations. A request may list far more than should be read concurrently. */
 const AT_ONCE = 16
 
 /** Maps the topics and partitions of one request. */

@@ -1,4 +1,4 @@
-// Produce and InitProducerId. `acks` never weakens a topic: 1 and -1 are answered once its durability is met, and 0 is stored alike.
+// Produce and InitProducerId. `acks` never weakens a topic's durability: 1 and -1 wait for it, and 0 only omits the response.
 
 import { newKafkaProducerId } from '@walrus-log/core'
 import type { Backend, BackendPartition, BackendTopic, KafkaProducer } from '../backend.js'
@@ -16,7 +16,6 @@ import { type BatchRules, FAULTS_MAX, fromKafka, type TranscodedBatch } from './
 import { findTopic, Redirects } from './lookup.js'
 import { AppendQueue } from './pacing.js'
 import { codeOf, NO_TRANSACTIONS, Refusal } from './refusal.js'
-import { UnknownProducers } from './unknown-producers.js'
 import { noteVisibleEnd } from './visible-end.js'
 
 type SentPartition = Item<Item<Request<'Produce'>['topicData']>['partitionData']>
@@ -24,7 +23,7 @@ type PartitionResponse = Item<Item<Response<'Produce'>['responses']>['partitionR
 
 /** Kafka's default for `max.message.bytes`. */
 const BATCH_BYTES_DEFAULT = 1_048_588
-/** Bounds the time for which one request can make all other producers wait. */
+/** Bounds how long one request can delay all other producers. */
 export const REQUEST_DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024
 const ZSTD_VERSION_MIN = 7
 
@@ -115,7 +114,7 @@ class Produce {
   #checkRequest(): void {
     const { acks, transactionalId } = this.#request
     if (acks < -1 || acks > 1) throw new Refusal('INVALID_REQUIRED_ACKS', 'acks must be 0, 1 or -1')
-    // Some clients send an empty string for none.
+    // Some clients send an empty string instead of null.
     if (transactionalId) throw new Refusal('TRANSACTIONAL_ID_AUTHORIZATION_FAILED', NO_TRANSACTIONS)
   }
 
@@ -165,7 +164,7 @@ class Produce {
   }
 }
 
-/** Every call gets a new id, also one that asks for a new epoch, as in Kafka without transactions. Nothing is stored. */
+/** Every call gets a new id, even if it requests only a new epoch, as in Kafka without transactions. Nothing is stored. */
 export function initProducerIdHandler({ clock }: Backend): Handler<'InitProducerId'> {
   return ({ transactionalId }) => {
     if (transactionalId === null) {
@@ -174,5 +173,31 @@ export function initProducerIdHandler({ clock }: Backend): Handler<'InitProducer
     const errorCode =
       transactionalId === '' ? ErrorCode.INVALID_REQUEST : ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
     return { errorCode, producerId: -1, producerEpoch: -1 }
+  }
+}
+
+/** Evicting a batch only costs its producer one more retry. */
+const REFUSED_BATCHES_MAX = 16_384
+
+/**
+ * A batch gets UNKNOWN_PRODUCER_ID if it overtook its producer's first batch, or if the topic was recreated.
+ * The Java producer reacts to the log start offset in the response:
+ *
+ *   -1         It retries. That is right for a reordered batch, but in a new topic it would fail until it timed out.
+ *   an offset  It bumps its epoch and restarts at sequence 0. That is right for a new topic, but could duplicate an in-flight first batch.
+ *
+ * It resends a batch only once all earlier ones are settled, so the first refusal omits the offset, and later ones include it.
+ */
+class UnknownProducers {
+  /** Oldest first. */
+  readonly #refused = new Set<string>()
+
+  /** Returns whether the batch has been refused before. */
+  noteRefusal(topic: string, index: number, { id, epoch, sequenceFirst }: KafkaProducer): boolean {
+    const key = `${topic}/${index}/${id}/${epoch}/${sequenceFirst}`
+    if (this.#refused.has(key)) return true
+    if (this.#refused.size === REFUSED_BATCHES_MAX) this.#refused.delete(this.#refused.values().next().value!)
+    this.#refused.add(key)
+    return false
   }
 }

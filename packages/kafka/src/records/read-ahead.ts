@@ -1,5 +1,5 @@
-// A consumer has one fetch in flight, so it would wait while its records are read and transcoded. For one that is catching up, that
-// work is done ahead, while it is still busy with the previous answer.
+// A consumer has only one fetch in flight, so it would be idle while its records are read and transcoded. For a consumer that is catching
+// up, that work is done in advance, while it processes the previous response.
 //
 // Invariant: `#bytes` = the sum of `bytesMax` over `#entries` <= `READ_AHEAD_BYTES_MAX`.
 
@@ -9,17 +9,17 @@ import { type KafkaBatches, type Selection, toKafka } from './to-kafka.js'
 
 /** For all consumers together. */
 const READ_AHEAD_BYTES_MAX = 16 * 1024 * 1024
-/** What no fetch has taken by then is dropped. */
+/** Unused entries are dropped after this time. */
 const KEEP_MS = 1000
 
 interface Entry {
   readonly bytesMax: number
-  /** Undefined if the read failed. The fetch then reads for itself, and reports the error. */
+  /** Undefined if the read failed. The fetch then repeats the read, and reports the error. */
   readonly batches: Promise<KafkaBatches | undefined>
   readonly timer: { cancel(): void }
 }
 
-/** Acknowledged records never change under one leader, so these identify a read. */
+/** Acknowledged records never change within a leader epoch, so this key identifies a read. */
 const keyOf = ({ id }: BackendTopic, index: number, { leaderEpoch, offset }: Selection): string =>
   `${id.toString('latin1')} ${index} ${leaderEpoch} ${offset}`
 
@@ -34,7 +34,7 @@ export class ReadAhead {
     this.#clock = clock
   }
 
-  /** Each read gets a later turn of its own, so the answer is sent first. */
+  /** Each read starts in its own later turn of the event loop, so the current response is sent first. */
   maybeStart(topic: BackendTopic, index: number, partition: BackendPartition, selection: Selection): void {
     const { offset, bytesMax } = selection
     if (bytesMax <= 0 || this.#bytes + bytesMax > READ_AHEAD_BYTES_MAX) return
@@ -48,7 +48,7 @@ export class ReadAhead {
     this.#bytes += bytesMax
   }
 
-  /** What was read ahead from the selection's offset, if it is within the selection's limit. */
+  /** Returns the batches that were read ahead at the selection's offset, if they fit its size limit. */
   async take(topic: BackendTopic, index: number, selection: Selection): Promise<KafkaBatches | undefined> {
     if (this.#entries.size === 0) return undefined
     const batches = await this.#remove(keyOf(topic, index, selection))?.batches

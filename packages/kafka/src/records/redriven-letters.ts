@@ -1,4 +1,4 @@
-// Kafka's clients are not shown redriven dead letters. So they may take a group over only once it has none left to handle.
+// Kafka clients do not see redriven dead letters, so they may take over a group only once it has handled all of them.
 
 import {
   BATCH_HEADER_BYTES,
@@ -16,7 +16,7 @@ import { ReadPace, TURN_BYTES } from './pacing.js'
 import { malformedRecords } from './refusal.js'
 import { redrivenGroup } from './stored-headers.js'
 
-/** The offset of the first letter for the group, from its cursor on. Reads all that the group has yet to handle. Fails as a backend does. */
+/** The offset of the group's first redriven letter at or after its cursor. Scans the group's entire backlog. Fails with a `BackendError`. */
 export async function findRedriven(
   backend: Backend,
   group: string,

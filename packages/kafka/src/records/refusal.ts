@@ -8,10 +8,10 @@ export interface RecordFault {
   readonly message: string
 }
 
-/** Ends the work on one partition of a request. The message is sent to the client, if the response has a field for it. */
+/** Fails one partition of a request. The message is sent to the client if the response has a field for it. */
 export class Refusal extends ExpectedError {
   readonly reason: ErrorName
-  /** The records of the batch that are at fault, if single ones are. */
+  /** The invalid records, if the error concerns individual records. */
   readonly records: readonly RecordFault[]
 
   constructor(reason: ErrorName, message: string, records: readonly RecordFault[] = []) {
@@ -22,7 +22,7 @@ export class Refusal extends ExpectedError {
   }
 }
 
-/** Kafka's code for a `Refusal` or a `BackendError`. Any other error is a bug, and is thrown again. */
+/** Kafka's code for a `Refusal` or a `BackendError`. Other errors are bugs, and are rethrown. */
 export const codeOf = (error: unknown): ErrorCode =>
   error instanceof Refusal ? ErrorCode[error.reason] : errorCodeOf(error)
 

@@ -1,16 +1,16 @@
-// A stored record's headers as Kafka's clients see them, and which records they do not see at all.
+// Converts stored headers for Kafka clients, and decides which records are hidden from them.
 
 import { CONTROL_HEADER, REDRIVEN_HEADER, unpackValue } from '@walrus-log/actors/internal/log/record-parts.js'
 import { isUint8Array, type RecordParts, type Region, toJson } from '@walrus-log/core'
 import { putVarint, varintBytes } from './kafka-batch.js'
 import { BINARY, head, MAP, NIL, readHead, STRING } from './msgpack.js'
 
-/** Holds headers that cannot be decoded, as they are stored. Only a faulty producer writes such headers. */
+/** Carries the raw bytes of headers that cannot be decoded. Only a faulty producer writes such headers. */
 const UNDECODABLE_HEADER = 'walrus-undecodable'
 
 /**
- * The size in Kafka's format of plain headers, whose values are all text, bytes or null; -1 for any others. Those of Kafka's
- * producers are always plain, and those that hide a record never are.
+ * The size of the headers in Kafka's format, or -1 if they are not plain. Headers are plain if every value is text, bytes or null. Headers
+ * from Kafka producers are always plain, and headers that hide a record never are.
  */
 export function plainHeadersBytes(bytes: Uint8Array, from: number, end: number): number {
   let at = readHead(bytes, from)
@@ -29,11 +29,11 @@ export function plainHeadersBytes(bytes: Uint8Array, from: number, end: number):
 }
 
 /**
- * The headers of a record whose headers are not plain, in Kafka's format; undefined if the record is hidden. Values that are neither
- * text nor bytes become JSON.
+ * Converts headers that are not plain to Kafka's format, or returns undefined if the record is hidden. Values other than text and bytes
+ * become JSON.
  *
- * Entities' control records are hidden from every reader. A redriven dead letter is for the one native group in which it failed,
- * and would be a duplicate to any other.
+ * Entity control records are hidden from every reader. A redriven dead letter is meant only for the native group in which it failed; any
+ * other group would see it as a duplicate.
  */
 export function convertHeaders(region: Region, record: RecordParts, topic: string): Uint8Array | undefined {
   const stored = region.view(record.headersAt, record.headersLength)
@@ -53,9 +53,9 @@ export function isHidden(region: Region, record: RecordParts, topic: string): bo
   return convertHeaders(region, record, topic) === undefined
 }
 
-/** The group for which the record is a redriven dead letter, if it is one. */
+/** The target group if the record is a redriven dead letter. */
 export function redrivenGroup(region: Region, record: RecordParts, topic: string): unknown {
-  // Only headers that can be decoded hide a record.
+  // A hidden record always has decodable headers.
   if (!isHidden(region, record, topic)) return undefined
   const headers = unpackValue(region.view(record.headersAt, record.headersLength)) as Record<
     string,

@@ -8,7 +8,7 @@ export function isUtf8(bytes: Uint8Array, from: number, end: number): boolean {
 
 const INVALID = -1
 
-/** Refuses overlong forms, surrogates, and anything above U+10FFFF. The caller checks that the character ends in time. */
+/** Rejects overlong forms, surrogates, and anything above U+10FFFF. The caller checks that the character ends within bounds. */
 function skipMultibyte(bytes: Uint8Array, at: number): number {
   const first = bytes[at]
   const second = bytes[at + 1]
@@ -36,7 +36,7 @@ const SPACES = byteSet(' \t\r\n')
 const ESCAPES = byteSet('"\\/bfnrt')
 const HEX_DIGITS = byteSet('0123456789abcdefABCDEF')
 
-/** `JSON.parse` takes any depth, but `JSON.stringify` and other recursive readers overflow their stack at a few thousand. */
+/** `JSON.parse` accepts any depth, but `JSON.stringify` and other recursive code overflow the stack at a few thousand levels. */
 export const DEPTH_MAX = 1000
 /** The closing bracket of each open array and object. */
 const closers = new Uint8Array(DEPTH_MAX)
@@ -68,7 +68,7 @@ export function isJson(bytes: Uint8Array, from: number, end: number): boolean {
   }
 }
 
-// Each of these returns where its token ends, or `INVALID`. A token that reaches past `end` fails in `isJson`.
+// Each function below returns the position after its token, or `INVALID`. `isJson` rejects a token that extends past `end`.
 
 function skipSpaces(bytes: Uint8Array, from: number, end: number): number {
   let at = from
@@ -76,7 +76,7 @@ function skipSpaces(bytes: Uint8Array, from: number, end: number): number {
   return at
 }
 
-/** A member's name, and its colon. */
+/** Skips a property name and its colon. */
 function skipName(bytes: Uint8Array, from: number, end: number): number {
   let at = skipSpaces(bytes, from, end)
   if (bytes[at] !== QUOTE) return INVALID

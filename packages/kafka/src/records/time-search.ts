@@ -12,7 +12,7 @@ const READ_BYTES = 16 * 1024
 /** Counted for each search of the index, which reads about this much. */
 const SEARCH_BYTES = 256 * 1024
 
-/** Finds visible records by their time, which need not rise with the offset. */
+/** Finds visible records by timestamp. Timestamps need not increase with the offset. */
 export class TimeSearch {
   readonly #topic: string
   readonly #partition: BackendPartition
@@ -29,18 +29,18 @@ export class TimeSearch {
     this.#pace = pace
   }
 
-  /** The first record with this time or a later one. */
+  /** The first record at or after this time. */
   async firstSince(timestampMs: number): Promise<TimedRecord | undefined> {
     await this.#pace.turn()
     this.#pace.count(SEARCH_BYTES)
     return this.#scan(await this.#partition.offsetOfTime(timestampMs), timestampMs)
   }
 
-  /** The first record with the latest time. Usually that is the last record's time, and two searches find it. */
+  /** The first record with the highest timestamp. That is usually the last record's timestamp, in which case two searches suffice. */
   async latest(): Promise<TimedRecord | undefined> {
     const last = await this.#scan(this.#end - 1, 0)
     if (last === undefined) return undefined
-    // A record has the time `low`, and none has `high` or a later one.
+    // Invariant: some record has timestamp `low`, and none has `high` or later.
     let low = last.timestamp
     let high = Infinity
     for (let step = 1; high - low > 1; step *= 16) {

@@ -33,31 +33,31 @@ import { workspace } from './workspace.js'
 
 export interface Selection {
   readonly topic: string
-  /** Records before this offset are left out, and so are those from `end` on. */
+  /** Only records in `[offset, end)` are included. */
   readonly offset: number
   readonly end: number
   readonly bytesMax: number
-  /** Whether the first record is taken even if it exceeds `bytesMax`. */
+  /** Whether to include the first record even if it exceeds `bytesMax`. */
   readonly takesOne: boolean
-  /** No batch gets a later epoch: a client would distrust the metadata until that caught up. */
+  /** Caps the epoch of each batch. After seeing a later epoch, a client would reject metadata until the metadata caught up. */
   readonly leaderEpoch: number
 }
 
 export interface KafkaBatches {
-  /** In memory of their own. Empty if no record was taken. */
+  /** A newly allocated buffer. Empty if no record was included. */
   readonly bytes: Buffer
-  /** The first offset that was neither taken nor hidden. */
+  /** The first offset that was neither included nor hidden. */
   readonly next: number
-  /** The offset after the last record that was taken, if one was. */
+  /** The offset after the last included record, if there is one. */
   readonly takenEnd: number
   /** Whether a record did not fit. */
   readonly isFull: boolean
 }
 
-/** The input passes through this much at the start of the workspace, which stays in the processor's cache. */
+/** Input is copied through a window of this size at the start of the workspace, which stays in the CPU cache. */
 const WINDOW_BYTES = 64 * 1024
 const OUTPUT_AT = WINDOW_BYTES + 8
-/** Longer fields are copied straight from the input: beside the copy, a view costs nothing. */
+/** Longer fields bypass the window, because the cost of a view is negligible compared with the copy. */
 const WINDOWED_BYTES_MAX = WINDOW_BYTES / 4
 const NO_BATCH = -1
 
@@ -80,12 +80,12 @@ class BatchWriter {
   /** The range of the region that the window holds. */
   #windowFrom = 0
   #windowTo = 0
-  /** Where the output ends in the workspace. */
+  /** The end of the output in the workspace. */
   #to = OUTPUT_AT
-  /** That of the input's last batch. */
+  /** The stored epoch of the last input batch. */
   #storedEpoch = -1
 
-  // The open batch of the output.
+  // The current output batch.
   #batchAt = NO_BATCH
   #count = 0
   #epoch = 0
@@ -118,7 +118,7 @@ class BatchWriter {
     }
   }
 
-  /** Returns the offset of the record at which it stopped, if it did. */
+  /** If it stops early, returns the offset of the first record that it did not add. */
   #addBatch(batchAt: number): number | undefined {
     const region = this.#region
     const record = this.#record
@@ -128,7 +128,7 @@ class BatchWriter {
     if (lastOffset < first) return undefined
     const stored = batchEpoch(region, batchAt)
     if (stored !== this.#storedEpoch) {
-      // A filler of compaction may span several epochs, and has the last one in its header.
+      // A filler batch from compaction may span several epochs. Its header contains the last one.
       const epoch = Math.min(this.#epochs.epochOfBatch(stored, lastOffset), leaderEpoch)
       if (epoch !== this.#epoch) this.#closeBatch()
       this.#epoch = epoch
@@ -150,8 +150,8 @@ class BatchWriter {
   }
 
   /**
-   * The fast path: adds up to `countMax` records that follow the one just added, at consecutive offsets. It stops at a record that has
-   * headers, is malformed, or needs another window, batch or buffer, and leaves that to `#addRecord`. Returns how many it has added.
+   * The fast path: adds up to `countMax` further records at consecutive offsets. It stops at a record that has headers, is malformed, or
+   * needs another window, batch or buffer, and leaves that record to `#addRecord`. Returns the number added.
    */
   #addRun(countMax: number, recordsEnd: number, timestampFirst: number): number {
     const { i32 } = this.#region
@@ -247,7 +247,7 @@ class BatchWriter {
     }
   }
 
-  /** Writes a length and that many bytes of the region. Returns where they end. */
+  /** Writes a length prefix and that many bytes from the region. Returns the end position. */
   #putField(target: number, from: number, length: number): number {
     const to = putVarint(workspace.bytes, target, length)
     if (length <= 0) return to
@@ -292,7 +292,7 @@ class BatchWriter {
   }
 }
 
-/** What a record states as its length. The 1 is for its attributes. */
+/** The value of a record's length field. The 1 is the attributes byte. */
 function recordLength(
   timestampDelta: number,
   offsetDelta: number,

@@ -1,7 +1,7 @@
-// A consumer that has read everything waits after the last visible record. Offsets without a record may follow, and a trim or retention
-// may pass those too. The consumer has then missed nothing, but OFFSET_OUT_OF_RANGE would make it skip to the end.
+// A consumer that has caught up waits after the last visible record. Offsets without a record may follow, and a trim or retention may
+// remove those too. The consumer has missed nothing in that case, but OFFSET_OUT_OF_RANGE would make it skip to the end.
 //
-// The files tell the two cases apart, because they outlast a trim: the open segment and the one before it are never removed.
+// The files show whether records were missed, because a trim never removes the open segment or the one before it.
 
 import {
   isWalrusError,
@@ -16,7 +16,7 @@ import type { Backend, BackendTopic, PartitionFiles, PartitionOffsets } from '..
 import type { ReadPace } from './pacing.js'
 import { type BatchSource, searchBack } from './visible-end.js'
 
-/** By partition, as `knownEnds` in `visible-end.ts`. It also outlasts the files. */
+/** Cached per partition, like `knownEnds` in `visible-end.ts`. Entries outlive the files. */
 const gapStarts = new WeakMap<TopicConfig, { first: number; start: Promise<number> }[]>()
 
 /** The lowest offset from which a consumer can continue at the partition's first offset without having missed a record. */

@@ -1,5 +1,5 @@
-// Where a partition ends for Kafka's clients: after the last record that they are shown. Marks, hidden records and compaction leave
-// offsets without a record. If the reported end included those, clients would show a lag for good, and some would never see the end.
+// For Kafka clients, a partition ends after the last record that they can see. Marks, hidden records and compaction leave offsets without a
+// record. If the reported end included those, clients would show a permanent lag, and some would never reach the end.
 
 import {
   BATCH_HEADER_BYTES,
@@ -21,28 +21,28 @@ import { isHidden } from './stored-headers.js'
 
 export type BatchSource = Pick<BackendPartition, 'read'>
 
-/** No visible record lies from `visibleEnd` up to `end`. */
+/** There is no visible record in `[visibleEnd, end)`. */
 interface Known {
   readonly leaderEpoch: number
   readonly visibleEnd: number
   readonly end: number
 }
 
-/** By partition. A topic that is altered or deleted gets other settings, and loses its entries with the old ones. */
+/** Cached per partition. Altering or deleting a topic replaces its config object, which invalidates its entries. */
 const knownEnds = new WeakMap<TopicConfig, Known[]>()
 
-/** The search goes back by twice as many offsets each time, up to this many. */
+/** The backward search doubles its step each time, up to this many offsets. */
 const STEP_MAX = 4096
 const SEARCH_READ_BYTES = 64 * 1024
 
-/** Saves the next search its reads. The caller has seen that no visible record lies from `visibleEnd` up to `end`, and one before. */
+/** Caches a visible end. The caller must know that there is a visible record just before `visibleEnd`, and none in `[visibleEnd, end)`. */
 export function noteVisibleEnd(topic: BackendTopic, index: number, known: Known): void {
   const ends = knownEnds.get(topic.config) ?? []
   knownEnds.set(topic.config, ends)
   if (ends[index]?.leaderEpoch !== known.leaderEpoch || ends[index].end <= known.end) ends[index] = known
 }
 
-/** For when compaction has removed what was the last record. */
+/** Call this when compaction has removed the last record. */
 export function forgetVisibleEnd(topic: BackendTopic, index: number): void {
   delete knownEnds.get(topic.config)?.[index]
 }
@@ -66,7 +66,7 @@ export async function visibleEnd(
   return result
 }
 
-/** The offset after the last visible record from `first` up to `end`. */
+/** The offset after the last visible record in `[first, end)`. */
 export async function searchBack(
   name: string,
   partition: BatchSource,

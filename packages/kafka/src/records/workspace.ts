@@ -2,14 +2,14 @@ import { viewOf } from './kafka-batch.js'
 
 /** Enough for the input and output of a batch of the default maximum size. */
 const KEPT_BYTES = 4 * 1024 * 1024
-/** Up to here a loop is faster than a call of `copyWithin`, which takes about 15 ns. */
+/** Up to this length, a loop is faster than `copyWithin`, which takes about 15 ns per call. */
 const LOOP_BYTES_MAX = 48
-/** A copy by the loop reads and writes up to this many bytes too many. */
+/** The copy loop may read and write this many extra bytes. */
 const OVERRUN_BYTES = 8
 
 /**
- * The buffer in which a thread transcodes. Input and output share it, because `copyWithin` is the only copy that needs no view for
- * each record. Its users never wait, so one is enough.
+ * The transcoding buffer of a thread. Input and output share it, because `copyWithin` is the only copy that needs no view per record. It is
+ * only used synchronously, so one is enough.
  */
 class Workspace {
   bytes = new Uint8Array(0)
@@ -29,7 +29,7 @@ class Workspace {
     this.view = viewOf(bytes)
   }
 
-  /** Lets go of a buffer that grew for an unusually large batch. Views of it stay valid. */
+  /** Releases a buffer that grew for an unusually large batch. Existing views stay valid. */
   release(): void {
     if (this.bytes.length <= KEPT_BYTES) return
     this.bytes = new Uint8Array(0)
@@ -37,15 +37,15 @@ class Workspace {
   }
 
   /**
-   * Copies a long `source` in, and returns where the copy ends. `fill` calls `memcpy`, whereas `set` reads shared memory word by word,
-   * or byte by byte unless both ends are aligned alike.
+   * Copies a long `source` into the workspace, and returns the end position. `fill` calls `memcpy`, whereas `set` reads shared memory word
+   * by word, or byte by byte if source and target are aligned differently.
    */
   put(to: number, source: Uint8Array): number {
     Buffer.from(this.bytes.buffer, to, source.length).fill(source)
     return to + source.length
   }
 
-  /** Copies `length` bytes, and may overwrite `OVERRUN_BYTES` after them. Returns where the copy ends. */
+  /** Copies `length` bytes, and may overwrite `OVERRUN_BYTES` after them. Returns the end position. */
   copy(from: number, to: number, length: number): number {
     if (length > LOOP_BYTES_MAX) this.bytes.copyWithin(to, from, from + length)
     else copyWords(this.view, from, to, length)

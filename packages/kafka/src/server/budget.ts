@@ -1,9 +1,9 @@
-/** A connection, as the function that makes it try to read again. */
+/** Identifies a connection. Calling it makes the connection try to read again. */
 type Reader = () => void
 
 /**
- * Counts the bytes of unanswered requests on all connections, as they arrive. Incomplete requests alone can fill the budget, so
- * one connection at a time gets an overdraft to complete its request.
+ * Counts the bytes of pending requests on all connections as they arrive. Incomplete requests alone can exhaust the budget, so one
+ * connection at a time gets an overdraft to complete its request.
  */
 export class Budget {
   usedBytes = 0
@@ -15,7 +15,7 @@ export class Budget {
     this.#bytesMax = bytesMax
   }
 
-  /** If not, `reader` is called when that may have changed. `isStarved`: it has only an incomplete request. */
+  /** If this returns false, `reader` is called when it should try again. `isStarved` means that it has only an incomplete request. */
   mayRead(reader: Reader, isStarved: boolean): boolean {
     if (this.usedBytes < this.#bytesMax) return true
     if (isStarved) this.#overdrawn ??= reader
@@ -28,7 +28,7 @@ export class Budget {
     return this.#overdrawn === reader
   }
 
-  /** For a request that has been answered, or a connection that has closed. */
+  /** Call this when a request is answered or a connection closes. */
   release(reader: Reader, bytes: number): void {
     this.usedBytes -= bytes
     this.#waiting.delete(reader)
@@ -41,13 +41,13 @@ export class Budget {
 }
 
 /**
- * Counts the answers that wait in the write buffers of all connections. From half of the bound on, fetches get small answers. Beyond it,
- * the connections that have left theirs unread for the longest time are closed, so a client that reads is never held up by one that does not.
+ * Counts the response bytes in the write buffers of all connections. Above half of the limit, fetches get small responses. Above the limit,
+ * the connections with the oldest unread responses are closed, so a client that does not read cannot block the others.
  */
 export class UnreadAnswers {
   #bytes = 0
   readonly #bytesMax: number
-  /** By the function that closes the connection, oldest first. */
+  /** Unread bytes, keyed by the function that closes the connection. Oldest first. */
   readonly #unread = new Map<() => void, number>()
 
   constructor(bytesMax: number) {
@@ -58,7 +58,7 @@ export class UnreadAnswers {
     return this.#bytes >= this.#bytesMax / 2
   }
 
-  /** The connection's write buffer has this many bytes now. */
+  /** Records the current size of the connection's write buffer. */
   note(close: () => void, bytes: number): void {
     this.#bytes += bytes - (this.#unread.get(close) ?? 0)
     this.#unread.set(close, bytes)

@@ -1,7 +1,7 @@
-// One client's socket: framing, backpressure, the order of answers, and time limits.
+// One client's socket: framing, backpressure, response order and timeouts.
 //
 // Invariants:
-//   `#running` is in the order of the requests, and is either one request or only Produce requests.
+//   `#running` is in request order, and holds either a single request or only Produce requests.
 //   `#heldBytes` = `#frames.bufferedBytes` + the bytes of `#next` and of `#running`; the budget counts the same.
 
 import { Socket } from 'node:net'
@@ -26,7 +26,7 @@ export interface ConnectionOptions extends DispatcherOptions {
 }
 
 interface Running {
-  /** Of the request, and of its answer while that waits for earlier ones. */
+  /** The size of the request, plus that of its response while it waits for earlier responses. */
   bytes: number
   readonly isProduce: boolean
   outcome: Outcome | undefined
@@ -36,7 +36,7 @@ const NEVER = Number.POSITIVE_INFINITY
 
 export class Connection implements Line {
   readonly clientHost: string
-  /** Handlers should stop waiting. */
+  /** Once true, handlers should stop waiting. */
   isClosed = false
   readonly #options: ConnectionOptions
   readonly #socket: ClientSocket
@@ -46,12 +46,12 @@ export class Connection implements Line {
   readonly #closeListeners = new Set<() => void>()
   readonly #openedMs: number
   /**
-   * - `abandoned`: the client has left. Its whole requests still run, because with `acks` 0 it need not wait for them.
-   * - `closing`: no request starts, and those that run are answered.
-   * - `ended`: the last answer is written, and the client has `closeMs` to read it.
+   * - `abandoned`: the client has disconnected. Its complete requests still run, because with `acks` 0 it need not wait for them.
+   * - `closing`: no new request starts, but running requests are answered.
+   * - `ended`: the last response is written, and the client has `closeMs` to read it.
    */
   #stage: 'open' | 'abandoned' | 'closing' | 'ended' | 'gone' = 'open'
-  /** A whole request that waits for those before it. */
+  /** A complete request that waits for earlier ones. */
   #next: Buffer | undefined
   #heldBytes = 0
   #isReading = true
@@ -60,7 +60,7 @@ export class Connection implements Line {
   #hasLastOutcome = false
   #activeMs: number
   #closeByMs = NEVER
-  /** Other large requests wait for the budget's overdraft, so a client that trickles its request loses it then. */
+  /** When a slow client loses the budget's overdraft, which other large requests are waiting for. */
   #overdraftEndsMs = NEVER
   #timer: { cancel(): void } | undefined
   #timerMs = NEVER
@@ -96,13 +96,13 @@ export class Connection implements Line {
   }
 
   onClose(listener: () => void): () => void {
-    // A function of its own, so that one listener can be added twice.
+    // Wrapped, so that the same listener can be added twice.
     const entry = (): void => listener()
     if (!this.isClosed) this.#closeListeners.add(entry)
     return () => void this.#closeListeners.delete(entry)
   }
 
-  /** Answers the Produce requests that are running, so that their clients need not guess, and closes. */
+  /** Completes running Produce requests, so that the client learns their outcome, and then closes. */
   close(): void {
     if (!this.#running[0]?.isProduce) return this.destroy()
     this.#stopRequests()
@@ -125,7 +125,7 @@ export class Connection implements Line {
     this.#running.length = 0
     this.#options.unread.release(this.#evict)
     this.#release(this.#heldBytes)
-    this.#tellHandlers()
+    this.#notifyHandlers()
     this.#options.onGone(this)
   }
 
@@ -133,7 +133,7 @@ export class Connection implements Line {
     this.refuse('full', `clients have left over ${this.#options.limits.unreadBytesMax} bytes of answers unread`)
 
   #onData(chunk: Buffer): void {
-    // A closing socket is read on: unread bytes would make the system reset it, and the last answers could be lost.
+    // Keep reading from a closing socket: with unread bytes, the OS would reset it, and the last responses could be lost.
     if (this.#stage !== 'open') return
     this.#frames.push(chunk)
     this.#hold(chunk.length)
@@ -151,7 +151,7 @@ export class Connection implements Line {
     this.#stage = 'abandoned'
     this.#closeByMs = this.#options.clock.nowMs() + this.#options.limits.stalledMs
     this.#socket.destroy()
-    this.#tellHandlers()
+    this.#notifyHandlers()
     this.#advance()
   }
 
@@ -162,7 +162,7 @@ export class Connection implements Line {
     this.#closeByMs = this.#options.clock.nowMs() + this.#options.limits.closeMs
   }
 
-  #tellHandlers(): void {
+  #notifyHandlers(): void {
     this.isClosed = true
     for (const listener of this.#closeListeners) {
       this.#closeListeners.delete(listener)
@@ -185,7 +185,7 @@ export class Connection implements Line {
       this.#stage = 'ended'
       this.#socket.end()
     }
-    this.#steer()
+    this.#updateFlow()
   }
 
   #maybeStartRequest(): boolean {
@@ -216,7 +216,7 @@ export class Connection implements Line {
     const request: Running = { bytes, isProduce, outcome: undefined }
     const finish = (outcome: Outcome): void => {
       if (this.#stage === 'gone') return
-      // An error message for each partition makes an answer many times larger than its request.
+      // Per-partition error messages can make a response many times larger than its request.
       const answerBytes = request === this.#running[0] ? 0 : lengthOf(outcome.parts ?? [])
       this.#hold(answerBytes)
       request.bytes += answerBytes
@@ -244,20 +244,20 @@ export class Connection implements Line {
       this.#release(bytes)
       if (outcome!.parts !== undefined && this.#socket.writable) this.#write(outcome!.parts, outcome!.ownsParts)
       if (!outcome!.isLast) continue
-      // Later answers would be taken for this one.
+      // The client would mistake a later response for this one.
       this.#running.length = 0
       this.#stopRequests()
     }
   }
 
-  /** The answers of one turn, such as those to Produce requests that shared a sync, go out in one system call. */
+  /** Responses from the same turn, such as those to Produce requests that shared a sync, are sent in one system call. */
   #write(parts: readonly Uint8Array[], ownsParts = false): void {
     const socket = this.#socket
     if (socket.writableCorked === 0) {
       socket.cork()
       process.nextTick(() => socket.uncork())
     }
-    // Collecting fetched records would cost over a third of a fetch. Only a real socket has copied them when it calls back.
+    // Garbage-collecting the records would cost over a third of a fetch. Only a real socket has copied them by the time it calls back.
     const frees = ownsParts && socket instanceof Socket
     for (const part of parts) socket.write(part, frees ? () => freeBytes(part) : undefined)
     if (socket.writableNeedDrain) this.#options.unread.note(this.#evict, socket.writableLength)
@@ -271,11 +271,11 @@ export class Connection implements Line {
   #release(bytes: number): void {
     this.#heldBytes -= bytes
     this.#overdraftEndsMs = NEVER
-    this.#options.budget.release(this.#steer, bytes)
+    this.#options.budget.release(this.#updateFlow, bytes)
   }
 
-  /** Decides whether the socket is read, and when the connection's time is up. */
-  readonly #steer = (): void => {
+  /** Pauses or resumes the socket, and updates the timeout. */
+  readonly #updateFlow = (): void => {
     if (this.#stage === 'gone') return
     const { clock, budget, limits } = this.#options
     const shouldRead = this.#stage !== 'open' || this.#hasRoom()
@@ -285,7 +285,7 @@ export class Connection implements Line {
       if (shouldRead) this.#socket.resume()
       else this.#socket.pause()
     }
-    if (!budget.hasOverdraft(this.#steer)) this.#overdraftEndsMs = NEVER
+    if (!budget.hasOverdraft(this.#updateFlow)) this.#overdraftEndsMs = NEVER
     else if (this.#overdraftEndsMs === NEVER) this.#overdraftEndsMs = clock.nowMs() + limits.stalledMs
     const deadlineMs = this.#deadlineMs()
     if (deadlineMs >= this.#timerMs) return
@@ -294,7 +294,7 @@ export class Connection implements Line {
     this.#timer = clock.after(Math.max(Math.ceil(deadlineMs - clock.nowMs()), 0), () => this.#onTimer())
   }
 
-  /** Whether only more bytes from the client can bring progress. */
+  /** Whether progress depends only on more bytes from the client. */
   get #isStarved(): boolean {
     return this.#running.length === 0 && this.#next === undefined && !this.#socket.writableNeedDrain
   }
@@ -304,7 +304,7 @@ export class Connection implements Line {
     if (this.#heldBytes < LENGTH_BYTES + limits.smallRequestBytesMax) return true
     if (!this.hasSession) return false
     if (this.#heldBytes >= limits.connectionBytesMax && !this.#isStarved) return false
-    return budget.mayRead(this.#steer, this.#isStarved)
+    return budget.mayRead(this.#updateFlow, this.#isStarved)
   }
 
   #deadlineMs(): number {
@@ -318,7 +318,7 @@ export class Connection implements Line {
 
   #onTimer(): void {
     this.#timerMs = NEVER
-    if (this.#options.clock.nowMs() < this.#deadlineMs()) this.#steer()
+    if (this.#options.clock.nowMs() < this.#deadlineMs()) this.#updateFlow()
     else if (this.#stage !== 'open' || (this.hasSession && this.#heldBytes === 0)) this.destroy()
     else
       this.refuse(

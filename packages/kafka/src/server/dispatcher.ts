@@ -1,4 +1,4 @@
-// What the requests of one connection mean: ApiVersions, authentication, and the call of a handler. `Connection` moves the bytes.
+// Routes one connection's requests to ApiVersions, authentication or a handler. `Connection` does the I/O.
 //
 //   connect ─▶ anonymous(), which may give a session ─▶ [SaslHandshake ─▶ rounds of SASL ─▶ session] ─▶ other requests
 //
@@ -27,7 +27,7 @@ import {
 import { type Exchange, mechanismsOf, type SaslRandomness, type Step, startExchange } from './sasl.js'
 import type { RefusalReason, Security, Session, Verdict } from './security.js'
 
-/** What a request leads to. `isLast`: the connection is closed after `parts`. */
+/** The result of a request. With `isLast`, the connection is closed after `parts` are sent. */
 export interface Outcome {
   readonly parts?: readonly Uint8Array[] | undefined
   readonly isLast?: boolean
@@ -35,9 +35,8 @@ export interface Outcome {
   readonly ownsParts?: boolean
 }
 
-/** What a dispatcher needs of its connection. */
+/** The dispatcher's view of its connection. */
 export interface Line extends Pick<Context, 'clientHost' | 'isClosed' | 'isCongested' | 'onClose'> {
-  /** Closes it at once. */
   destroy(): void
 }
 
@@ -58,20 +57,20 @@ const isAnnounced = (name: ApiName, handlers: Handlers): boolean =>
 export class Dispatcher {
   readonly #options: DispatcherOptions
   readonly #security: Security
-  readonly #line: Line
+  readonly #connection: Line
   #session: Session | undefined
   #unwatch: (() => void) | undefined
   /** Why there is no anonymous session. */
   #refusal = NEEDS_SASL
   #mayStartSasl = true
-  /** `isBare`: after SaslHandshake 0, the frames are SASL's messages without headers. */
+  /** `isBare` is set after SaslHandshake version 0, in which frames are raw SASL messages without headers. */
   #sasl: { exchange: Exchange; isBare: boolean } | undefined
   #isEnded = false
 
-  constructor(options: DispatcherOptions, security: Security, line: Line) {
+  constructor(options: DispatcherOptions, security: Security, connection: Line) {
     this.#options = options
     this.#security = security
-    this.#line = line
+    this.#connection = connection
   }
 
   get hasSession(): boolean {
@@ -87,9 +86,9 @@ export class Dispatcher {
     }
     try {
       const verdict = this.#security.anonymous()
-      return isPromise(verdict) ? verdict.then(settle, () => this.#cannotTell()) : settle(verdict)
+      return isPromise(verdict) ? verdict.then(settle, () => this.#refuseAsUnavailable()) : settle(verdict)
     } catch {
-      return this.#cannotTell()
+      return this.#refuseAsUnavailable()
     }
   }
 
@@ -97,7 +96,7 @@ export class Dispatcher {
     return this.hasSession && frame.length >= 2 && frame.readInt16BE(0) === APIS.Produce.key
   }
 
-  /** Throws or rejects only for a bug. */
+  /** Throws or rejects only on a bug. */
   dispatch(frame: Buffer): Outcome | Promise<Outcome> {
     if (this.#sasl?.isBare)
       return this.#saslRound(frame, (reply) => (reply === undefined ? undefined : bareFrame(reply)))
@@ -138,7 +137,7 @@ export class Dispatcher {
     session: Session,
   ): Outcome | Promise<Outcome> {
     const { clientId, body } = decodeRequest(name, version, frame)
-    const context = new RequestContext(version, clientId, session, this.#line)
+    const context = new RequestContext(version, clientId, session, this.#connection)
     const finish = (response: Response<Name> | typeof NO_ANSWER): Outcome => {
       if (context.hasHungUp) return { isLast: true }
       if (response === NO_ANSWER) return {}
@@ -155,7 +154,7 @@ export class Dispatcher {
       minVersion: name === 'Produce' ? 0 : APIS[name].versions[0],
       maxVersion: APIS[name].versions[1],
     }))
-    // A newer client reads this refusal as version 0, and asks again in a version that we have.
+    // A newer client parses this error as version 0, and retries with a supported version.
     if (!hasVersion('ApiVersions', version))
       return {
         parts: encodeResponse('ApiVersions', 0, correlationId, { errorCode: ErrorCode.UNSUPPORTED_VERSION, apiKeys }),
@@ -214,7 +213,7 @@ export class Dispatcher {
     try {
       step = await sasl.exchange(message)
     } catch {
-      return this.#cannotTell()
+      return this.#refuseAsUnavailable()
     }
     if (step.next !== undefined) sasl.exchange = step.next
     else if (typeof step.verdict === 'object') {
@@ -227,7 +226,7 @@ export class Dispatcher {
     return { parts: encode(Buffer.from(step.reply ?? '')) }
   }
 
-  #cannotTell(): Outcome {
+  #refuseAsUnavailable(): Outcome {
     return this.refuse('unavailable', 'the check of credentials threw an error')
   }
 
@@ -236,7 +235,7 @@ export class Dispatcher {
     this.#session = session
     this.#unwatch = session.watch?.(() => {
       this.refuse('revoked', `the credentials of ${session.principal} are no longer valid`)
-      this.#line.destroy()
+      this.#connection.destroy()
     })
     if (this.#isEnded) this.#dropSession()
     else this.#security.onAuthenticated?.(session)
@@ -262,29 +261,29 @@ class RequestContext implements Context {
   readonly principal: string
   readonly may: Context['may']
   readonly onClose: Context['onClose']
-  readonly #line: Line
+  readonly #connection: Line
   hasHungUp = false
 
-  constructor(version: number, clientId: string, session: Session, line: Line) {
+  constructor(version: number, clientId: string, session: Session, connection: Line) {
     this.version = version
     this.clientId = clientId
-    this.clientHost = line.clientHost
+    this.clientHost = connection.clientHost
     this.principal = session.principal
     this.may = (operation, type, name) => session.may(operation, { type, name })
-    this.onClose = (listener) => line.onClose(listener)
-    this.#line = line
+    this.onClose = (listener) => connection.onClose(listener)
+    this.#connection = connection
   }
 
   get isClosed(): boolean {
-    return this.#line.isClosed
+    return this.#connection.isClosed
   }
 
   get connection(): object {
-    return this.#line
+    return this.#connection
   }
 
   get isCongested(): boolean {
-    return this.#line.isCongested === true
+    return this.#connection.isCongested === true
   }
 
   readonly hangUp = (): void => {

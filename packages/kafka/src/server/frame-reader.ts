@@ -3,9 +3,8 @@ import { LENGTH_BYTES } from '../wire/index.js'
 /** Smaller chunks are joined, so that a request that arrives byte by byte does not cost an object for each. */
 const CHUNK_BYTES_MIN = 1024
 
-/** Splits a stream into frames. It keeps the chunks as they arrive, and allocates nothing for a length that is only claimed. */
+/** Splits a stream into frames. It keeps chunks as they arrive, and never preallocates for a frame's declared length. */
 export class FrameReader {
-  /** The sum of the lengths of `#chunks`. */
   bufferedBytes = 0
   readonly #chunks: Buffer[] = []
 
@@ -17,14 +16,14 @@ export class FrameReader {
     else this.#chunks.push(chunk)
   }
 
-  /** The length that the next frame claims, if that has arrived. A negative one is read as above 2 GiB. */
+  /** The declared length of the next frame, once it has arrived. A negative length is read as more than 2 GiB. */
   nextLength(): number | undefined {
     if (this.bufferedBytes < LENGTH_BYTES) return undefined
     const [first] = this.#chunks
     return (first.length >= LENGTH_BYTES ? first : Buffer.concat(this.#chunks, LENGTH_BYTES)).readUInt32BE(0)
   }
 
-  /** The next frame without its length, if it is whole. It is copied only if it spans chunks. */
+  /** The next complete frame, without its length prefix. It is copied only if it spans chunks. */
   take(): Buffer | undefined {
     const total = LENGTH_BYTES + (this.nextLength() ?? 0)
     if (this.bufferedBytes < total) return undefined

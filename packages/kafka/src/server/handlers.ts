@@ -13,9 +13,9 @@ export interface StartedHandlers {
 }
 
 export interface HandlerOptions {
-  /** Undefined: groups and their offsets never expire. */
+  /** If undefined, groups and their offsets never expire. */
   offsetsRetentionMs?: number | undefined
-  /** Work that no request waits for has failed. It is tried again. */
+  /** Receives the failures of background work, which is then retried. */
   onError?: (error: unknown) => void
 }
 

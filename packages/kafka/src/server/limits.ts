@@ -2,7 +2,7 @@ const KIB = 1024
 const MIB = 1024 * KIB
 
 export interface Limits {
-  /** At the limit, the oldest unauthenticated connection is closed, which may be the newcomer. */
+  /** At the limit, the oldest unauthenticated connection is closed, which may be the new one. */
   readonly connectionsMax: number
   readonly requestBytesMax: number
   /** Limit on a request before authentication. A connection may always buffer this much, so heartbeats never wait for memory. */
@@ -11,16 +11,16 @@ export interface Limits {
   readonly connectionBytesMax: number
   /** The same for all connections together. One connection at a time may exceed it, to complete its only request. */
   readonly bufferedBytesMax: number
-  /** Answers that clients have not read, on all connections together. See `UnreadAnswers`. */
+  /** Limit on unread response bytes across all connections. See `UnreadAnswers`. */
   readonly unreadBytesMax: number
-  /** Produce requests that one connection may have running. */
+  /** Limit on in-flight Produce requests per connection. */
   readonly producesMax: number
   readonly authenticateMs: number
   /** How long a connection may be silent with no request running. */
   readonly idleMs: number
-  /** How long it may be silent inside a request, whose start occupies memory. Also how long it may keep the overdraft. */
+  /** How long a connection may stall in the middle of a request, which occupies memory. Also limits how long it keeps the overdraft. */
   readonly stalledMs: number
-  /** How long a connection that is being closed has to get its last answers. */
+  /** How long a closing connection has to receive its last responses. */
   readonly closeMs: number
 }
 

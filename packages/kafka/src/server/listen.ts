@@ -1,4 +1,4 @@
-// A real port for a `KafkaServer`. A node has its own, with the admission rules of its other ports.
+// Binds a TCP port for a `KafkaServer`. Nodes use their own listener, with the same admission rules as their other ports.
 
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
@@ -60,7 +60,7 @@ export async function listen(server: KafkaServer, options: ListenOptions): Promi
     handshake.tcp.destroy()
   })
   await once(port.listen(options.port, options.host), 'listening')
-  // Failing to accept, as when the process is out of file descriptors, costs only that connection.
+  // A failed accept, for example when the process is out of file descriptors, affects only that connection.
   port.on('error', (error) => options.onError?.(error))
   const bound = port.address() as AddressInfo
   return {
@@ -73,7 +73,7 @@ export async function listen(server: KafkaServer, options: ListenOptions): Promi
   }
 }
 
-/** Node does not say which TCP socket a TLS socket wraps, but both have the same addresses. */
+/** Node does not expose the TCP socket that a TLS socket wraps, but both have the same addresses. */
 const peerOf = (socket: Socket): string => `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`
 
 function certificateNameOf(socket: TLSSocket): string | undefined {

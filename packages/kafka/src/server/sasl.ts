@@ -3,13 +3,13 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import type { ScramHash, Security, Verdict } from './security.js'
 
-/** Another round with `next`, or the verdict. `reply` is sent unless the verdict is a refusal. */
+/** Either `next`, for another round, or the verdict. `reply` is sent unless the verdict is a refusal. */
 export type Step = { reply: string; next: Exchange } | { reply?: string; next?: undefined; verdict: Verdict }
 export type Exchange = (message: Buffer) => Promise<Step>
 
 export interface SaslRandomness {
   nonce(): string
-  /** The same for each attempt with one name, so that a salt does not reveal whether the user exists. */
+  /** Deterministic per user name, so that the salt does not reveal whether the user exists. */
   decoySalt(user: string, hash: ScramHash): string
 }
 
@@ -54,7 +54,7 @@ async function scram(message: Buffer, hash: ScramHash, security: Security, rando
     const final = CLIENT_FINAL.exec(message.toString())
     if (final === null) return { verdict: "SCRAM's final message is malformed" }
     const [, clientFinal, binding, echoedNonce, encodedProof] = final
-    // librdkafka before 2.6.1 puts its own nonce in front once more.
+    // librdkafka before 2.6.1 prepends its own nonce a second time.
     if (!echoedNonce.endsWith(nonce) || binding !== Buffer.from(header).toString('base64'))
       return { verdict: "SCRAM's final message does not match its first" }
     const sign = (key: string): Buffer =>

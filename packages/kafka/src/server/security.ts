@@ -1,13 +1,13 @@
-// What a listener asks its owner about clients. A node answers from its tokens, and an embedded log from the user's hooks.
+// A listener's authentication and authorization. A node implements them with tokens, and an embedded log with the user's hooks.
 
 import type { Operation, Resource } from '../wire/index.js'
 
 export const ANONYMOUS = 'anonymous'
 
-/** A client whose identity is settled. */
+/** A client whose identity is established. */
 export interface Session {
   readonly principal: string
-  /** Asked for each use, so a grant applies at once. */
+  /** Called on every access, so a new grant applies immediately. */
   may(operation: Operation, resource: Resource): boolean
   /** Calls `end`, possibly at once, when the credentials are revoked or expire. Returns a function that ends the watch. */
   watch?(end: () => void): () => void
@@ -30,7 +30,6 @@ export type RefusalReason =
   | 'credentials'
   /** `Session.watch` ended the session. */
   | 'revoked'
-  /** A hook threw. */
   | 'unavailable'
   | 'timeout'
   | 'oversized'
@@ -40,11 +39,11 @@ export type RefusalReason =
   | 'full'
 
 /**
- * For one connection. A hook that throws means "cannot tell now": the connection is closed without a verdict, and the client
- * retries. The error is dropped, because it may quote a password.
+ * The security hooks of one connection. If a hook throws, the connection is closed without a verdict, and the client retries. The error is
+ * discarded, because it may contain a password.
  */
 export interface Security {
-  /** The session of a client that does not use SASL. Asked when it connects. SASL replaces it. */
+  /** The session for a client that does not use SASL. Called on connect; SASL replaces the result. */
   anonymous(): Verdict | Promise<Verdict>
   /** Offers SASL/PLAIN. */
   plain?: ((user: string, password: string) => Verdict | Promise<Verdict>) | undefined
@@ -55,9 +54,9 @@ export interface Security {
   scram?:
     | ((user: string, hash: ScramHash) => readonly ScramCredential[] | Promise<readonly ScramCredential[]>)
     | undefined
-  /** The connection has a session. Called again if SASL replaces an anonymous one. */
+  /** Called when the connection gets a session, and again if SASL replaces an anonymous one. */
   onAuthenticated?(session: Session): void
-  /** The listener closes the connection. The message is safe to log. */
+  /** Called when the listener refuses the connection. The message is safe to log. */
   onRefused?(reason: RefusalReason, message: string): void
 }
 
@@ -68,11 +67,11 @@ export const NO_SECURITY: Security = { anonymous: () => ALL_RIGHTS }
 export interface SecurityHooks {
   /** Returns the principal, or undefined to refuse. With this hook, every client must use SASL/PLAIN. */
   authenticate?: ((user: string, password: string) => string | undefined | Promise<string | undefined>) | undefined
-  /** Only `true` permits. */
+  /** Only `true` permits the operation. */
   authorize?: ((principal: string, operation: Operation, resource: Resource) => boolean) | undefined
 }
 
-/** `certificateName` is the CN of a verified client certificate, which is the principal where there is no `authenticate`. */
+/** `certificateName` is the CN of a verified client certificate. It is the principal if there is no `authenticate` hook. */
 export function securityOf({ authenticate, authorize }: SecurityHooks, certificateName?: string): Security {
   const sessionOf = (principal: string): Session => ({
     principal,

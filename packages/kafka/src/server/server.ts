@@ -12,7 +12,7 @@ export interface ServerOptions {
   handlers: Handlers
   clock: Pick<Clock, 'nowMs' | 'after' | 'randomBytes'>
   limits?: Partial<Limits> | undefined
-  /** A handler has thrown, which is a bug. Its connection is closed. */
+  /** Called when a handler throws, which is a bug. The connection is closed. */
   onError(error: unknown): void
 }
 
@@ -49,7 +49,7 @@ export class KafkaServer {
     return this.#connections.size
   }
 
-  /** Of the requests that are arriving or unanswered. */
+  /** The bytes of incomplete and unanswered requests. */
   get bufferedBytes(): number {
     return this.#options.budget.usedBytes
   }

@@ -3,7 +3,6 @@ import { GROUP_APIS } from './group-apis.js'
 import { RECORD_APIS } from './record-apis.js'
 import { type Api, type Decoded, type Encodable, NEVER } from './table.js'
 
-/** Those that a connection answers itself. */
 const CONNECTION_APIS = {
   SaslHandshake: {
     key: 17,
@@ -38,13 +37,13 @@ export type ApiName = keyof typeof APIS
 export type ConnectionApiName = keyof typeof CONNECTION_APIS
 export const API_NAMES = Object.keys(APIS) as ApiName[]
 
-/** As a handler receives it. */
+/** A request as a handler receives it. */
 export type Request<Name extends ApiName> = Decoded<(typeof APIS)[Name]['request']>
-/** As a handler returns it. */
+/** A response as a handler returns it. */
 export type Response<Name extends ApiName> = Encodable<(typeof APIS)[Name]['response']>
-/** As a client sends it. */
+/** A request as a client sends it. */
 export type ClientRequest<Name extends ApiName> = Encodable<(typeof APIS)[Name]['request']>
-/** As a client receives it. */
+/** A response as a client receives it. */
 export type ClientResponse<Name extends ApiName> = Decoded<(typeof APIS)[Name]['response']>
 /** The element of an array field, as in `Item<Response<'Fetch'>['responses']>`. */
 export type Item<List extends readonly unknown[] | null | undefined> = NonNullable<List>[number]

@@ -1,5 +1,5 @@
 /**
- * Whole messages, in both directions. On the wire, a frame follows its length, an int32:
+ * Encodes and decodes requests and responses. On the wire, each frame is prefixed with its length as an int32:
  *
  *   request   key int16, version int16, correlation id int32, client id, [tagged fields], body
  *   response  correlation id int32, [tagged fields], body
@@ -25,7 +25,7 @@ const FIXED_HEADER_BYTES = 2 + 2 + 4
 
 /** The start of a request, which is the same in all versions. */
 export interface RequestHeader {
-  /** Undefined: we have no table for this key. */
+  /** Undefined if the API key is unknown. */
   name: ApiName | undefined
   key: number
   version: number
@@ -116,7 +116,7 @@ export function decodeResponse<Name extends ApiName>(
   return { correlationId, body }
 }
 
-/** A client must be able to read the header of an ApiVersions response before it knows which versions we have. */
+/** A client must be able to read the header of an ApiVersions response before it knows which versions we support. */
 const hasResponseTags = (name: ApiName, layout: Layout): boolean => layout.isFlexible && name !== 'ApiVersions'
 
 function startFrame(): Writer {

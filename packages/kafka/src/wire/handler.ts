@@ -20,7 +20,6 @@ export interface Resource {
   readonly name: string
 }
 
-/** What a handler knows about a request and its connection. */
 export interface Context {
   readonly version: number
   /** Empty if the client sent none. */
@@ -29,17 +28,16 @@ export interface Context {
   readonly clientHost: string
   /** `anonymous` if the client has not authenticated. */
   readonly principal: string
-  /** Ask before looking the resource up, so that a refusal does not reveal whether it exists. */
+  /** Call this before looking up the resource, so that a refusal does not reveal whether it exists. */
   may(operation: Operation, type: Resource['type'], name: string): boolean
-  /** The same for all requests of one connection. */
+  /** Identifies the connection: the same object for all of its requests. */
   readonly connection?: object
-  /** Whether the connection has closed, so that no answer can be sent. */
   readonly isClosed: boolean
-  /** Whether clients have left so many answers unread that this one should be small. */
+  /** Whether so many responses are unread that this one should be small. */
   readonly isCongested?: boolean
   /**
-   * Calls the listener once when the connection closes; never, if it has closed already. A handler that waits uses
-   * this to stop waiting. Returns a function that removes the listener.
+   * Calls the listener once when the connection closes, but not if it is already closed. Handlers use this to stop waiting. Returns a
+   * function that removes the listener.
    */
   onClose(listener: () => void): () => void
   /** Closes the connection once earlier requests are answered, without answering this one. */

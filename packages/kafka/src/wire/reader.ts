@@ -1,8 +1,8 @@
 import { type Field, type Layout, ZERO_UUID } from './table.js'
 
-/** Array elements and tagged fields in one message. A byte on the wire can become an object in memory. */
+/** Limit on array elements and tagged fields per message, because each byte on the wire can become an object in memory. */
 export const ELEMENTS_MAX = 200_000
-/** As in Kafka, also where the length is a varint. */
+/** As in Kafka, this also applies to strings with a varint length. */
 export const STRING_BYTES_MAX = 32_767
 
 /** The only error that decoding throws. Its message never quotes the input, which may contain a password. */
@@ -12,7 +12,7 @@ export class MalformedMessage extends Error {
 
 const NO_BYTES = Buffer.alloc(0)
 
-/** What a field is if it is missing and not null. */
+/** The default of a field that does not default to null. */
 export function emptyValueOf(field: Field): unknown {
   if (field.isArray) return []
   switch (field.kind) {
@@ -154,7 +154,7 @@ export class Reader {
     return count
   }
 
-  /** Returns the position before the step. */
+  /** Returns the previous position. */
   #advance(count: number): number {
     const start = this.#position
     if (count > this.#end - start) throw new MalformedMessage('it ends inside a field')

@@ -29,7 +29,7 @@ export interface Api {
 
 export const NEVER = Number.POSITIVE_INFINITY
 
-/** A UUID is the 22 characters of base64url that Kafka's tools print. This one means "none". */
+/** UUIDs are 22 characters of base64url, as Kafka tools print them. This one means "none". */
 export const ZERO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'
 
 interface Values {
@@ -37,7 +37,7 @@ interface Values {
   int8: number
   int16: number
   int32: number
-  /** Exact up to 2^53; larger values are rounded, so check with `Number.isSafeInteger` where that matters. */
+  /** Exact up to 2^53. Larger values are rounded, so check with `Number.isSafeInteger` if that matters. */
   int64: number
   string: string
   uuid: string
@@ -85,7 +85,7 @@ export type Encodable<T> = {
 
 export type Kind = keyof Values | 'struct'
 
-/** A field as one version has it. */
+/** A field's definition in one version. */
 export interface Field {
   readonly name: string
   readonly kind: Kind
@@ -93,7 +93,7 @@ export interface Field {
   readonly isPresent: boolean
   readonly isNullable: boolean
   readonly defaultsToNull: boolean
-  /** Of a number or a boolean. */
+  /** The default of a number or a boolean. */
   readonly defaultNumber: number
   readonly tag: number | undefined
   readonly layout: Layout | undefined
@@ -102,7 +102,7 @@ export interface Field {
 export interface Layout {
   readonly isFlexible: boolean
   readonly fields: readonly Field[]
-  /** Those of `fields` that are present and tagged, by ascending tag. */
+  /** The tagged fields present in this version, sorted by tag. */
   readonly tagged: readonly Field[]
 }
 

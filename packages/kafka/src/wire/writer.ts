@@ -31,7 +31,7 @@ export class Writer {
     this.#position = this.#reserve(4).writeInt32BE(value, this.#position)
   }
 
-  /** Cuts a string that is too long, because an error message may quote a name of the greatest length. */
+  /** Truncates a string that is too long, because an error message may quote a name of maximum length. */
   string(value: string, isFlexible: boolean): void {
     let length = Buffer.byteLength(value)
     if (length > STRING_BYTES_MAX) length = Buffer.allocUnsafe(STRING_BYTES_MAX).write(value)
@@ -110,7 +110,7 @@ export class Writer {
   }
 
   #int64(value: number): void {
-    // The greatest int64 was rounded up to 2^63 when it was read.
+    // The maximum int64 is rounded up to 2^63 when it is read.
     const isGreatest = value >= 2 ** 63
     this.int32(isGreatest ? 2 ** 31 - 1 : Math.floor(value / 2 ** 32))
     this.int32(isGreatest ? -1 : value | 0)

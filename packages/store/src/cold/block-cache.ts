@@ -1,5 +1,5 @@
-// The cache of blocks, in memory that all reading threads share. Only the fetching thread writes it. A reader copies a block
-// out and then checks that the slot's version is unchanged, so it holds no lock, and may be terminated at any moment.
+// The block cache, in memory shared by all reading threads. Only the fetching thread writes to it. A reader copies a block and then checks
+// that the slot's version is unchanged, so it holds no lock and can be terminated at any time.
 
 export const CACHE_BYTES = 64 * 1024 * 1024
 const SLOTS = 2048
@@ -8,7 +8,7 @@ const STATE_AT = 0
 const VERSIONS_AT = 1
 
 export const RUNNING = 0
-/** The thread has died, and the next request for it starts another one. */
+/** The thread has died. The next request starts a new one. */
 export const ENDED = 1
 export const CLOSED = 2
 
@@ -17,14 +17,13 @@ export interface CacheMemory {
   bytes: SharedArrayBuffer
 }
 
-/** Where a block is, for as long as its slot has this version. */
+/** A block's location, valid while its slot has this version. */
 export interface CachePlace {
   slot: number
   version: number
   at: number
 }
 
-/** Any thread's view of the cache. */
 export class SharedCache {
   readonly memory: CacheMemory
   readonly bytes: Uint8Array
@@ -49,17 +48,17 @@ export class SharedCache {
     Atomics.store(this.#words, STATE_AT, state)
   }
 
-  /** Copies from byte `from` of a block. Returns false if the block was evicted, and then `target` holds garbage. */
+  /** Copies from byte `from` of a block. Returns false if the block was evicted, in which case `target` holds garbage. */
   copy({ slot, version, at }: CachePlace, from: number, target: Uint8Array): boolean {
     if (Atomics.load(this.#words, VERSIONS_AT + slot) !== version) return false
     const source = this.bytes.subarray(at + from, at + from + target.length)
     // `fill` is a memcpy, while `set` copies unaligned shared memory byte by byte, which takes ten times as long.
     if (source.length > 0) Buffer.from(target.buffer, target.byteOffset, target.length).fill(source)
-    // A read-modify-write, because a plain load could be done before the copy is complete.
+    // A read-modify-write, because a plain load could be reordered before the end of the copy.
     return Atomics.add(this.#words, VERSIONS_AT + slot, 0) === version
   }
 
-  /** Invalidates all places in the slot, and returns its new version. Must precede any write to its bytes. */
+  /** Invalidates all locations in the slot, and returns its new version. Must precede any write to its bytes. */
   invalidate(slot: number): number {
     return (Atomics.add(this.#words, VERSIONS_AT + slot, 1) + 1) | 0
   }
@@ -68,9 +67,9 @@ export class SharedCache {
 export interface Entry extends CachePlace {
   name: string
   length: number
-  /** A request is writing its bytes, so it cannot be evicted. */
+  /** A request is writing the block, so it cannot be evicted. */
   isLoading: boolean
-  /** It was read ahead, and no reader has asked for it yet. */
+  /** The block was read ahead, and no reader has requested it yet. */
   isUnread: boolean
 }
 
@@ -79,9 +78,9 @@ const ALIGNMENT_BYTES = 64
 const roomOf = (length: number): number => Math.ceil(length / ALIGNMENT_BYTES) * ALIGNMENT_BYTES
 
 /**
- * The fetching thread's table of the cache. It evicts the least recently used block.
+ * The fetching thread's index of the cache, with LRU eviction.
  *
- * Invariants: `#placed` ascends by `at` without overlap, and has the same entries as `#entries`, which is in the order of use.
+ * Invariants: `#placed` is sorted by `at`, has no overlaps, and holds the same entries as `#entries`, which is in LRU order.
  */
 export class BlockCache {
   readonly shared: SharedCache
@@ -97,7 +96,7 @@ export class BlockCache {
     return this.#entries.get(name)
   }
 
-  /** In the order of use, the idlest first. */
+  /** Least recently used first. */
   entries(): IterableIterator<Entry> {
     return this.#entries.values()
   }
@@ -108,22 +107,22 @@ export class BlockCache {
     this.#entries.set(entry.name, entry)
   }
 
-  /** Makes room for a block, which is loading then. Blocks that were read go first. Undefined if too many are loading. */
+  /** Allocates a block in the loading state. Evicts blocks that were read before unread ones. Undefined if too many are loading. */
   add(name: string, length: number): Entry | undefined {
-    let place = this.#findRoom(length)
+    let index = this.#findRoom(length)
     for (const isUnread of [false, true]) {
       for (const victim of this.#entries.values()) {
-        if (place !== undefined) break
+        if (index !== undefined) break
         if (victim.isLoading || victim.isUnread !== isUnread) continue
         this.remove(victim)
-        place = this.#findRoom(length)
+        index = this.#findRoom(length)
       }
     }
-    if (place === undefined) return undefined
+    if (index === undefined) return undefined
     const slot = this.#freeSlots.pop()!
     const version = this.shared.invalidate(slot)
-    const entry = { name, length, slot, version, at: this.#endBefore(place), isLoading: true, isUnread: true }
-    this.#placed.splice(place, 0, entry)
+    const entry = { name, length, slot, version, at: this.#endBefore(index), isLoading: true, isUnread: true }
+    this.#placed.splice(index, 0, entry)
     this.#entries.set(name, entry)
     return entry
   }
@@ -138,15 +137,15 @@ export class BlockCache {
   /** The index in `#placed` of the first hole that is large enough. */
   #findRoom(length: number): number | undefined {
     if (this.#freeSlots.length === 0) return undefined
-    for (let place = 0; place <= this.#placed.length; place++) {
-      const end = this.#placed[place]?.at ?? this.shared.bytes.length
-      if (end - this.#endBefore(place) >= length) return place
+    for (let index = 0; index <= this.#placed.length; index++) {
+      const end = this.#placed[index]?.at ?? this.shared.bytes.length
+      if (end - this.#endBefore(index) >= length) return index
     }
     return undefined
   }
 
-  #endBefore(place: number): number {
-    const before: Entry | undefined = this.#placed[place - 1]
+  #endBefore(index: number): number {
+    const before: Entry | undefined = this.#placed[index - 1]
     return before === undefined ? 0 : before.at + roomOf(before.length)
   }
 }

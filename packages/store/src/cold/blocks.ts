@@ -1,28 +1,27 @@
 import type { Extent } from '@walrus-log/core'
 
-/** The unit of fetching and caching: a seek wastes little of it, and a few in flight fill a fast link. */
+/** The unit of fetching and caching: small enough that a seek wastes little, and large enough that a few saturate a fast link. */
 export const BLOCK_BYTES = 2 * 1024 * 1024
-/** A reader's read-ahead grows up to this many bytes, in at most this many blocks. */
 export const AHEAD_BYTES_MAX = 24 * 1024 * 1024
 export const AHEAD_BLOCKS_MAX = 64
 
-/** Part of an extent, and where it lies in its file. */
+/** Part of an extent, with its position in the file. */
 export interface Block extends Extent {
   filePosition: number
 }
 
-/** Where the bytes of stubs come from. Calls are synchronous, like those of a file system. */
+/** Supplies the contents of stubs. Calls are synchronous, like those of a file system. */
 export interface BlockSource {
   /**
-   * Fills `target` from byte `from` of the block. Returns false if the object is missing or too short, and throws
-   * `STORE_UNAVAILABLE` if the store does not answer. `ahead` gives the blocks that a sequential reader needs next.
+   * Fills `target` from byte `from` of the block. Returns false if the object is missing or too short, and throws `STORE_UNAVAILABLE` if
+   * the store does not respond. `ahead` returns the blocks that a sequential reader needs next.
    */
   read(block: Extent, from: number, target: Uint8Array, ahead: () => Extent[]): boolean
-  /** The next read of these blocks fetches them again. */
+  /** Evicts these blocks, so that the next read fetches them again. */
   drop(blocks: readonly Extent[]): void
 }
 
-/** Blocks are cut from the start of each extent, so that all readers ask for the same ones. */
+/** Blocks are aligned to the start of each extent, so that all readers request the same ones. */
 export function blocksOf(extents: readonly Extent[]): Block[] {
   const blocks: Block[] = []
   let filePosition = 0

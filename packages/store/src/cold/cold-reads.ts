@@ -16,12 +16,12 @@ export interface ColdReadsOptions {
   /** A read fails with `STORE_UNAVAILABLE` once the store has sent nothing for this long. */
   timeoutMs?: number | undefined
   cacheBytes?: number | undefined
-  /** The name of a broadcast channel, which gets the keys of missing objects. */
+  /** The broadcast channel that receives the keys of missing objects. */
   missingChannel?: string | undefined
 }
 
 const TIMEOUT_MS = 30_000
-/** Threads that begin their first cold read this long after `close` are still told that the log is closed. */
+/** For this long after `close`, a thread that starts its first cold read still gets a `CLOSED` error. */
 const LINGER_MS = 10_000
 /** The thread's garbage is mostly socket buffers, which are freed sooner if it is collected often. */
 const YOUNG_GENERATION_MB = 4
@@ -33,11 +33,11 @@ interface Fetching {
 }
 
 /**
- * Lets all threads of the process read the stubs of one log. The first cold read starts the fetching thread, which alone
- * gets the credentials. It never keeps the process alive.
+ * Lets all threads of the process read the stubs of one log. The first cold read starts the fetching thread, which is the only thread that
+ * gets the credentials. It does not keep the process alive.
  */
 export class ColdReads {
-  /** The URL of a `fileSystem` module. Its reads of stubs block, except in the main thread, where they throw `COLD_READ`. */
+  /** The URL of a `fileSystem` module. Reading a stub through it blocks, except on the main thread, where it throws `COLD_READ`. */
   readonly fileSystem: string
   readonly #options: ColdReadsOptions
   readonly #channel = `walrus-cold-${randomUUID()}`
@@ -60,7 +60,7 @@ export class ColdReads {
     this.#hellos.unref()
   }
 
-  /** A file system whose reads block the calling thread, even the main one. For commands that do nothing else. */
+  /** A file system whose reads block even the main thread. For commands that do nothing else. */
   async blocking(): Promise<FileSystem> {
     const inner = await innerFileSystem(this.#options.fileSystem)
     return new StubFileSystem(inner, new ThreadSource(this.#channel, await this.#start()))
@@ -99,7 +99,7 @@ export class ColdReads {
         resolve()
       })
       void thread.ended.then(({ error }) => {
-        // Readers learn of its end from the cache's state.
+        // Readers detect the thread's exit from the cache's state.
         if (cache.state === RUNNING) cache.state = ENDED
         this.#fetching = undefined
         reject(error)
@@ -108,7 +108,7 @@ export class ColdReads {
     return { thread, cache, listening }
   }
 
-  /** Reads that are waiting fail with `CLOSED`. */
+  /** Pending reads fail with `CLOSED`. */
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true

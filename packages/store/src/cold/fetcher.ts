@@ -4,12 +4,12 @@ import { faultOf } from '../store-faults.js'
 import { BlockCache, type CachePlace, type Entry, type SharedCache } from './block-cache.js'
 import { AHEAD_BYTES_MAX, BLOCK_BYTES, blockName } from './blocks.js'
 
-/** `missing`: the object does not exist, or is too short. `busy`: the cache has no room now, so ask again. */
+/** `missing`: the object does not exist, or is too short. `busy`: the cache is full, so retry. */
 export type Fetched = CachePlace | 'missing' | 'busy'
 
 /** Read-ahead starts no request while this many are in flight. */
 const REQUESTS_MAX = 16
-/** After the store has failed, reads that miss the cache fail at once for this long. So queued readers do not each wait for the time limit. */
+/** After a store failure, cache misses fail immediately for this long, so that queued readers do not each wait for the timeout. */
 const FAIL_FAST_MS = 1000
 /** A block that was read ahead this long ago no longer counts against the read-ahead of other readers. */
 const UNREAD_MS_MAX = 10_000
@@ -18,14 +18,14 @@ interface Load {
   /** Resolves to false if the object is missing. */
   done: Promise<boolean>
   startedMs: number
-  /** How far to read ahead once a reader asks for this block. It doubles while the reader follows. */
+  /** How far to read ahead once a reader requests this block. It doubles as long as the reads are sequential. */
   aheadBytes: number
 }
 
 /**
- * Fetches blocks into the cache, each once however many readers wait for it, and reads ahead of sequential readers.
+ * Fetches blocks into the cache, with one request per block regardless of the number of readers, and reads ahead of sequential readers.
  *
- * Invariant: read-ahead takes at most half of the cache, so that it does not evict blocks that are being read.
+ * Invariant: read-ahead uses at most half of the cache, so that it does not evict blocks that are being read.
  */
 export class Fetcher {
   readonly #store: ObjectStore
@@ -41,7 +41,7 @@ export class Fetcher {
     this.#nowMs = nowMs
   }
 
-  /** `ahead` are the blocks that follow, in order. Rejects with `STORE_UNAVAILABLE`. */
+  /** `ahead` lists the following blocks in order. Rejects with `STORE_UNAVAILABLE`. */
   async fetch(block: Extent, ahead: readonly Extent[]): Promise<Fetched> {
     const known = this.#cache.get(blockName(block))
     if (this.#isFailing && (known === undefined || known.isLoading)) throw this.#failure!.error
@@ -54,7 +54,7 @@ export class Fetcher {
     return (await done) ? { slot, version, at } : 'missing'
   }
 
-  /** A block that is still loading is newer than the bytes that its reader has rejected. */
+  /** Keeps a block that is still loading, because it is newer than the bytes that the reader rejected. */
   drop(block: Extent): void {
     const entry = this.#cache.get(blockName(block))
     if (entry !== undefined && !entry.isLoading) this.#cache.remove(entry)
@@ -81,7 +81,7 @@ export class Fetcher {
     }
   }
 
-  /** Also gives up the blocks whose readers have left. */
+  /** Also clears `isUnread` on blocks that were read ahead too long ago. */
   #unreadBytes(): number {
     const sinceMs = this.#nowMs() - UNREAD_MS_MAX
     let bytes = 0
@@ -96,7 +96,7 @@ export class Fetcher {
     const entry = this.#cache.add(blockName(block), block.length)
     if (entry === undefined) return undefined
     const done = this.#get(block, entry)
-    // A failed read-ahead concerns only the readers that come to wait for it.
+    // A failed read-ahead affects only readers that wait for that block.
     done.catch(() => {})
     this.#loads.set(entry, { done, aheadBytes, startedMs: this.#nowMs() })
     return entry

@@ -1,6 +1,6 @@
 import { type FileSystem, NodeFileSystem } from '@walrus-log/core'
 
-/** The file system below the stubs: the host's, or the default export of the user's `fileSystem` module. */
+/** The underlying file system: Node's, or the default export of the user's `fileSystem` module. */
 export async function innerFileSystem(module: string | undefined): Promise<FileSystem> {
   if (module === undefined) return new NodeFileSystem()
   const loaded = (await import(module)) as { default: () => FileSystem }

@@ -13,20 +13,19 @@ const DIRECTORIES_MAX = 64
 const STUBS_MAX = 1024
 
 /**
- * Finds the blocks that a sequential reader needs next, also in the following segments. It remembers listings and stubs,
- * because a partition may have thousands of small ones. What it remembers may be outdated, which wastes a request at most.
+ * Finds the blocks that a sequential reader needs next, including those of later segments. It caches listings and stubs, because a
+ * partition may have thousands of small segments. A stale entry wastes at most one request.
  */
 export class Lookahead {
   readonly #fs: FileSystem
   readonly #bases = new Map<string, number[]>()
   readonly #blocks = new Map<string, Extent[]>()
 
-  /** `fs` is the real file system. */
   constructor(fs: FileSystem) {
     this.#fs = fs
   }
 
-  /** `rest` are the remaining blocks of the file `name`. Ends at the first local segment, or at `offsetEnd`. */
+  /** `rest` lists the remaining blocks of the file `name`. Stops at the first local segment, or at `offsetEnd`. */
   after(name: string, rest: readonly Extent[], offsetEnd: number): Extent[] {
     const ahead: Extent[] = []
     let bytes = 0
@@ -46,13 +45,13 @@ export class Lookahead {
     const directory = path.dirname(name)
     try {
       const bases = this.#basesFrom(directory, base)
-      for (let place = bases.indexOf(base) + 1; place > 0 && bases[place] < offsetEnd; place++) {
-        const blocks = this.#blocksOf(path.join(directory, segmentFileName(bases[place])))
+      for (let index = bases.indexOf(base) + 1; index > 0 && bases[index] < offsetEnd; index++) {
+        const blocks = this.#blocksOf(path.join(directory, segmentFileName(bases[index])))
         if (blocks === undefined) return
         yield blocks
       }
     } catch {
-      // A segment was removed or is damaged. The reader finds that out when it gets there.
+      // A segment was removed or is damaged. The reader will detect that when it gets there.
       this.#bases.delete(directory)
     }
   }

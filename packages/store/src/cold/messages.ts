@@ -1,11 +1,11 @@
-// How a thread that knows only a module's URL reads from the store. All messages travel over broadcast channels, which
-// need no port to be handed over, and whose names derive from the random name in that URL.
+// The protocol by which a thread reads from the store, knowing only a module URL. Messages use broadcast channels, which need no port
+// transfer. Their names derive from the random name in that URL.
 //
-// 1. The reader sends `Hello` to the thread that owns the `ColdReads`. That starts the fetching thread, and answers with the cache.
-// 2. The reader sends `FetchRequest` to the fetching thread, which answers with the block's place in the cache.
-// 3. The reader copies the block out.
+// 1. The reader sends `Hello` to the thread that owns the `ColdReads`, which starts the fetching thread and replies with the cache.
+// 2. The reader sends `FetchRequest` to the fetching thread, which replies with the block's location in the cache.
+// 3. The reader copies the block.
 //
-// A reader blocks on its bell, and takes answers from its own channel. It has one request at a time.
+// A reader has one request in flight. It blocks on its doorbell, and receives replies on its own channel.
 
 import { BroadcastChannel } from 'node:worker_threads'
 import type { EncodedError, Extent } from '@walrus-log/core'
@@ -15,9 +15,9 @@ import type { CacheMemory } from './block-cache.js'
 export interface Hello {
   /** The name of the reader's channel. */
   replyTo: string
-  /** Tells the answer from that of an earlier request, which the reader has given up. */
+  /** Distinguishes the reply from late replies to abandoned requests. */
   serial: number
-  /** One word, which is incremented after each answer. */
+  /** The reader's doorbell: one word, incremented after each reply. */
   bell: Int32Array
 }
 
@@ -32,19 +32,19 @@ export interface DropRequest {
 
 export type Answer<Value> = { serial: number } & ({ value: Value } | { error: EncodedError })
 
-/** The data of the fetching thread, which posts one message once it listens. */
+/** The startup data of the fetching thread, which posts one message once it is listening. */
 export interface FetchingStart {
   channel: string
   store: StoreSettings
   cache: CacheMemory
   timeoutMs: number
-  /** Gets the key of each object that a reader has missed, before that reader is answered. */
+  /** Receives the key of each missing object before the reader gets its reply. */
   missingChannel: string | undefined
 }
 
 export const fetchingChannel = (channel: string): string => `${channel}/fetch`
 
-/** A channel that stayed open would also receive what other senders post. */
+/** Closes the channel immediately, because an open one would also receive other senders' messages. */
 export function post(name: string, message: unknown): void {
   const channel = new BroadcastChannel(name)
   try {

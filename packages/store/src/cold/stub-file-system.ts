@@ -3,10 +3,10 @@ import type { BlockSource } from './blocks.js'
 import { Lookahead } from './lookahead.js'
 import { type StubContext, StubFile } from './stub-file.js'
 
-/** The files that a stub may stand for. */
+/** The files that a stub may replace. */
 const SEGMENT_FILE = /\d{20}\.(log|index|producers|gaps)$/
 
-/** A file system that shows each stub as the file that it stands for. All else is the real file system's. Used by one thread. */
+/** A file system that presents each stub as the file it replaces, and passes everything else through. Used by one thread. */
 export class StubFileSystem implements FileSystem {
   readonly local: FileSystem
   readonly #fs: FileSystem

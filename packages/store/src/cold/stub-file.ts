@@ -14,16 +14,15 @@ import { AHEAD_BLOCKS_MAX, type Block, type BlockSource, blocksOf } from './bloc
 import type { Lookahead } from './lookahead.js'
 
 export interface StubContext {
-  /** The real file system. */
   fs: FileSystem
-  /** Undefined: reads that need the store throw `COLD_READ`. */
+  /** If undefined, reads that need the store throw `COLD_READ`. */
   source: BlockSource | undefined
   lookahead: Lookahead
 }
 
 /**
- * Shows a stub as the file that it stands for. It holds no descriptor, so the stub can be replaced on any system, and it
- * reads the stub again if it may be outdated: at the end of a growing file, or if an object is missing. Used by one thread.
+ * Presents a stub as the file it replaces. It holds no file descriptor, so the stub can be replaced on any OS. It rereads the stub if that
+ * may be stale: at the end of a growing file, or when an object is missing. Used by one thread.
  *
  * Invariant: `#blocks` cover the bytes [0, #size) in order.
  */
@@ -33,7 +32,7 @@ export class StubFile implements OpenFile, OpenStub {
   readonly #name: string
   #stub: Stub
   #size: number
-  #cut: Block[] | undefined
+  #cachedBlocks: Block[] | undefined
 
   constructor(context: StubContext, name: string, stub: Stub) {
     this.#context = context
@@ -47,8 +46,8 @@ export class StubFile implements OpenFile, OpenStub {
   }
 
   get #blocks(): Block[] {
-    this.#cut ??= blocksOf(this.#stub.extents)
-    return this.#cut
+    this.#cachedBlocks ??= blocksOf(this.#stub.extents)
+    return this.#cachedBlocks
   }
 
   size(): number {
@@ -69,21 +68,21 @@ export class StubFile implements OpenFile, OpenStub {
     const { source, lookahead } = this.#context
     if (source === undefined)
       throw coded(COLD_READ, `${this.#name} is in the object store, and this thread must not wait`)
-    const place = this.#placeOf(position)
-    const block = this.#blocks[place]
+    const index = this.#blockIndexAt(position)
+    const block = this.#blocks[index]
     const bytes = Math.min(end, block.filePosition + block.length) - position
     const ahead = () =>
-      lookahead.after(this.#name, this.#blocks.slice(place + 1, place + 1 + AHEAD_BLOCKS_MAX), this.offsetEnd)
+      lookahead.after(this.#name, this.#blocks.slice(index + 1, index + 1 + AHEAD_BLOCKS_MAX), this.offsetEnd)
     if (source.read(block, position - block.filePosition, target.subarray(0, bytes), ahead)) return bytes
     this.#reload()
-    if (this.#blocks[this.#placeOf(position)].key !== block.key) return 0
+    if (this.#blocks[this.#blockIndexAt(position)].key !== block.key) return 0
     throw this.#missing(block, position)
   }
 
   #missing({ key }: Block, position: number): WalrusError {
     const file = this.#name
     const what = `${file} needs the object ${key} of the store, which is missing or too short`
-    // The writer moves such bytes to other objects, and the stub follows with the next commit.
+    // The writer moves a growing file's bytes to other objects, and the stub is updated after the next commit.
     if (this.#stub.isGrowing) return new WalrusError('STORE_UNAVAILABLE', `${what}; read again`, { file })
     return new WalrusError(
       'SEGMENT_CORRUPT',
@@ -92,7 +91,7 @@ export class StubFile implements OpenFile, OpenStub {
     )
   }
 
-  /** Throws `ENOENT` if the file is gone, and `STUB_REPLACED` if its name stands for other bytes now. */
+  /** Throws `ENOENT` if the file is gone, and `STUB_REPLACED` if the path now refers to different contents. */
   #reload(): void {
     const stub = readStub(this.#context.fs, this.#name)
     const size = stub === undefined ? -1 : extentsBytes(stub.extents)
@@ -102,11 +101,11 @@ export class StubFile implements OpenFile, OpenStub {
     }
     this.#stub = stub
     this.#size = size
-    this.#cut = undefined
+    this.#cachedBlocks = undefined
   }
 
-  /** The last block that begins at or before `position`. */
-  #placeOf(position: number): number {
+  /** The index of the last block that begins at or before `position`. */
+  #blockIndexAt(position: number): number {
     const blocks = this.#blocks
     let [low, high] = [0, blocks.length]
     while (low < high) {
@@ -118,13 +117,16 @@ export class StubFile implements OpenFile, OpenStub {
   }
 
   distrust(position: number, length: number): string[] {
-    const blocks = this.#blocks.slice(this.#placeOf(position), this.#placeOf(position + Math.max(length, 1) - 1) + 1)
+    const blocks = this.#blocks.slice(
+      this.#blockIndexAt(position),
+      this.#blockIndexAt(position + Math.max(length, 1) - 1) + 1,
+    )
     this.#context.source?.drop(blocks)
     return [...new Set(blocks.map(({ key }) => key))]
   }
 
   write(): never {
-    throw coded('EROFS', `${this.#name} is a stub, and takes no writes`)
+    throw coded('EROFS', `${this.#name} is a stub, and cannot be written`)
   }
 
   writeMany(): never {
@@ -135,7 +137,7 @@ export class StubFile implements OpenFile, OpenStub {
     this.write()
   }
 
-  /** Its bytes are durable in the store, and the stub was synced when it was written. */
+  /** The contents are durable in the store, and the stub was synced when it was written. */
   sync(): void {}
 
   close(): void {}

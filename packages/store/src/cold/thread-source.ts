@@ -6,14 +6,14 @@ import { type BlockSource, blockName } from './blocks.js'
 import type { Fetched } from './fetcher.js'
 import { type Answer, fetchingChannel, post } from './messages.js'
 
-/** A waiting reader checks this often that the fetching thread still runs. */
+/** How often a waiting reader checks that the fetching thread is still running. */
 const CHECK_MS = 100
-/** The pause before asking again while the cache is full of loading blocks. */
+/** The delay before a retry while the cache is full of loading blocks. */
 const BUSY_MS = 10
-/** The store's client gives up first, unless bytes keep trickling in, or the thread that was asked is stuck. */
+/** A last resort: the store client times out first, unless bytes keep trickling in or the other thread is stuck. */
 const WAIT_MS_MAX = 120_000
 
-/** A reading thread's end of the protocol in `messages.ts`. Its calls block the thread. */
+/** The reader's side of the protocol in `messages.ts`. Its calls block the thread. */
 export class ThreadSource implements BlockSource {
   readonly #channel: string
   readonly #replyTo: string
@@ -23,7 +23,7 @@ export class ThreadSource implements BlockSource {
   /** Further reads of the last block need no message. */
   #last: { name: string; place: CachePlace } | undefined
 
-  /** With `cache`, the fetching thread runs already, and the thread that started it is not needed. */
+  /** If `cache` is given, the fetching thread is already running, so `Hello` is skipped. */
   constructor(channel: string, cache?: SharedCache) {
     this.#channel = channel
     this.#replyTo = `${channel}/${randomUUID()}`

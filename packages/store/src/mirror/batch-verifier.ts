@@ -22,8 +22,8 @@ export class BatchVerifier {
   #window: Region | undefined
 
   /**
-   * Moves `verified` past the byte `until`, or to `end`, whichever comes first. `end.position` may be only an upper bound.
-   * Throws `SEGMENT_CORRUPT`.
+   * Advances `verified` past the byte `until`, or to `end`, whichever comes first. `end.position` may be just an upper bound. Throws
+   * `SEGMENT_CORRUPT`.
    */
   verify(file: OpenFile, segment: LocalSegment, verified: Boundary, end: Boundary, until = end.position): void {
     this.#window ??= Region.allocateHashed(READ_CHUNK_BYTES)
@@ -35,7 +35,7 @@ export class BatchVerifier {
       const length = Math.max(Math.min(wanted, limit - verified.position), 0)
       const available = file.read(region.u8, 0, length, verified.position)
       if (verifyWindow(region, available, segment, verified, end.offset) > 0) continue
-      // Not even one batch fits: it is longer than the window, or than the file.
+      // No complete batch was read: the next one exceeds either the window or the file.
       const needed = available >= BATCH_HEADER_BYTES ? batchLength(region, 0) : 0
       if (needed <= wanted || needed > limit - verified.position)
         throw damaged(segment.log.path, verified.position, verified.offset)
@@ -55,7 +55,7 @@ function skipGaps({ gaps }: LocalSegment, verified: Boundary): number | undefine
   return undefined
 }
 
-/** Returns the bytes of the whole batches. */
+/** Returns the total size of the complete batches. */
 function verifyWindow(
   region: Region,
   available: number,

@@ -1,21 +1,21 @@
 import { type FileSystem, type OpenFile, systemErrorCode } from '@walrus-log/core'
 
-/** A file as it was seen. Its `head` tells it from every other file that has had its path. */
+/** Identifies a file. `head` distinguishes it from any other file that has had the same path. */
 export interface SeenFile {
   path: string
   head: Buffer
 }
 
-/** A quarter of what the strictest systems allow a process. */
+/** A quarter of the lowest common limit on open files per process. */
 export const PINNED_FILES_MAX = 64
 
 const OUTDATED = 'EOUTDATED'
 
-/** For a file that the log has replaced since it was seen. The remedy is a new cut. */
+/** The error for a file that the log has replaced since it was inspected. The caller must take a new cut. */
 export const outdated = (file: string): Error =>
   Object.assign(new Error(`${file} has changed since the cut was taken`), { code: OUTDATED })
 
-/** Also if a file or a topic has gone. */
+/** Also true if a file or a topic was removed. */
 export const isOutdated = (error: unknown): boolean =>
   [OUTDATED, 'ENOENT', 'UNKNOWN_TOPIC'].includes(systemErrorCode(error))
 
@@ -34,8 +34,8 @@ export function withFile<Result>(fs: FileSystem, name: string, action: (file: Op
 }
 
 /**
- * Opens the files of one cut. Some are pinned (held open), so that a trim or a compaction cannot take them before they are
- * uploaded. The others are opened for each read, which throws `outdated` or `ENOENT` if it comes too late.
+ * Opens the files of one cut. Some are pinned (held open), so that a trim or a compaction cannot remove them before they are uploaded. The
+ * others are opened for each read, which throws `outdated` or `ENOENT` if the file has changed.
  *
  * Invariant: `#pinned.size <= PINNED_FILES_MAX`.
  */

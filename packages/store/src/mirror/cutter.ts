@@ -1,13 +1,13 @@
-// A cut is the whole log at one moment: whatever was acknowledged before one of its records was written is in it too.
+// A cut is a consistent snapshot of the log: if it contains a record, it contains everything acknowledged before that record was written.
 //
-// 1. Look at the folders that have changed. Every trim and compaction that they show rests on records that are acknowledged already.
-// 2. Read the ends of all open partitions, as of one moment.
-// 3. Take the notices again, and begin again if a topic was opened or closed: a cause may be in a partition that was not read.
-// 4. Plan the changes, with the producers as they are now. A file that is needed later must still be the one that was seen.
+// 1. Scan the folders that have changed. Every trim and compaction found there depends only on records that are already acknowledged.
+// 2. Read the ends of all open partitions, as of a single instant.
+// 3. Read the notices again, and restart if a topic was opened or closed: a record may depend on a partition that was not read.
+// 4. Plan the changes, using the current producers. A file that is read later must still be the one that was scanned.
 //
-// A damaged topic is left out, and the cut is that of all others.
+// A damaged topic is skipped, and the cut covers all other topics.
 //
-// `core/backup/cut.ts` does the same from another process, and therefore has to look at every file.
+// `core/backup/cut.ts` does the same from another process, and therefore has to scan every file.
 
 import type { LogLink, LogNotice } from '@walrus-log/actors'
 import { CURSOR_TOPIC, type FileSystem, isName, WalrusError } from '@walrus-log/core'
@@ -18,35 +18,35 @@ import { DamagedTopics, isDamage } from './damaged-topics.js'
 import { DAMAGED_KEY, mirroredTopics, parsePartitionPath } from './layout.js'
 import type { MirroredPartition, PartitionChanges, Point, Upload } from './mirrored-partition.js'
 import { type LogFolder, MirroredTopic, type TopicChanges } from './mirrored-topic.js'
-import { type OpenSlot, readSteadyPoints } from './steady-points.js'
 
 export type LogSource = Pick<LogLink, 'localPoint' | 'takeNotices'>
 
 export interface Cut {
-  /** Undefined: the bucket has all of it. */
+  /** Undefined if the bucket is up to date. */
   changes: Changes | undefined
-  /** To be uploaded. */
   bytes: number
-  /** Why topics are left out, by the damaged topic. */
+  /** The error of each damaged topic that was skipped. */
   damage: ReadonlyMap<string, unknown>
   /**
-   * Call it once the bucket has the cut. Returns the ends that have moved since the last such call, except those with new records
-   * in a topic that `isHeld`. The first end of an opened partition is never held, or its topic could not be opened for a trim.
+   * Call this once the cut is committed. Returns the ends that have moved since the last call, except those with new records in a topic for
+   * which `isHeld` is true. The first end of a newly opened partition is never held back, or its topic could not be opened for a trim.
    */
   confirm(isHeld: (topic: string) => boolean): { slot: number; point: Point }[]
 }
 
-interface OpenPartition extends OpenSlot {
+interface OpenPartition {
+  readonly slot: number
+  readonly point: Point
   partition: MirroredPartition
   topic: MirroredTopic
   /** Undefined until the first cut with this slot is in the bucket. */
   confirmed: Point | undefined
 }
 
-/** Each attempt looks only at what has changed since the one before, so few are needed. */
+/** Each attempt scans only what has changed since the previous one, so few are needed. */
 const ATTEMPTS_MAX = 100
 
-/** For estimates: retention has just removed a file, or the next cut reports what is wrong with the disk. */
+/** Ignores errors, for estimates: either retention has just removed a file, or the next cut will report the disk error. */
 function unlessFailing<Result>(action: () => Result): Result | undefined {
   try {
     return action()
@@ -56,9 +56,9 @@ function unlessFailing<Result>(action: () => Result): Result | undefined {
 }
 
 /**
- * Takes cuts of a log that this process writes, one at a time. A cut makes no system call for a partition that has not changed.
+ * Takes cuts of a log that this process writes, one at a time. A cut makes no system call for an unchanged partition.
  *
- * Invariant: a topic that is not in `#dirty`, and a partition that is not in `#active`, is in the bucket as it was last seen.
+ * Invariant: for a topic not in `#dirty`, or a partition not in `#active`, the bucket matches the last scan.
  */
 export class Cutter {
   readonly #log: LogFolder
@@ -68,14 +68,14 @@ export class Cutter {
   /** Topics whose identity, settings or producers may differ from the bucket's. */
   readonly #dirty = new Set<MirroredTopic>()
   readonly #active = new Map<MirroredPartition, MirroredTopic>()
-  /** `opened` notices whose topics have not been looked at yet. */
+  /** `opened` notices whose topics have not been scanned yet. */
   readonly #opening = new Map<string, { createdMs: number; slots: number[] }>()
   readonly #open = new Map<MirroredPartition, OpenPartition>()
   /** The values of `#open`, in the order of `readSteadyPoints`. */
   #slots: OpenPartition[] | undefined
   readonly #damaged = new DamagedTopics()
   #isRetryDue = false
-  /** The topic whose files have last changed under a cut. */
+  /** The last topic whose files changed during a cut. */
   #changedTopic: string | undefined
   #hasListed = false
 
@@ -94,8 +94,8 @@ export class Cutter {
   }
 
   /**
-   * Pins some of the cut's files until `release`. The first cut reads the open segment of every partition that is not open, so it
-   * returns undefined when `mustPause` says so: call it again. Throws what the disk throws, unless that is one topic's damage.
+   * Pins some of the cut's files until `release`. The first cut reads the open segment of every closed partition, which can be slow, so it
+   * returns undefined when `mustPause` is true; call it again to continue. Rethrows disk errors, except for damage to a single topic.
    */
   take(mustPause: () => boolean): Cut | undefined {
     this.takeNotices()
@@ -107,7 +107,7 @@ export class Cutter {
       const damagedCount = this.#damaged.errors.size
       this.#changedTopic = undefined
       try {
-        if (!this.#look(mustPause)) return undefined
+        if (!this.#scan(mustPause)) return undefined
         const cut = this.#maybeCut()
         if (cut !== undefined) return cut
       } catch (error) {
@@ -120,7 +120,7 @@ export class Cutter {
     }
     const error = new WalrusError(
       'STORE_UNAVAILABLE',
-      `no consistent cut of ${this.#log.directory} could be taken, because its files keep changing or one is missing; this is retried. If it lasts, close the log and run 'walrus verify'`,
+      `no consistent cut of ${this.#log.directory} could be taken, because its files keep changing or one is missing; this will be retried. If it persists, close the log and run 'walrus verify'`,
       { cause },
     )
     const [topic] = changed
@@ -129,29 +129,29 @@ export class Cutter {
     return undefined
   }
 
-  /** The next cut tries the damaged topics again. */
+  /** Makes the next cut retry the damaged topics. */
   retryDamaged(): void {
     this.#isRetryDue = true
   }
 
-  /** Closes the pinned files. The cut stays usable for as long as its files stay. */
+  /** Closes the pinned files. The cut remains usable as long as its files exist. */
   release(): void {
     this.#log.uploads.files.unpinAll()
   }
 
-  /** The next cut also reads the JSON files of open topics without new records, which change without a notice. */
+  /** Makes the next cut also read the JSON files of open topics without new records, because those files change without a notice. */
   recheckOpenTopics(): void {
     for (const { topic } of this.#open.values()) this.#dirty.add(topic)
   }
 
-  /** About how many bytes of records the bucket lacks now. */
+  /** An estimate of the record bytes that are not in the bucket yet. */
   lagBytes(): number {
     let bytes = 0
     const add = (partition: MirroredPartition, end?: Point): void => {
       bytes += unlessFailing(() => partition.lagBytes(end)) ?? 0
     }
-    // Topics that were opened while a commit has been waiting.
-    for (const name of this.#opening.keys()) unlessFailing(() => this.#lookAtTopic(this.#topicOf(name)))
+    // Include topics that were opened while a commit was pending.
+    for (const name of this.#opening.keys()) unlessFailing(() => this.#scanTopic(this.#topicOf(name)))
     const now: Point = { baseOffset: 0, position: 0, offset: 0 }
     for (const { partition, slot, confirmed } of this.#open.values())
       if (this.#source.localPoint(slot, now).offset !== confirmed?.offset) add(partition, now)
@@ -159,7 +159,7 @@ export class Cutter {
     return bytes
   }
 
-  /** Takes in the log's notices. Returns whether a topic was opened or closed. */
+  /** Processes the log's notices. Returns whether a topic was opened or closed. */
   takeNotices(): boolean {
     let hasSlotsChanged = false
     for (const notice of this.#source.takeNotices()) {
@@ -210,12 +210,12 @@ export class Cutter {
     this.#hasListed = true
   }
 
-  /** Returns false if it has paused. */
-  #look(mustPause: () => boolean): boolean {
+  /** Returns false if it paused before finishing. */
+  #scan(mustPause: () => boolean): boolean {
     if (!this.#hasListed) this.#listTopics()
     this.takeNotices()
     for (const topic of this.#dirty)
-      if (!this.#damaged.isHeld(topic.name)) this.#inTopic(topic, () => this.#lookAtTopic(topic))
+      if (!this.#damaged.isHeld(topic.name)) this.#inTopic(topic, () => this.#scanTopic(topic))
     for (const [partition, { name }] of this.#active) {
       if (this.#damaged.isHeld(name)) continue
       this.#guarded(partition, () => partition.look())
@@ -233,12 +233,12 @@ export class Cutter {
     return this.#plan(this.#slots)
   }
 
-  #lookAtTopic(topic: MirroredTopic): void {
+  #scanTopic(topic: MirroredTopic): void {
     const before = topic.partitions
     topic.look()
     if (topic.partitions !== before) {
-      for (const [place, partition] of before.entries()) {
-        if (topic.partitions[place] === partition) continue
+      for (const [index, partition] of before.entries()) {
+        if (topic.partitions[index] === partition) continue
         this.#active.delete(partition)
         if (this.#open.delete(partition)) this.#slots = undefined
       }
@@ -248,14 +248,14 @@ export class Cutter {
     if (opened === undefined || opened.createdMs !== topic.createdMs) return
     this.#opening.delete(topic.name)
     // Partitions that are being added have no slots yet, and no records.
-    for (const [place, partition] of topic.partitions.slice(0, opened.slots.length).entries()) {
+    for (const [index, partition] of topic.partitions.slice(0, opened.slots.length).entries()) {
       const point = { baseOffset: 0, position: 0, offset: 0 }
-      this.#open.set(partition, { slot: opened.slots[place], point, partition, topic, confirmed: undefined })
+      this.#open.set(partition, { slot: opened.slots[index], point, partition, topic, confirmed: undefined })
     }
     this.#slots = undefined
   }
 
-  /** After a failure, nothing that was seen of the partition or its topic is trusted. */
+  /** After a failure, discards everything cached about the partition and its topic. */
   #guarded<Result>(partition: MirroredPartition, action: () => Result, probe?: () => void): Result {
     try {
       return action()
@@ -275,7 +275,7 @@ export class Cutter {
     }
   }
 
-  /** Damage only outdates the cut: the next one leaves the topic out. */
+  /** Damage only invalidates the current cut. The next one skips the topic. */
   #blame({ name }: MirroredTopic, error: unknown, probe?: () => void): unknown {
     this.#changedTopic = name
     if (!isDamage(error)) return error
@@ -316,7 +316,7 @@ export class Cutter {
     const names = [...damage.keys()].sort().join(' ') || null
     if (names !== (this.#log.manifest().state.get(DAMAGED_KEY) ?? null)) changes.state.push([DAMAGED_KEY, names])
     const isEmpty = Object.values(changes).every((list) => list.length === 0)
-    // The cursors first, to be sure of a pin: their log is shortened all the time.
+    // Pin the cursor log's files first, because it is trimmed constantly.
     const isCursors = ({ partition }: Upload): number => Number(partition.startsWith(`${CURSOR_TOPIC}/`))
     changes.files.sort((left, right) => isCursors(right) - isCursors(left))
     changes.files = changes.files.map((file) => this.#pinned(file, owners.get(file.partition)!))
@@ -326,10 +326,10 @@ export class Cutter {
       bytes: changes.files.reduce((sum, { bytesNew }) => sum + bytesNew, 0),
       damage,
       confirm: (isHeld) =>
-        points.filter(({ point }, place) => {
-          const { confirmed = point, topic } = moved[place]
+        points.filter(({ point }, index) => {
+          const { confirmed = point, topic } = moved[index]
           if (confirmed.offset !== point.offset && isHeld(topic.name)) return false
-          moved[place].confirmed = point
+          moved[index].confirmed = point
           return true
         }),
     }
@@ -356,4 +356,30 @@ export class Cutter {
     }
     return { ...file, read }
   }
+}
+
+/** Two passes over the busy slots take microseconds, so they match long before this limit. */
+const PASSES_MAX = 100_000
+
+/**
+ * Reads all points as of a single instant. Returns false if they never stopped changing.
+ *
+ * Points only increase, so a point that is equal in two reads was constant between them. The second pass runs backwards, and slots that
+ * changed move to the end of `slots`. The two reads of a busy slot are therefore close together, however many slots are idle.
+ */
+function readSteadyPoints(slots: OpenPartition[], read: (slot: number, into: Point) => Point): boolean {
+  const again: Point = { baseOffset: 0, position: 0, offset: 0 }
+  for (let pass = 0; pass < PASSES_MAX; pass++) {
+    for (const { slot, point } of slots) read(slot, point)
+    let movedCount = 0
+    for (let index = slots.length - 1; index >= 0; index--) {
+      const open = slots[index]
+      if (read(open.slot, again).offset === open.point.offset) continue
+      const last = slots.length - ++movedCount
+      slots[index] = slots[last]
+      slots[last] = open
+    }
+    if (movedCount === 0) return true
+  }
+  return false
 }

@@ -2,11 +2,11 @@ import { SCHEDULE_TOPIC, systemErrorCode } from '@walrus-log/core'
 
 interface Damage {
   error: unknown
-  /** Repeats the read that has failed. Without it, the next cut finds out. */
+  /** Repeats the failed read. If undefined, the next cut serves as the test. */
   probe: (() => void) | undefined
 }
 
-/** What lasts until a file is repaired or removed. A lack of memory or descriptors passes, and is not a topic's. */
+/** Errors that persist until a file is repaired or removed. Running out of memory or descriptors is transient, and not specific to a topic. */
 export const isDamage = (error: unknown): boolean =>
   ['SEGMENT_CORRUPT', 'FORMAT_VERSION', 'EIO', 'EACCES'].includes(systemErrorCode(error))
 
@@ -14,13 +14,12 @@ export const isDamage = (error: unknown): boolean =>
 const typeOf = (topic: string): string => topic.replace(/\.(states|inbox|answers)$/, '')
 
 /**
- * The topics that cuts leave out, because their files cannot be uploaded. The bucket keeps each as it last had it, so a takeover
- * finds it shortened, as after a power failure of an `'os'` topic.
+ * The topics that cuts skip because their files cannot be uploaded. The bucket keeps each one's last uploaded state, so after a takeover
+ * the topic is truncated, as an `'os'` topic is after a power failure.
  */
 export class DamagedTopics {
   readonly #damage = new Map<string, Damage>()
 
-  /** By topic. */
   get errors(): Map<string, unknown> {
     return new Map([...this.#damage].map(([topic, { error }]) => [topic, error]))
   }
@@ -37,7 +36,7 @@ export class DamagedTopics {
     return this.#damage.size > 0 && [...this.#damage.keys()].some((damaged) => holdsBack(damaged, topic))
   }
 
-  /** Lets the next cut try the topics that may be intact again. A probe spares it the upload of all that precedes the damage. */
+  /** Lets the next cut retry the topics that may be intact again. Probing first avoids uploading everything before the damage again. */
   retry(): void {
     for (const [topic, { probe }] of this.#damage) {
       try {
@@ -50,6 +49,6 @@ export class DamagedTopics {
   }
 }
 
-/** The topic of scheduled records has the sequences of their appends to every other topic, so none may get ahead of it. */
+/** The schedule topic stores the sequences of its appends to all other topics, so none of them may get ahead of it. */
 export const holdsBack = (damaged: string, topic: string): boolean =>
   damaged === SCHEDULE_TOPIC || typeOf(damaged) === typeOf(topic)

@@ -6,12 +6,12 @@
 //   <topic>/<partition>/               the partition with that path; `partition.state` and its watermark are its offsets and `meta`
 //   <topic>/<partition>/<offset>.log   a file of that partition, as are `.index`, `.producers` and `.gaps`
 //
-// An open segment has only whole, acknowledged batches, and is left out while it has none. A sealed one is committed together
-// with its other files. The `.producers` of the last removed segment stays, as on the disk. No other file is mirrored.
+// An open segment contains only complete, acknowledged batches, and is omitted while it is empty. A sealed segment is committed together
+// with its other files. The `.producers` file of the last removed segment is kept, as on disk. No other files are mirrored.
 
 import type { Manifest, PartitionOffsets, StoredFile } from '../protocol/index.js'
 
-/** A partition's range in a cut. It ends at `position` of the segment `baseOffset`, which is left out if it has no batch. */
+/** A partition's range in a cut. It ends at `position` in the segment `baseOffset`, which is omitted if it has no batches. */
 export interface PartitionRange {
   offsetFirst: number
   producersSince: number
@@ -26,27 +26,27 @@ export interface MirroredTopic {
   files: Map<string, string>
 }
 
-/** The files of a topic's own folder that are mirrored. */
+/** Matches the mirrored files in a topic's own folder. */
 export const TOPIC_FILE = /^[a-z]+\.json$/
 
 export const REVISION_KEY = 'revision'
 
-/** Rises when a stored topic is deleted or gets other settings. A directory with a lower one is an earlier copy of the disk. */
+/** Increases when a stored topic is deleted or its settings change. A directory with a lower revision is an outdated copy of the disk. */
 export const revisionOf = ({ state }: Pick<Manifest, 'state'>): number => Number(state.get(REVISION_KEY) ?? 0)
 
 export const SETTINGS_KEY = 'settings'
 
 /**
- * Rises when a topic is first stored, and when a full disk cannot take a new revision. A directory whose revision is lower may be
- * current, but is an earlier copy if its topics' settings differ from the bucket's.
+ * Increases when a topic is first stored, and when a new revision cannot be written to a full disk. A directory with a lower revision may
+ * still be current, but is outdated if its topic settings differ from the bucket's.
  */
 export const settingsRevisionOf = (manifest: Pick<Manifest, 'state'>): number =>
   Math.max(revisionOf(manifest), Number(manifest.state.get(SETTINGS_KEY) ?? 0))
 
-/** The entry of `state` that lists the damaged topics, separated by spaces. The commit has them as of an earlier cut. */
+/** The `state` entry that lists the damaged topics, separated by spaces. The commit contains them as of an earlier cut. */
 export const DAMAGED_KEY = 'damaged'
 
-/** The entry of `state` that lists lost objects which could not be replaced, separated by spaces, so that the next writer knows of them. */
+/** The `state` entry that lists unrepaired lost objects for the next writer, separated by spaces. */
 export const LOST_KEY = 'lost'
 
 export const partitionPath = (topic: string, partition: number): string => `${topic}/${partition}`
@@ -78,13 +78,13 @@ export function rangeOf({ first, next, meta = '' }: PartitionOffsets): Partition
   return { offsetFirst: first, producersSince, offset: next, baseOffset, position }
 }
 
-/** `offsetEnd` is one past the last record of the segment's mirrored bytes; 0 for a file that is no segment. */
+/** `offsetEnd` is one past the last mirrored record of a segment, and 0 for other files. */
 export const fileMeta = (head: Uint8Array, offsetEnd: number): string =>
   `${Buffer.from(head).toString('base64')} ${offsetEnd}`
 
 /**
- * The file's headers: 64 bytes of a raw segment, 128 of a compressed one, 96 of an index, 48 of `.producers`, 32 of `.gaps`. They
- * name the segment, its generation and its form, and a stub serves them without a request.
+ * The file's headers: 64 bytes for a raw segment, 128 for a compressed one, 96 for an index, 48 for `.producers`, 32 for `.gaps`. They
+ * identify the segment, its generation and its format, and a stub serves them without a request.
  */
 export const headOf = ({ meta }: Pick<StoredFile, 'meta'>): Buffer => Buffer.from(meta.split(' ')[0], 'base64')
 

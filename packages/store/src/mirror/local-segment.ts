@@ -1,4 +1,4 @@
-// Reads the headers of a segment's files: enough to tell what the bucket lacks of it. Records are not read here.
+// Reads the headers of a segment's files, which is enough to determine what must be uploaded. Records are not read here.
 
 import path from 'node:path'
 import {
@@ -39,16 +39,16 @@ import { outdated, readHead, type SeenFile, withFile } from './cut-files.js'
 import { headOf, offsetEndOf } from './layout.js'
 
 export interface LocalFile extends SeenFile {
-  /** Its name in the bucket. */
+  /** The file's name in the bucket. */
   name: string
   bytes: number
 }
 
 export interface Seal {
   offsetEnd: number
-  /** Of the raw segment. */
+  /** The size of the uncompressed segment. */
   dataBytes: number
-  /** The index first. */
+  /** The index comes first. */
   companions: LocalFile[]
 }
 
@@ -60,18 +60,17 @@ export interface LocalSegment {
   gaps: readonly SegmentGap[]
   log: LocalFile
   seal: Seal | undefined
-  /** The bucket has it sealed, and the local file is a stub or damaged. Nothing of it is uploaded. */
+  /** The segment is sealed in the bucket, and the local file is a stub or damaged, so nothing is uploaded. */
   isOnlyStored: boolean
 }
 
-/** A partition's folder, and the files that the bucket has of it. */
 export interface Folder {
   fs: FileSystem
   directory: string
   stored: ReadonlyMap<string, StoredFile>
 }
 
-/** The small files beside a segment. Each header has a checksum of its whole file. */
+/** The small files that accompany a segment. Each header contains a checksum of the entire file. */
 const COMPANIONS: Record<string, { headBytes: number; decode(bytes: Uint8Array, file: string): unknown }> = {
   '.index': { headBytes: INDEX_HEADER_BYTES, decode: decodeIndex },
   '.producers': { headBytes: PRODUCERS_HEADER_BYTES, decode: decodeProducers },
@@ -125,7 +124,7 @@ export function decodeHead(head: Uint8Array, file: string): { header?: SegmentHe
 function inspectOpen(folder: Folder, baseOffset: number, file: string, open: OpenFile): LocalSegment | undefined {
   const { fs, directory } = folder
   const has = (name: string): boolean => fs.exists(path.join(directory, name))
-  // First, because the index is the last file that a seal writes.
+  // Check this first, because sealing writes the index last.
   const isSealed = has(indexFileName(baseOffset))
   const longHead = readHead(open, COMPRESSED_HEAD_BYTES)
   const { header, isCompressed } = decodeHead(longHead, file)
@@ -158,7 +157,7 @@ function inspectOpen(folder: Folder, baseOffset: number, file: string, open: Ope
   return segment
 }
 
-/** Compaction renames the segment and then its index, so for a moment, or after a crash, the right index has another name. */
+/** Compaction renames the segment before its index, so the matching index may have a temporary name briefly, or after a crash. */
 function findIndex(folder: Folder, { baseOffset, segmentId, generation = 0, log }: LocalSegment): LocalFile {
   const name = indexFileName(baseOffset)
   for (const source of [name, indexToComeFileName(baseOffset), name]) {
@@ -173,7 +172,7 @@ function findIndex(folder: Folder, { baseOffset, segmentId, generation = 0, log 
   throw damaged(path.join(folder.directory, name), 0)
 }
 
-/** A file that the bucket lacks is read whole and verified. */
+/** A file that is not in the bucket yet is read completely and verified. */
 export function inspectCompanion(folder: Folder, name: string, source = name): LocalFile {
   const file = path.join(folder.directory, source)
   const stored = folder.stored.get(name)

@@ -20,48 +20,47 @@ import { Repairs } from './repairs.js'
 import { readLocal, settledSegments } from './stored-files.js'
 
 export interface Lag {
-  /** For how long the bucket has lacked something. */
+  /** How long the bucket has been out of date. */
   seconds: number
-  /** Bytes of records that it lacks. */
+  /** Record bytes that are not in the bucket yet. */
   bytes: number
 }
 
 export type MirrorEvent =
   /** Once per outage, per failing background task and per damaged topic, and once when the disk cannot be read. */
   | { type: 'store-failed'; error: WalrusError }
-  /** All that had failed has succeeded. */
+  /** All failures have cleared. */
   | { type: 'store-recovered' }
   | { type: 'store-fenced'; error: WalrusError }
   | { type: 'store-uploading'; bytes: number; bytesTotal: number }
 
 export interface MirrorOptions {
-  /** Must show stubs as they are on the disk. */
+  /** The real file system, which does not resolve stubs. */
   fs: FileSystem
-  /** The namespace's. */
+  /** The namespace directory. */
   directory: string
   clock: StoreClock
   everyMs: number
   link: Pick<LogLink, 'localPoint' | 'takeNotices' | 'onWaiting' | 'committed' | 'fence'>
-  /** Raises the directory's revision durably, at least to `revisionMin`, and returns it. See `revisionOf`. */
+  /** Durably increases the directory's revision to at least `revisionMin`, and returns it. See `revisionOf`. */
   raiseRevision(revisionMin: number): number
   onEvent(event: MirrorEvent): void
   /** Called every `everyMs` while there is a lag, and after each commit. */
   onLag(lag: Lag): void
-  /** `settled` may have more to tell. */
+  /** Called when `settled` may return more segments. */
   onSettled(): void
-  /** The upload of a cut has advanced. */
   onProgress?(): void
-  /** A cut is about to be uploaded. `hasDamage`: it leaves topics out. */
+  /** Called before a cut is uploaded. `hasDamage` is true if the cut skips topics. */
   onCut?(hasDamage: boolean): void
-  /** While cuts keep losing files before their upload, the log must not compact or compress. */
+  /** Pauses compaction and compression while they keep replacing files before those can be uploaded. */
   pauseRewrites?(isPaused: boolean): void
 }
 
-/** What can fail, and recover, by itself. */
+/** A component that fails and recovers independently. */
 type Failing = Work | 'disk' | 'check' | `topic ${string}`
 
 interface Waiter {
-  /** Undefined: it waits for all topics. */
+  /** If undefined, the caller waits for all topics. */
   topic: string | undefined
   resolve(): void
   reject(error: Error): void
@@ -70,21 +69,21 @@ interface Waiter {
 /** A smaller upload reports no progress. */
 const PROGRESS_BYTES_MIN = 64 * 1024 * 1024
 const PROGRESS_EVERY_MS = 1000
-/** The writer reads at most this much ahead of what the store has taken: four objects of 16 MiB. */
+/** Limit on bytes that the writer has read but not yet uploaded: four objects of 16 MiB. */
 const IN_FLIGHT_BYTES_MAX = 64 * 1024 * 1024
-/** After so many cuts in a row have lost a file before its upload, the next one waits for the timer. */
+/** After this many consecutive cuts are outdated before their upload, the next one waits for the timer. */
 const OUTDATED_CUTS_MAX = 8
-/** Rewrites pause after this many such cuts. */
+/** Rewrites pause after this many consecutive outdated cuts. */
 const OUTDATED_CUTS_TO_PAUSE = 2
-/** If this many have failed all the same, retention is the cause, and rewrites get a turn. */
+/** If this many cuts are outdated despite the pause, retention is the cause, so rewrites resume. */
 const OUTDATED_CUTS_TO_RESUME = 32
 const PAUSE_EVERY_MS = 200
 
 /**
- * Keeps a bucket up to date with a log that this process writes. A round takes a cut and commits it. One begins every `everyMs`, and
- * at once if something waits for it; whatever comes during a round shares the next one. One thread uses it.
+ * Keeps a bucket up to date with a log that this process writes. Each round takes a cut and commits it. A round starts every `everyMs`, or
+ * immediately if a caller is waiting. Calls that arrive during a round share the next one. Used by one thread.
  *
- * Invariants: one round at a time; each of `#waiting` is resolved only by a cut taken after it came; `#end` is final.
+ * Invariants: one round at a time; an entry of `#waiting` is resolved only by a cut taken after it was added; `#end` is final.
  */
 export class Mirror {
   readonly #options: MirrorOptions
@@ -94,21 +93,21 @@ export class Mirror {
   #timer: { cancel(): void } | undefined
   /** Callers of `stored`, oldest first. */
   readonly #waiting: Waiter[] = []
-  #isWanted = false
+  #isRoundRequested = false
   #isRunning = false
   /** Settings have changed, and no commit with a higher revision has succeeded since. */
   #isRevisionDue = false
-  /** With the error that was reported. */
+  /** The reported error of each failing component. */
   readonly #failures = new Map<Failing, WalrusError>()
   #outdatedCount = 0
-  /** Why there will be no more rounds. */
+  /** The reason why the mirror has stopped. */
   #end: WalrusError | undefined
   #closing: Promise<void> | undefined
   #lagSinceMs: number | undefined
-  /** A mirror that replaces another one ends the lag of that. */
-  #isLagTold = false
+  /** The first round always reports the lag, to clear any lag left by a previous mirror. */
+  #isLagReported = false
   #progressMs = 0
-  #upload = { bytes: 0, bytesTotal: 0, toldMs: 0, isTold: false }
+  #upload = { bytes: 0, bytesTotal: 0, reportedMs: 0, isReported: false }
 
   /** Does nothing until `start`. */
   constructor(options: MirrorOptions) {
@@ -117,14 +116,13 @@ export class Mirror {
     this.#cutter = new Cutter(options, options.link, manifest, (bytes) => this.#onRead(bytes))
   }
 
-  /** For the options of `Writer.open`. */
   readonly writerHooks = {
     readLocal: (file: StoredFile, position: number, into: Uint8Array): boolean =>
       this.#writer !== undefined && readLocal(this.#options, file, position, into),
     onCommit: (update: Update): void => this.#onCommit(update),
-    onLost: (): void => this.#want(),
+    onLost: (): void => this.#requestRound(),
     onFailure: (error: unknown, work: Work): void => {
-      // The writer retries for as long as it takes. Meanwhile retention and compaction must be able to free the disk.
+      // The writer retries indefinitely. Meanwhile, retention and compaction must be able to free disk space.
       this.#cutter.release()
       this.#options.pauseRewrites?.(false)
       this.#fail(work, error)
@@ -134,7 +132,7 @@ export class Mirror {
     onFenced: (error: unknown): void => this.#fence(error),
   }
 
-  /** The directory is restored and its write-ahead log replayed. From here on, the mirror closes the writer. */
+  /** Call this after the directory is restored and its write-ahead log replayed. The mirror takes ownership of the writer. */
   start(writer: Writer): void {
     assert(this.#writer === undefined, 'a mirror starts once')
     if (this.#end !== undefined) throw this.#end
@@ -148,32 +146,32 @@ export class Mirror {
     this.#tick()
   }
 
-  /** Begins a round at once, or right after the current one. */
+  /** Starts a round immediately, or right after the current one. */
   hurry(): void {
-    // A failing disk is tried again by the timer, not by every append.
-    if (!this.#failures.has('disk')) this.#want()
+    // A failing disk is retried by the timer, not on every append.
+    if (!this.#failures.has('disk')) this.#requestRound()
   }
 
   /**
-   * Resolves when the bucket has all that was acknowledged before the call. Waits through outages. With `topic`, ignores damage in
-   * others, and a lost object unless that holds back new records: the topic must open, so that it can be trimmed.
+   * Resolves once everything acknowledged before the call is in the bucket. Waits through outages. With `topic`, it ignores damage in other
+   * topics, and ignores lost objects unless they hold back new records, because the topic must be able to open so that it can be trimmed.
    */
   stored(topic?: string): Promise<void> {
     if (this.#end !== undefined) return Promise.reject(this.#end)
     return new Promise((resolve, reject) => {
       this.#waiting.push({ topic, resolve, reject })
       if (this.#repairs?.errorOf(topic) !== undefined) this.#repairs.retry()
-      this.#want()
+      this.#requestRound()
     })
   }
 
-  /** Those of a partition's segments that the manifest has settled. Makes no request. */
+  /** The given segments that are settled in the manifest. Makes no request. */
   settled(topic: string, partition: number, baseOffsets: readonly number[]): SettledSegment[] {
     const stored = this.#writer?.manifest.partitions.get(partitionPath(topic, partition))
     return stored === undefined || this.#end !== undefined ? [] : settledSegments(this.#options, stored, baseOffsets)
   }
 
-  /** Those of `settled` that a stub may replace, because their objects have just been seen. The others are looked for, and `onSettled` follows. */
+  /** The settled segments whose objects were recently verified, so that stubs may replace them. Starts checking the rest, then calls `onSettled`. */
   offloadable(topic: string, partition: number, baseOffsets: readonly number[]): SettledSegment[] {
     const files = this.#writer?.manifest.partitions.get(partitionPath(topic, partition))?.files
     return this.settled(topic, partition, baseOffsets).filter(({ baseOffset }) =>
@@ -181,21 +179,21 @@ export class Mirror {
     )
   }
 
-  /** A reader has not found this object. */
+  /** Records that a reader could not find this object. */
   noteMissing(key: string): void {
     this.#writer?.noteLost([key])
   }
 
   /**
-   * Commits the rest and frees the lease. Call it after `start`, when the log's writers have stopped. Rejects unless the bucket has
-   * everything, at the latest after `timeoutMs` without progress. If only the lease could not be freed, it tells `store-failed`.
+   * Commits the remaining changes and releases the lease. Call it after `start`, once the log's writers have stopped. Rejects if the bucket
+   * is incomplete, at the latest after `timeoutMs` without progress. If only releasing the lease fails, it emits `store-failed` instead.
    */
   close(timeoutMs: number): Promise<void> {
     this.#closing ??= this.#close(timeoutMs)
     return this.#closing
   }
 
-  /** Stops at once, without a request. */
+  /** Stops immediately, without further requests. */
   abort(reason = new WalrusError('CLOSED', 'the log is closed; open it again')): void {
     this.#stop(reason)
     this.#writer?.abort()
@@ -217,13 +215,13 @@ export class Mirror {
     } finally {
       const canFree = this.#end === undefined
       this.#stop(new WalrusError('CLOSED', 'the log is closed; open it again'))
-      if (canFree) await this.#writer?.close().catch((cause) => this.#tellLeaseKept(cause))
+      if (canFree) await this.#writer?.close().catch((cause) => this.#reportUnreleasedLease(cause))
       watchdog.cancel()
       this.#writer?.abort()
     }
   }
 
-  #tellLeaseKept(cause: unknown): void {
+  #reportUnreleasedLease(cause: unknown): void {
     if (this.#writer?.manifest.isClosed || this.#writer?.isFenced) return
     const message = `the lease on the object store of ${this.#options.directory} could not be freed; another host can take over when it has expired`
     this.#options.onEvent({ type: 'store-failed', error: new WalrusError('STORE_UNAVAILABLE', message, { cause }) })
@@ -243,24 +241,24 @@ export class Mirror {
     this.#cutter.retryDamaged()
     this.#repairs?.maybeRetry()
     if (this.#isRunning) {
-      // Or they would pile up during an outage.
+      // Otherwise notices would pile up during an outage.
       this.#cutter.takeNotices()
-      // So that the lag falls while a backlog is uploaded.
+      // Subtract the bytes already sent, so that the lag falls during a long upload.
       const bytesSent = Math.max(this.#upload.bytes - IN_FLIGHT_BYTES_MAX, 0)
-      this.#tellLag(Math.max(this.#cutter.lagBytes() - bytesSent, 0))
+      this.#reportLag(Math.max(this.#cutter.lagBytes() - bytesSent, 0))
     }
-    this.#want()
+    this.#requestRound()
   }
 
-  #want(): void {
-    this.#isWanted = true
+  #requestRound(): void {
+    this.#isRoundRequested = true
     if (!this.#isRunning && this.#writer !== undefined) void this.#run(this.#writer)
   }
 
   async #run(writer: Writer): Promise<void> {
     this.#isRunning = true
-    while (this.#isWanted && this.#end === undefined) {
-      this.#isWanted = false
+    while (this.#isRoundRequested && this.#end === undefined) {
+      this.#isRoundRequested = false
       const count = this.#waiting.length
       try {
         const failureOf = await this.#round(writer)
@@ -274,10 +272,10 @@ export class Mirror {
         if (writer.isFenced) this.#fence(error)
         else if (isOutdated(error)) {
           this.#countOutdated(this.#outdatedCount + 1)
-          this.#isWanted = this.#outdatedCount % OUTDATED_CUTS_MAX !== 0
+          this.#isRoundRequested = this.#outdatedCount % OUTDATED_CUTS_MAX !== 0
         } else if (this.#end === undefined) {
           this.#fail('disk', error)
-          this.#tellLag()
+          this.#reportLag()
           for (const { reject } of this.#waiting.splice(0, count)) reject(this.#explained(error))
         }
       }
@@ -290,7 +288,7 @@ export class Mirror {
     this.#options.pauseRewrites?.(this.#end === undefined && this.#outdatedCount >= OUTDATED_CUTS_TO_PAUSE)
   }
 
-  /** Resolves to a function that tells why a caller of `stored` fails, if it does. */
+  /** Resolves to a function that returns the error, if any, for a caller of `stored`. */
   async #round(writer: Writer): Promise<(topic: string | undefined) => unknown> {
     const { clock, link, onEvent } = this.#options
     const cutMs = clock.nowMs()
@@ -304,11 +302,11 @@ export class Mirror {
     const repairs = this.#repairs!
     this.#options.onCut?.(cut.damage.size > 0 || repairs.errors.size > 0)
     for (const [topic, error] of cut.damage) this.#fail(`topic ${topic}`, error)
-    this.#upload = { bytes: 0, bytesTotal: cut.bytes, toldMs: cutMs, isTold: false }
+    this.#upload = { bytes: 0, bytesTotal: cut.bytes, reportedMs: cutMs, isReported: false }
     try {
       const revised = this.#maybeRevise(cut.changes, writer.manifest)
       const changes = revised ? { ...cut.changes, state: [...(cut.changes?.state ?? []), revised] } : cut.changes
-      // Also without changes it yields, so that the callers of one turn share the next round.
+      // Yield even if there are no changes, so that callers from the same turn share the next round.
       await (changes && writer.commit(changes))
       if (revised?.[0] === REVISION_KEY) this.#isRevisionDue = false
     } finally {
@@ -325,30 +323,30 @@ export class Mirror {
       [...cut.damage].find(([damaged]) => topic === undefined || holdsBack(damaged, topic))?.[1] ??
       (topic === undefined || withheld.has(topic) ? repairs.errorOf(topic) : undefined)
     if (points.length > 0) link.committed(points)
-    if (this.#upload.isTold) onEvent({ type: 'store-uploading', bytes: cut.bytes, bytesTotal: cut.bytes })
+    if (this.#upload.isReported) onEvent({ type: 'store-uploading', bytes: cut.bytes, bytesTotal: cut.bytes })
     this.#recover('disk')
     for (const failing of this.#failures.keys())
       if (failing.startsWith('topic ') && !damage.has(failing.slice('topic '.length))) this.#recover(failing)
     if (damage.size === 0) this.#lagSinceMs = undefined
-    if (cut.changes === undefined && !wasLagging && this.#isLagTold) return failureOf
+    if (cut.changes === undefined && !wasLagging && this.#isLagReported) return failureOf
     const bytes = this.#cutter.lagBytes()
     if (bytes > 0) this.#lagSinceMs ??= cutMs
-    this.#tellLag(bytes)
+    this.#reportLag(bytes)
     return failureOf
   }
 
-  /** Ends with no known loss that `repairs` has not looked at. */
+  /** Returns once `repairs` has examined every known loss. */
   async #repair(writer: Writer, repairs: Repairs): Promise<void> {
     const lacking = repairs.errors
     do await repairs.run()
     while (writer.isRepairDue)
-    // The log may have trimmed or rewritten a file since the cut. A loss counts only if it outlasts a later cut.
+    // The log may have trimmed or rewritten a file since the cut, so a loss counts only if it persists in a later cut.
     if ([...repairs.errors.keys()].every((topic) => lacking.has(topic))) return
     repairs.retry()
     throw outdated(this.#options.directory)
   }
 
-  /** The entry of a new revision, if one is due. The directory gets it first, so that a crash never makes it look like an earlier copy. */
+  /** The `state` entry for a new revision, if one is due. The directory is updated first, so that it never looks outdated after a crash. */
   #maybeRevise(changes: Changes | undefined, manifest: Manifest): [key: string, revision: string] | undefined {
     const settings = (changes?.state ?? []).filter(([key]) => key.endsWith(`/${CONFIG_FILE}`))
     this.#isRevisionDue ||= settings.some(([key]) => manifest.state.has(key))
@@ -358,13 +356,13 @@ export class Mirror {
       return [this.#isRevisionDue ? REVISION_KEY : SETTINGS_KEY, String(this.#options.raiseRevision(revisionMin))]
     } catch (error) {
       if (!isDiskFull(error)) throw error
-      // Commits are what frees a full disk, so they go on, and a later one brings the revision.
+      // Commits must continue, because they let a full disk be freed. A later commit carries the revision.
       this.#isRevisionDue = true
       return settings.length > 0 ? [SETTINGS_KEY, String(revisionMin)] : undefined
     }
   }
 
-  /** Undefined: it has paused, so that the writer can renew its lease. */
+  /** Returns undefined if it paused to let the writer renew its lease. */
   #takeCut(): Cut | undefined {
     const { clock } = this.#options
     const untilMs = clock.nowMs() + PAUSE_EVERY_MS
@@ -378,9 +376,9 @@ export class Mirror {
     this.#options.onProgress?.()
   }
 
-  #tellLag(bytes = this.#cutter.lagBytes()): void {
+  #reportLag(bytes = this.#cutter.lagBytes()): void {
     const nowMs = this.#options.clock.nowMs()
-    this.#isLagTold = true
+    this.#isLagReported = true
     this.#options.onLag({ seconds: (nowMs - (this.#lagSinceMs ?? nowMs)) / 1000, bytes })
   }
 
@@ -389,9 +387,9 @@ export class Mirror {
     const { bytesTotal } = upload
     this.#progress()
     upload.bytes = Math.min(upload.bytes + bytes, bytesTotal)
-    if (bytesTotal < PROGRESS_BYTES_MIN || this.#progressMs - upload.toldMs < PROGRESS_EVERY_MS) return
-    upload.toldMs = this.#progressMs
-    upload.isTold = true
+    if (bytesTotal < PROGRESS_BYTES_MIN || this.#progressMs - upload.reportedMs < PROGRESS_EVERY_MS) return
+    upload.reportedMs = this.#progressMs
+    upload.isReported = true
     this.#options.onEvent({ type: 'store-uploading', bytes: upload.bytes, bytesTotal })
   }
 
@@ -403,10 +401,10 @@ export class Mirror {
   }
 
   #fail(failing: Failing, cause: unknown): void {
-    const told = this.#failures.get(failing)
-    // An outage that turns into a refusal is reported again, because it will not end by itself.
-    const isGraver = failing === 'request' && faultOf(told) === 'transient' && faultOf(cause) !== 'transient'
-    if (this.#end !== undefined || (told !== undefined && !isGraver)) return
+    const reported = this.#failures.get(failing)
+    // Report again if an outage turns into a permanent error, because that will not clear by itself.
+    const isNowPermanent = failing === 'request' && faultOf(reported) === 'transient' && faultOf(cause) !== 'transient'
+    if (this.#end !== undefined || (reported !== undefined && !isNowPermanent)) return
     const error = this.#explained(cause)
     this.#failures.set(failing, error)
     this.#options.onEvent({ type: 'store-failed', error })
@@ -415,7 +413,7 @@ export class Mirror {
   #explained(cause: unknown): WalrusError {
     const error = withCode(cause)
     if (isWalrusError(error)) return error
-    const message = `${this.#options.directory} cannot be read for the object store (${(error as Error).message}); this is retried, but check the disk`
+    const message = `${this.#options.directory} cannot be read for the object store (${(error as Error).message}); this will be retried, but check the disk`
     return new WalrusError('STORE_UNAVAILABLE', message, { cause })
   }
 

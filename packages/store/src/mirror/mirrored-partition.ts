@@ -25,18 +25,17 @@ import {
 } from './local-segment.js'
 import { SegmentUpload, type Uploads } from './segment-upload.js'
 
-/** One past a partition's last record: its offset, its segment, and its position there. */
+/** The end of a partition: the next offset, its segment, and its position in that segment. */
 export interface Point extends Boundary {
   baseOffset: number
 }
 
 export interface Upload extends FileWrite {
   source: SeenFile
-  /** What the bucket lacks. */
+  /** The number of bytes that are not in the bucket yet. */
   bytesNew: number
 }
 
-/** What a cut changes in the bucket's partitions. */
 export interface PartitionChanges {
   partitions: PartitionOffsets[]
   files: Upload[]
@@ -46,11 +45,11 @@ export interface PartitionChanges {
 const NO_FILES: ReadonlyMap<string, StoredFile> = new Map()
 
 /**
- * One partition's files as last seen, and how they differ from the bucket. `look` runs before a cut and `plan` after it, so every
- * trim and compaction in a plan rests on records of the cut. Nothing here records that a commit has succeeded: work stays pending
- * until a later plan finds it in the manifest.
+ * One partition's files as last scanned, and how they differ from the bucket. `scan` runs before a cut and `plan` after it, so every trim
+ * and compaction in a plan depends only on records in the cut. Successful commits are not recorded here: work stays pending until a later
+ * plan finds it in the manifest.
  *
- * Invariants: `#segments` is in ascending order; a segment that is not in `#pending` is sealed, and the bucket has it so.
+ * Invariants: `#segments` is in ascending order; a segment that is not in `#pending` is sealed, both locally and in the bucket.
  */
 export class MirroredPartition {
   readonly path: string
@@ -64,38 +63,38 @@ export class MirroredPartition {
   /** The `.producers` of the last removed segment. */
   #producersBefore: LocalFile | undefined
   #begin = { offsetFirst: 0, producersSince: 0 }
-  #needsLook = true
-  /** Sealed segments that the next look inspects again. */
+  #needsScan = true
+  /** Sealed segments that the next scan must inspect again. */
   #rewritten: Set<number> | 'all' = 'all'
   /** The bucket may have files that the folder no longer has. */
   #needsSweep = true
   #endAtRest: Point | undefined
   /** A power failure has left files whose range only recovery can decide. */
   #awaitsRecovery = false
-  /** As of the last look, also those whose headers a power failure has lost. */
+  /** As of the last scan. Includes files whose headers were lost in a power failure. */
   #hasSegmentFiles = false
   #lagCache = { from: -1, to: -1, bytes: 0 }
 
   constructor(
-    place: { fs: FileSystem; directory: string; path: string },
+    location: { fs: FileSystem; directory: string; path: string },
     uploads: Uploads,
     stored: () => StoredPartition | undefined,
   ) {
-    this.path = place.path
-    this.#fs = place.fs
-    this.#directory = place.directory
+    this.path = location.path
+    this.#fs = location.fs
+    this.#directory = location.directory
     this.#uploads = uploads
     this.#stored = stored
   }
 
-  /** Files were removed or rewritten. */
+  /** Call this when files were removed or rewritten. */
   noteChange(rewritten?: number | 'all'): void {
-    this.#needsLook = true
+    this.#needsScan = true
     if (rewritten === 'all') this.#rewritten = 'all'
     else if (rewritten !== undefined && this.#rewritten !== 'all') this.#rewritten.add(rewritten)
   }
 
-  /** The partition was opened or closed. Recovery may have truncated it, so nothing that is known of its bytes holds. */
+  /** Call this when the partition was opened or closed. Recovery may have truncated it, so all cached state is invalid. */
   noteRecovery(): void {
     this.noteChange('all')
     this.#endAtRest = undefined
@@ -104,13 +103,13 @@ export class MirroredPartition {
 
   /** Before a cut: lists the folder if it has changed. */
   look(): void {
-    if (!this.#needsLook) return
+    if (!this.#needsScan) return
     const folder = this.#folder()
     const names = this.#fs.exists(this.#directory) ? this.#fs.list(this.#directory) : []
     const bases = segmentBases(names)
     const segments: LocalSegment[] = []
     let isAll = this.#rewritten === 'all'
-    // Newest first, as compaction goes oldest first: a segment without a tombstone is never seen beside the record that it deleted.
+    // Scan newest first, opposite to compaction, so that we never see a tombstone removed while the record it deletes still exists.
     for (const base of bases.toReversed()) {
       const known = this.#segments.get(base)
       const isCurrent = !isAll && known?.seal !== undefined && !(this.#rewritten as Set<number>).has(base)
@@ -122,7 +121,7 @@ export class MirroredPartition {
     }
     const before = basesWithSuffix(names, PRODUCERS_SUFFIX).findLast((base) => base < (bases[0] ?? Infinity))
     this.#producersBefore = before === undefined ? undefined : inspectCompanion(folder, producersFileName(before))
-    // After the listing: a trim records its first offset before it removes a file.
+    // Read this after the listing, because a trim records its first offset before it removes a file.
     const { offsetFirst, producersSince } = loadState(this.#fs, this.#directory)
     const offsetKept = Math.min(bases[0] ?? 0, this.#stored()?.first ?? Infinity)
     this.#begin = { offsetFirst: Math.max(offsetFirst, offsetKept), producersSince }
@@ -131,11 +130,11 @@ export class MirroredPartition {
     this.#segments = new Map(segments.reverse().map((segment) => [segment.baseOffset, segment]))
     for (const base of this.#pending.keys()) if (!this.#segments.has(base)) this.#pending.delete(base)
     this.#rewritten = new Set()
-    this.#needsLook = false
+    this.#needsScan = false
     this.#needsSweep = true
   }
 
-  /** The end of a partition that is not open: all whole batches, which is what its next opening will keep. Call `look` first. */
+  /** The end of a closed partition: after all complete batches, which the next open will keep. Call `scan` first. */
   endAtRest(): Point {
     this.#endAtRest ??= this.#findEnd()
     return this.#endAtRest
@@ -161,17 +160,17 @@ export class MirroredPartition {
   }
 
   /**
-   * After a cut: adds what brings the bucket to `end`. Returns whether the partition needs another plan even if it does not change.
-   * Throws `outdated` or `ENOENT` if the cut has to be taken again.
+   * After a cut: adds the changes that bring the bucket up to `end`. Returns whether the partition needs another plan even if it does not
+   * change. Throws `outdated` or `ENOENT` if the cut must be retaken.
    */
   plan(end: Point, isOpen: boolean, changes: PartitionChanges): boolean {
     const stored = this.#stored()
-    // Only recovery may shorten a partition. Until it has run, the bucket may be all that is left of the end.
-    if (!isOpen && stored !== undefined && end.offset < stored.next) return this.#needsLook
+    // Only recovery may shorten a partition. Until it runs, the bucket may hold the only copy of the tail.
+    if (!isOpen && stored !== undefined && end.offset < stored.next) return this.#needsScan
     if (!isOpen && this.#awaitsRecovery) {
       const empty = { offsetFirst: 0, producersSince: 0, offset: 0, baseOffset: 0, position: SEGMENT_HEADER_BYTES }
       if (stored === undefined) changes.partitions.push(partitionOffsets(this.path, empty))
-      return stored === undefined || this.#needsLook
+      return stored === undefined || this.#needsScan
     }
     const count = (): number => changes.partitions.length + changes.files.length + changes.removeFiles.length
     const countBefore = count()
@@ -188,10 +187,10 @@ export class MirroredPartition {
     const offsets = partitionOffsets(this.path, { ...this.#begin, ...end })
     if (offsets.first !== stored?.first || offsets.next !== stored.next || offsets.meta !== stored.meta)
       changes.partitions.push(offsets)
-    return count() > countBefore || isSealDue || this.#needsLook
+    return count() > countBefore || isSealDue || this.#needsScan
   }
 
-  /** After a failed write, the writer removes without a notice the segments that follow the acknowledged point. */
+  /** After a failed write, the segment writer removes the segments after the acknowledged point without sending a notice. */
   #forgetPast({ baseOffset }: Point): void {
     if ((this.#baseLast ?? -1) <= baseOffset) return
     this.#baseLast = undefined
@@ -204,7 +203,7 @@ export class MirroredPartition {
     }
   }
 
-  /** Adds the segments that have begun since the last look. */
+  /** Adds the segments created since the last scan. */
   #addRolled(end: Point): void {
     const last = this.#baseLast
     const baseNeeded = end.offset > end.baseOffset ? end.baseOffset : undefined
@@ -214,7 +213,7 @@ export class MirroredPartition {
     const bases = segmentBases(this.#fs.list(this.#directory)).filter(
       (base) => base > (last ?? -1) && base < end.offset,
     )
-    // Segments are removed oldest first, so none is missing while the last known one is there.
+    // Segments are removed oldest first, so none is missing as long as the last known one exists.
     const isJoined =
       last === undefined
         ? bases[0] <= this.#begin.offsetFirst
@@ -227,7 +226,7 @@ export class MirroredPartition {
     }
   }
 
-  /** A compaction that shows only now may rest on records after the cut. */
+  /** Rejects a compaction that appeared after the scan, because it may depend on records after the cut. */
   #inspectAfterCut(base: number): LocalSegment {
     const known = this.#segments.get(base)
     const segment = inspectSegment(this.#folder(), base)
@@ -242,7 +241,7 @@ export class MirroredPartition {
   #planSegment(base: number, end: Point, changes: PartitionChanges): number {
     let segment = this.#segments.get(base)!
     if (segment.seal === undefined && base < end.baseOffset) segment = this.#inspectAfterCut(base)
-    // The seal of the last segment may cover records after the cut, and a failed write takes it back.
+    // The last segment's seal may cover records after the cut, and a failed write can undo it.
     if (base === end.baseOffset) {
       segment = { ...segment, seal: undefined }
       this.#segments.set(base, segment)
@@ -289,7 +288,7 @@ export class MirroredPartition {
       const content = this.#uploads.files.use(file, (open) => readCompanion(open, file))
       into.set(content.subarray(position, position + into.length))
     }
-    // The header has the segment's id, and ends with a checksum of the whole file.
+    // The header contains the segment id, and ends with a checksum of the entire file.
     const id = Buffer.concat([head.subarray(8, 12), head.subarray(-4)]).toString('hex')
     files.push({ partition: this.path, name, id, bytes, isSealed: true, meta, source: file, bytesNew: bytes, read })
   }
@@ -305,7 +304,7 @@ export class MirroredPartition {
     return upload
   }
 
-  /** Removes what was trimmed or truncated. `ends` has the pending segments' ends. Returns whether it has changed anything. */
+  /** Removes trimmed or truncated files from the bucket. `ends` holds the pending segments' ends. Returns whether it added any changes. */
   #sweep(end: Point, ends: ReadonlyMap<number, number>, changes: PartitionChanges): boolean {
     const countBefore = changes.removeFiles.length + changes.files.length
     if (this.#producersBefore !== undefined) this.#planCompanion(this.#producersBefore, changes)
@@ -322,7 +321,7 @@ export class MirroredPartition {
     return changes.removeFiles.length + changes.files.length > countBefore
   }
 
-  /** Whether a stored segment has left the disk although nothing has trimmed it, or taken its offsets. */
+  /** Whether a stored segment is missing from the disk although it was neither trimmed nor merged into another segment. */
   #isMissingOnDisk(base: number, ends: ReadonlyMap<number, number>): boolean {
     const stored = this.#storedFile(segmentFileName(base))
     if (stored === undefined || offsetEndOf(stored) <= this.#begin.offsetFirst) return false
@@ -331,7 +330,7 @@ export class MirroredPartition {
     return true
   }
 
-  /** About how many bytes of records the bucket lacks up to `end`; by default, up to the end at rest. */
+  /** An estimate of the record bytes up to `end` that are not in the bucket yet. */
   lagBytes(end = this.#endAtRest): number {
     const stored = this.#stored()
     if (end === undefined || end.offset <= (stored?.next ?? 0)) return 0

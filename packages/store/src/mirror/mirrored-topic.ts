@@ -17,13 +17,12 @@ import type { Uploads } from './segment-upload.js'
 
 export interface LogFolder {
   fs: FileSystem
-  /** The namespace's. */
+  /** The namespace directory. */
   directory: string
   manifest(): Manifest
   uploads: Uploads
 }
 
-/** What a cut changes in the bucket's topics. */
 export interface TopicChanges {
   state: [name: string, value: string | null][]
   removePartitions: string[]
@@ -33,11 +32,11 @@ type TopicIdentity = Pick<TopicConfig, 'createdMs' | 'partitions'>
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 
-/** A topic's name, with the topic that has it on the disk and the one that has it in the bucket. Either may be missing. */
+/** Tracks one topic name on the disk and in the bucket. The two may refer to different topics, and either may be missing. */
 export class MirroredTopic {
   readonly name: string
   partitions: MirroredPartition[] = []
-  /** Undefined: the disk has no such topic. */
+  /** Undefined if the topic does not exist on the disk. */
   createdMs: number | undefined
   readonly #log: LogFolder
   readonly #directory: string
@@ -55,7 +54,7 @@ export class MirroredTopic {
     for (const name of fileNames) this.#fileNames.add(name)
   }
 
-  /** Before a cut: finds out which topic has the name now, and whether it has more partitions. */
+  /** Before a cut: detects whether the topic was created, deleted or recreated, or has gained partitions. */
   look(): void {
     const { fs, manifest, uploads } = this.#log
     const config = this.#loadConfig()
@@ -65,16 +64,16 @@ export class MirroredTopic {
     this.partitions = Array.from({ length: config?.partitions ?? 0 }, (_, partition) => {
       if (partition < kept.length) return kept[partition]
       const directory = path.join(this.#directory, String(partition))
-      const place = { fs, directory, path: partitionPath(this.name, partition) }
-      // What the bucket has of an earlier topic of this name is not this partition's.
-      const stored = () => (this.#isStored() ? manifest().partitions.get(place.path) : undefined)
-      return new MirroredPartition(place, uploads, stored)
+      const location = { fs, directory, path: partitionPath(this.name, partition) }
+      // Ignore the stored files of an earlier topic with the same name.
+      const stored = () => (this.#isStored() ? manifest().partitions.get(location.path) : undefined)
+      return new MirroredPartition(location, uploads, stored)
     })
   }
 
   /**
-   * After a cut, so that no producer is missing that has written in it. Reads the settings and producers only if `ends`, the
-   * partitions' ends in the cut, is given. Returns whether it has changed anything.
+   * Runs after a cut, so that every producer with records in the cut is included. Reads the settings and producers only if `ends`, the
+   * partitions' ends in the cut, is given. Returns whether it added any changes.
    */
   plan(ends: readonly number[] | undefined, { state, removePartitions }: TopicChanges): boolean {
     const { fs, manifest } = this.#log

@@ -1,4 +1,4 @@
-// What a mirror does about objects that vanish from its bucket.
+// Handles objects that disappear from a mirror's bucket.
 
 import { PRODUCERS_SUFFIX, segmentBases, segmentFileName, WalrusError } from '@walrus-log/core'
 import type { StoreClock, StoredFile, Writer } from '../protocol/index.js'
@@ -6,32 +6,31 @@ import type { Gap } from '../protocol/lost-objects.js'
 import { holdsBack } from './damaged-topics.js'
 import { LOST_KEY, offsetEndOf, parsePartitionPath } from './layout.js'
 
-/** A segment may leave the disk for this long after its objects were seen. */
+/** A segment may be offloaded for this long after its objects were verified. */
 const CHECK_VALID_MS = 10_000
 const CHECKS_MAX = 8
-/** The next writer is told of this many lost objects. Its first sweep finds the others. */
+/** Limit on lost objects recorded for the next writer. Its first sweep finds the rest. */
 const RECORDED_MAX = 100
-/** A repair that cannot succeed pauses this many times as long as it took, so that it barely delays the commits of other topics. */
+/** A failed repair backs off for this multiple of its duration, so that it barely delays the commits of other topics. */
 const PAUSE_FACTOR = 10
 const PAUSE_MS_MAX = 30_000
 
 export interface RepairsListener {
-  /** Segments may have become fit to leave the disk. */
+  /** Called when more segments may be ready to offload. */
   onSettled(): void
-  /** The store has refused a check for good. The segments stay on the disk, and the next question repeats it. */
+  /** Called when a check fails with a permanent error. The segments stay on the disk, and the next `isPresent` call retries. */
   onCheckFailed(error: unknown): void
   onChecked(): void
 }
 
-/** Checks a segment's objects before it leaves the disk, has the writer replace lost ones, and knows which topics still lack some. */
+/** Verifies a segment's objects before it is offloaded, has the writer replace lost objects, and tracks the topics that still lack some. */
 export class Repairs {
-  /** By topic: why the bucket cannot restore it, as of the last repair. */
+  /** For each topic that cannot be restored from the bucket, the error from the last repair. */
   errors: ReadonlyMap<string, WalrusError> = new Map()
   readonly #writer: Writer
   readonly #clock: StoreClock
   readonly #listener: RepairsListener
   readonly #checkedMs = new WeakMap<StoredFile, number>()
-  /** Waiting for their check, or in it. */
   readonly #unchecked = new Set<StoredFile>()
   #isRetryDue = false
   #retryAtMs = 0
@@ -47,23 +46,23 @@ export class Repairs {
     return this.#writer.isRepairDue || this.#isRetryDue
   }
 
-  /** Why the records of that topic cannot be acknowledged; without `topic`, of any. */
+  /** The error that prevents acknowledging records in `topic`, or in any topic if it is omitted. */
   errorOf(topic?: string): WalrusError | undefined {
     for (const [lacking, error] of this.errors) if (topic === undefined || holdsBack(lacking, topic)) return error
     return undefined
   }
 
-  /** The next round finds out whether the lost objects are back, or no longer needed. */
+  /** Makes the next round check whether the lost objects are back, or no longer needed. */
   retry(): void {
     this.#isRetryDue ||= this.errors.size > 0
   }
 
-  /** The same, unless the last repair was too recent. */
+  /** Like `retry`, but respects the backoff. */
   maybeRetry(): void {
     if (this.#clock.nowMs() >= this.#retryAtMs) this.retry()
   }
 
-  /** Call it after a commit, which has removed or replaced the files that the disk no longer has. */
+  /** Call this after a commit, which has removed or replaced the files that are no longer on the disk. */
   async run(): Promise<void> {
     const writer = this.#writer
     this.#isRetryDue = false
@@ -78,13 +77,13 @@ export class Repairs {
       byTopic.get(topic)!.push(gap)
     }
     this.errors = new Map([...byTopic].map(([topic, found]) => [topic, this.#explain(found)]))
-    // The last ones, because a trim removes the first.
+    // Keep the last keys, because a trim removes the first ones.
     const keys = [...new Set(gaps.map(({ key }) => key))].slice(-RECORDED_MAX).join(' ') || null
     if (keys !== (writer.manifest.state.get(LOST_KEY) ?? null)) await writer.commit({ state: [[LOST_KEY, keys]] })
     this.#listener.onSettled()
   }
 
-  /** Whether the bucket has just been seen to have the settled file. If that is unknown, it is asked, and `onSettled` follows. */
+  /** Whether the settled file was recently verified in the bucket. If its state is unknown, starts a check and calls `onSettled` afterwards. */
   isPresent(file: StoredFile): boolean {
     if (this.#writer.lacks(file)) return false
     if (this.#clock.nowMs() - (this.#checkedMs.get(file) ?? -Infinity) < CHECK_VALID_MS) return true
@@ -100,7 +99,7 @@ export class Repairs {
       this.#checkedMs.set(file, this.#clock.nowMs())
       this.#unchecked.delete(file)
     }
-    // So that the segments of one question share a turn.
+    // Yield, so that segments queried together are checked together.
     await undefined
     try {
       do {
@@ -128,7 +127,7 @@ export class Repairs {
     const last = files.get(segmentFileName(bases.find((base) => base >= baseLast) ?? baseLast))
     const end = last === undefined ? next : offsetEndOf(last)
     const others = gaps.length > 1 ? ` ${gaps.length - 1} more files of the topic lack objects too.` : ''
-    const message = `the object ${key} is missing from the store, and the disk no longer has its part of ${file.partition}/${file.name}.${others} Put the missing objects back, or give their records up by trimming ${file.partition} before offset ${end}. Check that no lifecycle rule expires objects`
+    const message = `the object ${key} is missing from the store, and the disk no longer has its part of ${file.partition}/${file.name}.${others} Put the missing objects back, or discard their records by trimming ${file.partition} before offset ${end}. Check that no lifecycle rule expires objects`
     return new WalrusError('SEGMENT_CORRUPT', message, { file: key })
   }
 }

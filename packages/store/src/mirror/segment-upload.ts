@@ -6,19 +6,18 @@ import { headOf, offsetEndOf } from './layout.js'
 import { damaged, type LocalSegment } from './local-segment.js'
 import { findDifference } from './stored-files.js'
 
-/** What all partitions of a mirror share. */
 export interface Uploads {
   files: CutFiles
   verifier: BatchVerifier
-  /** An id that no file of the bucket has ever had. */
+  /** Returns an id that no file in the bucket has ever had. */
   newId(): string
 }
 
-/** How much of a stored file's end is compared with the disk. The producer and the time of any batch in it tell two histories apart. */
+/** How much of a stored file's end is compared with the disk. The producer and timestamp of any batch distinguish two histories. */
 const COMPARED_BYTES_MIN = 1024 * 1024
 
 /**
- * One form of one segment on its way to the bucket. It lasts across cuts, so that each batch is verified once.
+ * The upload of one version of one segment. It persists across cuts, so that each batch is verified only once.
  *
  * Invariant: the raw segment is intact up to `#verified`, or the bucket has those bytes under `id`.
  */
@@ -28,7 +27,7 @@ export class SegmentUpload {
   readonly #uploads: Uploads
   readonly #verified: Boundary
 
-  /** Continues `stored` if the local file begins with it. Otherwise recovery has truncated the file, and it replaces the stored one. */
+  /** Continues `stored` if that is a prefix of the local file. Otherwise recovery has truncated the local file, which then replaces it. */
   constructor(uploads: Uploads, segment: LocalSegment, stored: StoredFile | undefined, hasSameIndex: boolean) {
     this.#uploads = uploads
     this.head = segment.log.head
@@ -45,7 +44,7 @@ export class SegmentUpload {
       : { position: SEGMENT_HEADER_BYTES, offset: segment.baseOffset }
   }
 
-  /** Whether it has been past that offset. */
+  /** Whether verification has passed this offset. */
   isPast(offset: number): boolean {
     return this.#verified.offset > offset
   }
@@ -59,7 +58,7 @@ export class SegmentUpload {
     return this.#verified.position
   }
 
-  /** Where the whole batches end in a segment without a writer. Throws unless what follows them is a torn write. */
+  /** The end of the complete batches in a segment without a writer. Throws if anything but a torn write follows them. */
   findEnd(segment: LocalSegment): Boundary {
     const { segmentId, log } = segment
     const scan = this.#uploads.files.use(log, (file) => scanSegment({ file, segmentId, ...this.#verified }))
@@ -69,8 +68,8 @@ export class SegmentUpload {
   }
 
   /**
-   * Reads bytes of the file, compressed or not, and verifies them. `end` is that of the raw segment in the cut. Bytes that the bucket
-   * has in `stored` are read again when short extents are merged, and the disk may have damaged them since.
+   * Reads and verifies bytes of the file, which may be compressed. `end` is the end of the raw segment in the cut. Bytes already in
+   * `stored` are verified too: they are reread when short extents are merged, and may have been corrupted on the disk since.
    */
   read(segment: LocalSegment, end: Boundary, stored: StoredFile | undefined, position: number, into: Uint8Array): void {
     const { files, verifier } = this.#uploads

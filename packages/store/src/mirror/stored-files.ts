@@ -1,4 +1,4 @@
-// Compares single files of the manifest with the disk, outside of any cut.
+// Compares individual files in the manifest with the disk, independently of any cut.
 
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
@@ -16,23 +16,23 @@ import { readHead, withFile } from './cut-files.js'
 import { headOf } from './layout.js'
 import { decodeHead } from './local-segment.js'
 
-interface Place {
+interface LocalLog {
   fs: FileSystem
-  /** The namespace's. */
+  /** The namespace directory. */
   directory: string
 }
 
-/** Reads bytes of a stored file from the disk. Returns false if the disk has another file there, a damaged one, or none. */
-export function readLocal(place: Place, file: StoredFile, position: number, into: Uint8Array): boolean {
-  return withLocal(place, file, (open) => {
+/** Reads bytes of a stored file from the disk. Returns false if the local file is missing, different or damaged. */
+export function readLocal(log: LocalLog, file: StoredFile, position: number, into: Uint8Array): boolean {
+  return withLocal(log, file, (open) => {
     const isRead = open.read(into, 0, into.length, position) === into.length
     return isRead && findDifference(open, file, position, into) === undefined
   })
 }
 
 /**
- * Compares the local file with the checksums of the stored extents from `position` on. With `read`, the bytes that were just read
- * there, it compares only the extents that they overlap. Returns the position of the first extent that differs.
+ * Compares the local file with the checksums of the stored extents from `position` on. If `read` holds the bytes just read at that
+ * position, only the extents that overlap them are compared. Returns the position of the first extent that differs.
  */
 export function findDifference(
   open: OpenFile,
@@ -66,9 +66,9 @@ export function checksumOf(open: OpenFile, from: number, to: number): number | u
   return crc
 }
 
-/** The segments among `baseOffsets` whose objects never move again, and whose records are those on the disk. */
+/** The segments among `baseOffsets` whose objects will never move again, and whose records match the disk. */
 export function settledSegments(
-  place: Place,
+  log: LocalLog,
   stored: StoredPartition,
   baseOffsets: readonly number[],
 ): SettledSegment[] {
@@ -76,8 +76,8 @@ export function settledSegments(
     const file = stored.files.get(segmentFileName(baseOffset))
     const index = stored.files.get(indexFileName(baseOffset))
     if (!file?.isSettled || index === undefined) return []
-    // A segment that recovery has truncated keeps its id, and may be full again before the next commit. Its index differs.
-    if (!withLocal(place, index, (open) => hasHead(open, index) || stubIn(open, index.name) !== undefined)) return []
+    // A segment truncated by recovery keeps its id, and may be full again before the next commit, so compare the index.
+    if (!withLocal(log, index, (open) => hasHead(open, index) || stubIn(open, index.name) !== undefined)) return []
     const { header, isCompressed } = decodeHead(headOf(file), file.name)
     if (header === undefined) return []
     const { segmentId, generation } = header
@@ -90,7 +90,7 @@ function hasHead(open: OpenFile, file: StoredFile): boolean {
   return readHead(open, head.length).equals(head)
 }
 
-function withLocal({ fs, directory }: Place, file: StoredFile, action: (open: OpenFile) => boolean): boolean {
+function withLocal({ fs, directory }: LocalLog, file: StoredFile, action: (open: OpenFile) => boolean): boolean {
   try {
     return withFile(fs, path.join(directory, file.partition, file.name), action)
   } catch {

@@ -1,7 +1,7 @@
-// Gives a directory everything that the bucket has, before the directory is recovered. In an empty directory that is a restore.
-// After a power failure it brings back what the disk has lost, so that no offset in the bucket is given to another record.
+// Brings a directory up to date with the bucket, before recovery runs. For an empty directory, this is a restore. After a power failure, it
+// fetches what the disk has lost, so that no offset in the bucket is reused for another record.
 //
-// It can be interrupted and run again. Stubs are not synced: the manifest has all that they say, and each run checks them.
+// It can be interrupted and rerun. Stubs are not synced, because they can be rebuilt from the manifest, and each run checks them.
 
 import path from 'node:path'
 import {
@@ -46,16 +46,16 @@ import {
 } from './stored-log.js'
 
 export interface CatchUpOptions extends Transfer {
-  /** For the names of damaged files. */
+  /** Used in the new names of damaged files. */
   timeMs: number
-  /** The directory is a whole log. What it lacks, it has lost, and perhaps later records too. */
+  /** The directory holds an existing log, so anything missing was lost, possibly along with later records. */
   isResume?: boolean | undefined
 }
 
-/** Room for a stub with another head, so that a torn stub is not taken for a segment. */
+/** Allows for a stub with a different head, so that a torn stub is not mistaken for a segment. */
 const STUB_BYTES_SPARE = 1024
 
-/** Resolves to false if the directory has another history than the bucket. Then it must not be used. */
+/** Resolves to false if the directory's history has diverged from the bucket's, in which case it must not be used. */
 export const catchUp = (options: CatchUpOptions): Promise<boolean> => new CatchUp(options).run()
 
 class CatchUp {
@@ -66,7 +66,7 @@ class CatchUp {
   readonly #tails: Tail[] = []
   /** Segments that are about to be overwritten. */
   readonly #damaged: string[] = []
-  /** Those that end before the bucket does. */
+  /** Topics that end earlier on the disk than in the bucket. */
   readonly #shortened = new Set<StoredTopic>()
 
   constructor(options: CatchUpOptions) {
@@ -87,7 +87,7 @@ class CatchUp {
         await pause()
       }
     }
-    // Before the downloads, after which nothing shows the loss.
+    // Do this before the downloads, which erase the evidence of the loss.
     if (this.#options.isResume) for (const topic of topics) this.#maybeNoteLoss(topic)
     for (const name of this.#damaged) fs.rename(name, `${name}.damaged-${timeMs}`)
     if (!(await downloadAll(this.#options, this.#downloads, this.#tails))) return false
@@ -101,7 +101,7 @@ class CatchUp {
     return true
   }
 
-  /** Leaves out those that were deleted after the last commit. Undefined: the directory is from before a deletion in the bucket. */
+  /** Omits topics deleted after the last commit. Returns undefined if the directory predates a deletion in the bucket. */
   #topicsToKeep(stored: StoredTopic[]): StoredTopic[] | undefined {
     const { fs, directory } = this.#options
     const local = new Map(new TopicStore(fs, directory).list().map((config) => [config.name, config]))
@@ -110,7 +110,7 @@ class CatchUp {
       const storedMs = createdMs.get(config.name) ?? Number.NEGATIVE_INFINITY
       if (storedMs > config.createdMs || (storedMs < config.createdMs && this.#beginsWithStub(config))) return undefined
     }
-    // Without its mark a missing topic was not deleted: its folder was lost, or this copy of the disk is older than the topic.
+    // A missing topic without a deletion mark was not deleted: its folder was lost, or this copy of the disk predates the topic.
     const names = new Set(fs.list(directory))
     const kept = stored.filter(({ name, createdMs }) => {
       if (local.has(name)) return local.get(name)!.createdMs === createdMs
@@ -135,7 +135,7 @@ class CatchUp {
     return this.#fs.exists(folder) ? this.#fs.list(folder) : []
   }
 
-  /** Notes what the partition lacks, and changes nothing. Returns false for another history. */
+  /** Records what the partition lacks, without changing any file. Returns false if the histories have diverged. */
   async #plan(topic: StoredTopic, { path: partition, range, files }: TopicPartition): Promise<boolean> {
     const { fs, directory, pause } = this.#options
     const folder = path.join(directory, partition)
@@ -152,7 +152,7 @@ class CatchUp {
       const isTrimmed = offsetFirst > range.offsetFirst && (log === undefined || offsetEndOf(log) <= offsetFirst)
       const fetch = (file: StoredFile): void => {
         if (isTrimmed && !names.has(file.name)) return
-        // Recovery reads the files beside the last sealed segment, and should not depend on the store.
+        // Recovery reads the companion files of the last sealed segment, and should not depend on the store.
         const isNeeded =
           file !== log && (log === undefined || segment === lastSealed || file.name === gapsFileName(base))
         const list = file.isSettled && !topic.staysLocal && !isNeeded ? this.#stubs : this.#downloads
@@ -181,7 +181,7 @@ class CatchUp {
     if (fileBytes(this.#fs, name) > bytesMax) this.#damaged.push(name)
   }
 
-  /** Creates the partition's folder, or repeats a trim that the bucket has and the disk has lost. */
+  /** Creates the partition's folder, or reapplies a trim that reached the bucket but was lost on the disk. */
   #begin({ path: partition, range: { offsetFirst, producersSince, baseOffset }, files }: TopicPartition): void {
     const fs = this.#fs
     const folder = path.join(this.#options.directory, partition)
@@ -197,7 +197,7 @@ class CatchUp {
     }
   }
 
-  /** An earlier copy of the disk takes the bucket's history, and may lack records that its original had acknowledged. */
+  /** An outdated copy of the disk adopts the bucket's history, and may lack records that the original disk had acknowledged. */
   #maybeNoteLoss(topic: StoredTopic): void {
     const fs = this.#fs
     const folder = path.join(this.#options.directory, topic.name)
@@ -208,13 +208,13 @@ class CatchUp {
     else if (this.#shortened.has(topic)) noteLoss(fs, folder, 'restore')
   }
 
-  /** The settings come last: with them the topic exists. */
+  /** The settings are written last, because they make the topic exist. */
   #publishTopic({ name, files, partitions }: StoredTopic): void {
     const fs = this.#fs
     const folder = path.join(this.#options.directory, name)
     const publish = (file: string): void => publishFile(fs, folder, file, Buffer.from(files.get(file)!))
     const topics = new TopicStore(fs, this.#options.directory)
-    // The directory is from before partitions were added, so its settings and producers would hide those.
+    // If the directory predates added partitions, its settings and producers would hide them.
     const hasGrown = topics.has(name) && topics.get(name).partitions < partitions.length
     const missing = [...files.keys()].filter(
       (file) => (hasGrown && file !== HISTORY_FILE) || !fs.exists(path.join(folder, file)),
@@ -237,7 +237,7 @@ function firstOffset(fs: FileSystem, folder: string): number {
   }
 }
 
-/** With an earlier epoch than its stored batches have, a producer would be fenced by its own past. */
+/** A producer with a lower epoch than its stored batches would be fenced by its own records. */
 function isBehind(fs: FileSystem, folder: string, storedText: string): boolean {
   const local = new Map(Object.entries(loadRegistry(fs, folder)!.producers))
   const { producers } = JSON.parse(storedText) as ProducerRegistry

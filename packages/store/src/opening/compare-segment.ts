@@ -1,4 +1,4 @@
-// Compares a segment of the bucket with the local files, without a request.
+// Compares a stored segment with the local files, without making a request.
 
 import { crc32 } from 'node:zlib'
 import {
@@ -24,16 +24,19 @@ import { localPath, type Tail, withFile } from './downloads.js'
 import type { StoredSegment } from './stored-log.js'
 
 /**
- * `same`: the local file has all of the stored bytes. `later`: it was compacted or repaired since. `lost`: it is missing, torn or
- * outdated. `other`: it has other records. A `Tail`: it lacks the end, or has other records there.
+ * - `same`: the local file contains all stored bytes.
+ * - `later`: it has since been compacted or repaired.
+ * - `lost`: it is missing, torn or outdated.
+ * - `other`: it contains different records.
+ * - a `Tail`: its end is missing or different.
  */
 export type Comparison = 'same' | 'later' | 'lost' | 'other' | Tail
 
-/** The first bytes of a local file, or of the file that a stub stands for. */
+/** The first bytes of a local file, or of the file that a stub replaces. */
 interface LocalHead {
   head: Uint8Array
   bytes: number
-  /** Of a stub: its first object, which is never reused. */
+  /** For a stub, the key of its first object. Keys are never reused. */
   key?: string | undefined
 }
 
@@ -55,7 +58,7 @@ function localHead(fs: FileSystem, name: string, length: number): LocalHead | un
 
 const isStubOf = ({ key }: LocalHead, file: StoredFile): boolean => file.isSettled && key === extentsOf(file)[0]?.key
 
-/** For the files beside a segment, whose headers contain their checksums. */
+/** Compares only the header and size, because a companion file's header contains its checksum. */
 export function hasCompanion(fs: FileSystem, directory: string, file: StoredFile): boolean {
   const head = headOf(file)
   const local = localHead(fs, localPath(directory, file), head.length)
@@ -73,7 +76,7 @@ export function compareSegment(fs: FileSystem, directory: string, segment: Store
   const hasIndex = index !== undefined && hasCompanion(fs, directory, index)
   const isSealed = fs.exists(beside(indexFileName(segment.base)))
   if (isSealed && fs.exists(beside(gapsFileName(segment.base)))) {
-    // Its header may be in a gap, so only the length tells it from a stub that a power failure has emptied.
+    // The header may be in a gap, so only the length distinguishes the file from a stub emptied by a power failure.
     const gaps = segment.companions.find((file) => file.name === gapsFileName(segment.base))
     if (gaps !== undefined && local.bytes < log.bytes && hasCompanion(fs, directory, gaps)) return 'lost'
     return hasIndex ? 'same' : 'later'
@@ -82,7 +85,7 @@ export function compareSegment(fs: FileSystem, directory: string, segment: Store
   if (own === undefined || stored === undefined) return 'lost'
   if (own.segmentId !== stored.segmentId) return 'other'
   if (own.generation !== stored.generation) return (own.generation ?? 0) > (stored.generation ?? 0) ? 'later' : 'lost'
-  // A segment is synced before it gets its index, which has a digest of all its batches.
+  // A segment is synced before its index is written, and the index contains a digest of all its batches.
   if (hasIndex && (own.version !== stored.version || local.bytes >= log.bytes)) return 'same'
   if (headOf(log).length > SEGMENT_HEADER_BYTES) return 'lost'
   return withFile(openSegmentFile(fs, name, 'read'), (file) => compareBytes(file, own, log))
@@ -101,11 +104,11 @@ function compareBytes(file: OpenFile, { segmentId, baseOffset }: SegmentHeader, 
   const wholeBytes = scanSegment({ file, segmentId, position: SEGMENT_HEADER_BYTES, offset: baseOffset }).position
   if (from === log.bytes && wholeBytes > from) return 'other'
   if (isCompressed(file)) return from === log.bytes ? 'same' : 'other'
-  // A sealed one that lacks nothing has an empty tail, so that it is synced before it gets its index.
+  // A complete sealed segment gets an empty tail, so that it is synced before its index is written.
   return { file: log, from, wholeBytes }
 }
 
-/** Where the first extent begins whose checksum the local file does not have. */
+/** The start of the first extent whose checksum does not match the local file. */
 function matchingBytes(file: OpenFile, log: StoredFile): number {
   const buffer = Buffer.allocUnsafe(Math.min(log.bytes, READ_CHUNK_BYTES))
   let position = 0

@@ -1,4 +1,4 @@
-// What an opening for writing does, by what the directory and the prefix contain. Pure.
+// Decides how to open a log for writing, based on the contents of the directory and the prefix. Pure.
 
 import { STORE_NOTE, WalrusError } from '@walrus-log/core'
 import type { Manifest } from '../protocol/index.js'
@@ -10,18 +10,19 @@ export interface DirectoryFacts {
   note: StoreNote | undefined
 }
 
-/** `unmirrored`: a log that has had no store yet, or a backup. */
+/** `unmirrored`: a log that has never had a store, or a backup. */
 export type DirectoryKind = 'empty' | 'half restored' | 'unmirrored' | 'mirrored'
 
 /**
- * `own fence`: this log, last opened by this directory. `later fence`: this log, opened by another directory since.
- * `earlier fence`: this log, but older than the directory knows it to be.
+ * - `own fence`: this log, last opened from this directory.
+ * - `later fence`: this log, opened from another directory since.
+ * - `earlier fence`: this log, but at an older epoch than the directory has recorded.
  */
 export type PrefixKind = 'empty' | 'own fence' | 'later fence' | 'earlier fence' | 'another log' | 'foreign'
 
 /**
- * `create` begins a log in the prefix. `resume` keeps the directory, and fetches what its disk has lost. `restore` fills the
- * directory from the bucket, and `replace` puts its contents aside first.
+ * `create` starts a new log in the prefix. `resume` keeps the directory, and fetches anything that its disk has lost. `restore` fills the
+ * directory from the bucket. `replace` moves the directory's contents aside, and then restores.
  */
 export type Action = 'create' | 'resume' | 'restore' | 'replace'
 export type Refusal = 'foreign objects' | 'other log' | 'log missing' | 'backup' | 'rolled back'
@@ -65,12 +66,12 @@ type Fenced = Pick<Manifest, 'epoch' | 'tenure'>
 
 export function directoryKind({ logId, hasTopics, note }: DirectoryFacts): DirectoryKind {
   if (note?.restoring !== undefined) return 'half restored'
-  // Without `log.id` the note is all that `rm -r *` has left.
+  // A note without `log.id` or topics is just a leftover of `rm -r *`.
   if (note !== undefined && note.epoch > 0 && (hasTopics || logId !== undefined)) return 'mirrored'
   return hasTopics ? 'unmirrored' : 'empty'
 }
 
-/** Whether the last fence is one that this directory, or a copy of it, has sent. */
+/** Whether the last fence was written from this directory or a copy of it. */
 export function isOwnFence(note: StoreNote | undefined, { tenure }: Fenced): boolean {
   return tenure !== undefined && (tenure.owner === note?.owner || tenure.owner === note?.ownerNext)
 }
@@ -95,7 +96,7 @@ const REFUSALS: Record<Refusal, (refused: Refused) => string> = {
   'foreign objects': ({ url, foreignKey }) =>
     `${url} contains objects, such as ${JSON.stringify(foreignKey)}, but no log; use an empty prefix`,
   'other log': ({ directory, url }) =>
-    `${url} contains another log than ${directory}; use an empty prefix for this log, or an empty directory to continue that one`,
+    `${url} contains a different log than ${directory}; use an empty prefix for this log, or an empty directory to continue that one`,
   'log missing': ({ directory, url, note }) =>
     `${directory} is mirrored to ${logUrl(note!)}, but there is no log at ${url}; check the URL and the endpoint. To mirror it to an empty prefix, back it up and open the backup with the store, or remove its file ${STORE_NOTE} if all its segments are local`,
   backup: ({ directory, url }) =>

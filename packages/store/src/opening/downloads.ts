@@ -1,5 +1,5 @@
-// Brings files of the bucket to the disk. Each one is whole and durable before it gets its name. What an interrupted
-// download has left is kept as far as it has the right checksums.
+// Downloads files from the bucket. Each file is complete and durable before it gets its final name. Data left by an interrupted download is
+// reused if its checksums match.
 
 import path from 'node:path'
 import { type FileSystem, fileBytes, type OpenFile } from '@walrus-log/core'
@@ -9,12 +9,12 @@ import { download, extentsOf, type Manifest, type StoredFile, type Wanted } from
 import { writeFile } from './stored-log.js'
 
 export interface Transfer {
-  /** The real file system, which does not read stubs. */
+  /** The real file system, which does not resolve stubs. */
   fs: FileSystem
-  /** The namespace's. */
+  /** The namespace directory. */
   directory: string
   store: ObjectStore
-  /** The writer's. Its files keep their bytes during a restore, but their extents may move. */
+  /** The writer's manifest. File contents do not change during a restore, but their extents may move. */
   manifest: Manifest
   onProgress(bytes: number, bytesTotal: number): void
   /** Lets the writer renew its lease during long local work. */
@@ -24,9 +24,9 @@ export interface Transfer {
 /** The end of a local segment that has to be fetched again. */
 export interface Tail {
   file: StoredFile
-  /** The local file is known to be right up to here. */
+  /** The local file is known to be correct up to this position. */
   from: number
-  /** It has whole batches up to here, so a difference before this position is no loss, but another history. */
+  /** The local file has complete batches up to this position, so an earlier difference means a diverged history, not a loss. */
   wholeBytes: number
 }
 
@@ -44,7 +44,7 @@ export function withFile<Result>(file: OpenFile, action: (file: OpenFile) => Res
   }
 }
 
-/** Returns false, and gives no file its name, if a tail shows another history. The caller syncs the directories. */
+/** Returns false, without renaming any file, if a tail reveals a diverged history. The caller must sync the directories. */
 export async function downloadAll(
   transfer: Transfer,
   files: readonly StoredFile[],
@@ -68,7 +68,7 @@ export async function downloadAll(
     })
   })
   if (!isSameHistory) return false
-  // Before any index gets its name, because that says that its segment is durable.
+  // Sync before any index is renamed, because an index implies that its segment is durable.
   for (const name of [...tailsByPath.keys(), ...files.map(temporary)]) {
     withFile(fs.open(name, 'write'), (file) => file.sync())
     await pause()
@@ -77,7 +77,7 @@ export async function downloadAll(
   return true
 }
 
-/** Creates the temporary file, or finds out what it lacks. */
+/** Creates the temporary file, or finds its missing ranges. */
 async function missingRanges({ fs, pause }: Transfer, file: StoredFile, name: string): Promise<Wanted[]> {
   if (!fs.exists(name) || fileBytes(fs, name) > file.bytes) {
     writeFile(fs, name, new Uint8Array(0))
@@ -94,7 +94,7 @@ async function missingRanges({ fs, pause }: Transfer, file: StoredFile, name: st
   return ranges
 }
 
-/** The writer moves short extents to packs, and may delete their former objects before a long download has reached them. */
+/** Retries if extents move: the writer moves short extents to packs, and may delete the old objects during a long download. */
 async function downloadMoving(
   { store, manifest, onProgress }: Transfer,
   wanted: readonly Wanted[],

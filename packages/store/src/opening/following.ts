@@ -7,30 +7,30 @@ import { logUrl, type StorePlace, writeStoreNote } from './store-note.js'
 import { StubDirectory } from './stub-directory.js'
 
 export interface FollowingOptions {
-  /** The real file system, which does not read stubs. */
+  /** The real file system, which does not resolve stubs. */
   fs: FileSystem
-  /** The namespace's, in a scratch directory. */
+  /** The namespace directory, inside a scratch directory. */
   directory: string
   store: ObjectStore
   place: StorePlace
   clock: StoreClock
   everyMs: number
-  /** The directory is in use, and has what an earlier follower has left. */
+  /** The directory is in use, and contains the files of an earlier follower. */
   isRestart?: boolean | undefined
-  /** Once for each outage. */
+  /** Called once per outage. */
   onFailed(error: unknown): void
   onRecovered(): void
 }
 
-/** Readers that wait through an outage ask again at once, and a store may refuse at once, as for revoked keys. */
+/** Prevents a busy loop: readers retry immediately during an outage, and a store may fail immediately, for example for revoked keys. */
 const RETRY_MS = 250
 
-/** Invariant: one poll is under way at most, and `#next` has not sent a request yet. */
+/** Invariant: at most one poll is in flight, and `#next` has not sent a request yet. */
 export class Following {
   readonly #options: FollowingOptions
   readonly #follower: Follower
   readonly #stubs: StubDirectory
-  /** The commit that the directory shows. */
+  /** The commit that the directory reflects. */
   #commit = 0
   #last: Promise<void> = Promise.resolve()
   #next: Promise<void> | undefined
@@ -60,7 +60,7 @@ export class Following {
     return following
   }
 
-  /** Resolves when the directory shows every commit that was made before the call. Calls that wait together share a request. */
+  /** Resolves once the directory reflects every commit made before the call. Concurrent calls share a request. */
   refresh(): Promise<void> {
     this.#next ??= this.#last.then(async () => {
       this.#timer?.cancel()

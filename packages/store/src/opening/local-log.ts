@@ -1,4 +1,4 @@
-// Whether a directory that has had a store can be used without it.
+// Checks whether a directory that has had a store can be used without it.
 
 import path from 'node:path'
 import { type FileSystem, isWalrusError, readStub, TopicStore, WalrusError } from '@walrus-log/core'
@@ -29,7 +29,7 @@ function isStub(fs: FileSystem, file: string): boolean {
 
 const invalid = (message: string): WalrusError => new WalrusError('INVALID_ARGUMENT', message, { field: 'store' })
 
-/** A stub names objects of the prefix that it came from, so a new prefix cannot take it. */
+/** A stub refers to objects in its original prefix, so it cannot be mirrored to a new prefix. */
 export function requireAllLocal(fs: FileSystem, directory: string, place: StorePlace): void {
   const stub = findStub(fs, directory)
   if (stub === undefined) return
@@ -45,7 +45,7 @@ export function requireRestored(directory: string, note: StoreNote): void {
   )
 }
 
-/** For an opening for writing that gives no store. Its appends reach the bucket at the next opening with the store. */
+/** Checks a log that is opened for writing without a store. Its appends are uploaded when it is next opened with the store. */
 export function requireNoStoreNeeded(fs: FileSystem, directory: string, note: StoreNote): void {
   requireRestored(directory, note)
   const remedy = `open it with the option store: '${note.url}', or with readOnly: true`

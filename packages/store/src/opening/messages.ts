@@ -1,4 +1,4 @@
-// What the thread that opened a log and its store thread say to each other. The first call is `open`, and the last is `close`.
+// The messages between the thread that opened a log and its store thread. The first call is `open`, and the last is `close`.
 
 import type { LinkPlace, StoreEvent } from '@walrus-log/actors'
 import type { AnswerMessage, EncodedError, SettledSegment } from '@walrus-log/core'
@@ -6,7 +6,7 @@ import type { StoreSettings } from '../settings.js'
 import type { StorePlace } from './store-note.js'
 
 export interface StoreThreadData {
-  /** With the namespace in its prefix. */
+  /** The prefix includes the namespace. */
   settings: StoreSettings
   place: StorePlace
   directory: string
@@ -14,11 +14,11 @@ export interface StoreThreadData {
   lockWaitMs: number
   /** The broadcast channel on which cold reads report missing objects. */
   missingChannel: string
-  /** Undefined: the log is read-only. */
+  /** Undefined for a read-only log. */
   link: LinkPlace | undefined
-  /** The log is open, and this thread replaces one that has ended. */
+  /** The log is already open, and this thread replaces one that exited. */
   isRestart: boolean
-  /** Shared, and written by the store thread alone: see `PROGRESS_AT`. */
+  /** Shared memory, written by the store thread. See `PROGRESS_AT` and the constants after it. */
   signals: Int32Array
 }
 
@@ -26,11 +26,10 @@ export interface StoreThreadData {
 export const PROGRESS_AT = 0
 /** 1 while the log must not compact or compress. */
 export const REWRITES_PAUSED_AT = 1
-/** 1 while commits leave a damaged topic out. */
+/** 1 while commits skip a damaged topic. */
 export const DAMAGE_AT = 2
 export const SIGNAL_COUNT = 3
 
-/** See `OpenStore`. */
 export interface StoreCalls {
   open(): Promise<void>
   start(): void
@@ -45,7 +44,7 @@ export type StoreThreadMessage =
   | readonly ['event', event: { type: StoreEvent['type'] }, error?: EncodedError]
   | readonly ['lag', seconds: number, bytes: number]
   | readonly ['settled']
-  /** An attempt has failed, which is no outage yet. */
+  /** An attempt has failed, but this does not count as an outage yet. */
   | readonly ['retry', error: EncodedError]
-  /** The thread is of no more use, and has to be replaced. */
+  /** The thread cannot continue, and must be replaced. */
   | readonly ['broken', error: EncodedError]

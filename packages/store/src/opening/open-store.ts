@@ -1,4 +1,4 @@
-// What the host of a log calls, in its own thread.
+// The store's entry point, called on the log's host thread.
 
 import { randomUUID } from 'node:crypto'
 import type { OpenStore, StoreRequest } from '@walrus-log/actors'
@@ -34,7 +34,7 @@ export async function openStore(request: StoreRequest): Promise<OpenStore | unde
   return storeOf(settings, request, thread, stopServing, missingChannel)
 }
 
-/** A directory that is only read, or is opened without its store, needs no store thread. */
+/** A directory that is opened read-only, or without its store, needs no store thread. */
 async function openLocal(request: StoreRequest): Promise<OpenStore | undefined> {
   const { store, directory, namespace, fileSystem, newLink } = request
   const fs = await innerFileSystem(fileSystem)
@@ -42,7 +42,7 @@ async function openLocal(request: StoreRequest): Promise<OpenStore | undefined> 
   if (note !== undefined && newLink !== undefined) {
     requireNoStoreNeeded(fs, directory, note)
     process.emitWarning(
-      `${directory} is opened without its store, so nothing is mirrored to ${logUrl(note)}; open it with the option store: '${note.url}'. If a power failure has taken stored records, or another host takes over, that opening puts the directory aside, with all that is appended until then`,
+      `${directory} is opened without its store, so nothing is mirrored to ${logUrl(note)}; open it with the option store: '${note.url}'. If a power failure has lost stored records, or another host takes over, opening it with the store moves the directory aside, including everything appended until then`,
       { code: 'WALRUS_NOT_MIRRORED' },
     )
   } else if (note !== undefined) requireRestored(directory, note)
@@ -72,7 +72,7 @@ function storeOf(
     fileSystem: cold.fileSystem,
     start: () => running().ask('start'),
     stored: (topic) => running().ask('stored', topic),
-    // The next thread says when to ask again.
+    // The new thread calls `onSettled` when it is ready.
     settled: async (topic, partition, baseOffsets) =>
       running().isRestarting ? [] : running().ask('settled', topic, partition, baseOffsets),
     health: () => running(),

@@ -6,17 +6,16 @@ import { storeSettings } from '../settings.js'
 import { readStoreNote } from './store-note.js'
 
 const PREFIX = 'walrus-scratch-'
-/** A younger directory may be one that its process has created and is about to lock. */
+/** A newer directory may have just been created by a process that is about to lock it. */
 const ABANDONED_AGE_MS_MIN = 60_000
 
-/** A directory for a log that has no disk of its own. */
 export interface ScratchDirectory {
-  /** Takes the place of the directory that a user would name. */
+  /** Used in place of the user's data directory. */
   readonly root: string
   remove(): Promise<void>
 }
 
-/** Creates a directory that only this user can read. It is locked while its process lives, and a later call removes it after that. */
+/** Creates a directory that only this user can read. It stays locked while the process runs; if it is abandoned, a later call removes it. */
 export async function scratchDirectory(parent: string = os.tmpdir()): Promise<ScratchDirectory> {
   const directory = await files.mkdtemp(path.join(parent, PREFIX)).catch((cause) => {
     throw new WalrusError(
@@ -41,7 +40,7 @@ export async function scratchDirectory(parent: string = os.tmpdir()): Promise<Sc
   }
 }
 
-/** The scratch directories of this user's processes, living or not. Another user could have put anything into the others. */
+/** This user's scratch directories, including abandoned ones. Those of other users cannot be trusted. */
 async function ownDirectories(parent: string): Promise<{ directory: string; changedMs: number }[]> {
   const own = []
   for (const name of (await files.readdir(parent).catch(() => [])).filter((name) => name.startsWith(PREFIX))) {
@@ -53,7 +52,7 @@ async function ownDirectories(parent: string): Promise<{ directory: string; chan
   return own
 }
 
-/** Where this user's processes keep the namespace of the log at that URL, the latest writer first. */
+/** This user's scratch directories for the given log and namespace, latest writer first. */
 export async function scratchDirectoriesOf(url: string, namespace: string): Promise<string[]> {
   const wanted = storeSettings(url)
   const found: { directory: string; epoch: number }[] = []

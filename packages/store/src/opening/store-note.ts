@@ -1,4 +1,4 @@
-// The file in which a namespace's directory notes its store, and how far it has come in taking the log over.
+// The note: a file in a namespace directory that records its store and the progress of a takeover.
 
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
@@ -8,7 +8,7 @@ import type { StoreSettings } from '../settings.js'
 const VERSION = 1
 const NOTE_BYTES_MAX = 16 * 1024 * 1024
 
-/** Where a namespace's log is. It has no credentials. */
+/** The location of a namespace's log. It contains no credentials. */
 export interface StorePlace {
   /** As the user gave it, without the namespace. */
   url: string
@@ -23,27 +23,27 @@ export interface StorePlace {
 export interface StoreNote extends StorePlace {
   /** The epoch of the directory's last confirmed fence; 0 before the first. */
   epoch: number
-  /** The owner that this fence names: the host, and a random number of that opening. */
+  /** The owner named in that fence: the host, and a random number chosen when the log was opened. */
   owner?: string | undefined
   /** The owner of a fence that may have been sent since. */
   ownerNext?: string | undefined
   /** Another host has written the log since this directory's records. */
   isStale?: boolean | undefined
-  /** The directory has the topics' settings and deletions up to this revision of the manifest. Default: 0. */
+  /** The directory reflects topic settings and deletions up to this manifest revision. Default: 0. */
   revision?: number | undefined
-  /** Set while the directory is not a whole log. */
+  /** Set while a restore is incomplete. */
   restoring?: Restoring | undefined
 }
 
 export interface Restoring {
   logId: string
-  /** The folder to which the former contents are being moved. */
+  /** The folder to which the previous contents are being moved. */
   aside?: string | undefined
-  /** The topics whose folders may be half restored. */
+  /** The topics whose folders may be partially restored. */
   topics: string[]
 }
 
-/** The `store` option that leads to the place. */
+/** The `store` option for this location. */
 export function optionOf(place: Omit<StorePlace, 'namespace'>): Omit<StorePlace, 'namespace'> {
   const { url, endpoint, region, addressing, encryption, kmsKeyId } = place
   return { url, endpoint, region, addressing, encryption, kmsKeyId }
@@ -54,7 +54,7 @@ export const placeOf = (settings: Omit<StorePlace, 'namespace'>, namespace: stri
   namespace,
 })
 
-/** Each namespace but the default one has its log below this folder of the prefix. */
+/** The logs of all namespaces except the default are stored under this folder of the prefix. */
 export const NAMESPACES_FOLDER = 'namespaces/'
 
 const folderOf = (namespace: string): string => (namespace === 'default' ? '' : `${NAMESPACES_FOLDER}${namespace}/`)
@@ -68,7 +68,7 @@ export const inNamespace = (settings: StoreSettings, namespace: string): StoreSe
   prefix: settings.prefix + folderOf(namespace),
 })
 
-/** `directory` is the namespace's. Undefined if it has never had a store. Throws `SEGMENT_CORRUPT` or `FORMAT_VERSION`. */
+/** Returns undefined if the namespace directory has never had a store. Throws `SEGMENT_CORRUPT` or `FORMAT_VERSION`. */
 export function readStoreNote(fs: FileSystem, directory: string): StoreNote | undefined {
   const file = path.join(directory, STORE_NOTE)
   if (!fs.exists(file)) return undefined
@@ -90,7 +90,7 @@ export function writeStoreNote(fs: FileSystem, directory: string, note: StoreNot
   publishFile(fs, directory, STORE_NOTE, Buffer.from(`${text}\n`))
 }
 
-/** For the mirror of a directory that has been taken over. Returns the new revision. */
+/** Called by the mirror, after the takeover. Returns the new revision. */
 export function raiseRevision(fs: FileSystem, directory: string, revisionMin: number): number {
   const note = readStoreNote(fs, directory)
   if (note === undefined) {

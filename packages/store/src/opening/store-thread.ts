@@ -1,4 +1,4 @@
-// The entry of a log's store thread. It takes the log over and then mirrors it, or follows the bucket for a read-only log.
+// The entry point of a log's store thread. It takes over the log and then mirrors it, or follows the bucket for a read-only log.
 
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync, statSync } from 'node:fs'
@@ -100,7 +100,7 @@ async function write(fs: FileSystem, linkPlace: LinkPlace): Promise<Partial<Stor
     throw error
   })
   const missing = listen<string>(missingChannel, (key) => mirror.noteMissing(key))
-  /** A report may be overtaken by a call that follows the failed read. */
+  /** Drains pending reports, because a call made after a failed read may arrive before that read's report. */
   const takeMissing = (): void => {
     const receive = () => receiveMessageOnPort(missing as unknown as MessagePort)
     for (let report = receive(); report !== undefined; report = receive()) mirror.noteMissing(report.message)
@@ -122,10 +122,10 @@ async function write(fs: FileSystem, linkPlace: LinkPlace): Promise<Partial<Stor
 
 const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id'
 
-/** A copy of the files has another inode. A clone of the whole disk is another device, or runs on a machine that has booted separately. */
+/** A copy of the files has a different inode. A clone of the whole disk has a different device, or runs under a different boot id. */
 function identityOf(directory: string): { host: string; mount: string } {
   const { ino, dev } = statSync(directory, { bigint: true, throwIfNoEntry: false }) ?? {}
-  // Elsewhere the time of the boot has to do. If a restart computes another one, it only waits for the lease.
+  // Other systems fall back to the boot time. If a restart computes a different value, it merely waits for the lease.
   const boot = existsSync(BOOT_ID_FILE)
     ? readFileSync(BOOT_ID_FILE, 'utf8')
     : Math.round((Date.now() / 1000 - os.uptime()) / 60)

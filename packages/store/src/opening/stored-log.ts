@@ -1,4 +1,4 @@
-// A manifest as topics, partitions and segments, and the local files that follow from it without a request.
+// Interprets a manifest as topics, partitions and segments, and derives local files from it without making a request.
 
 import {
   CONFIG_FILE,
@@ -23,9 +23,8 @@ import { extentsOf, type Manifest, type StoredFile } from '../protocol/index.js'
 export interface StoredTopic {
   name: string
   createdMs: number
-  /** It is never replaced by stubs in a writing log. */
+  /** In a writable log, this topic's files are never replaced by stubs. */
   staysLocal: boolean
-  /** The text of its JSON files, by name. */
   files: Map<string, string>
   partitions: TopicPartition[]
 }
@@ -41,7 +40,7 @@ export interface StoredSegment {
   base: number
   /** Undefined for the `.producers` file that outlives its segment. */
   log: StoredFile | undefined
-  /** Its other files. The index, which says that the segment is sealed, is the last. */
+  /** The segment's other files. The index, which marks the segment as sealed, comes last. */
   companions: StoredFile[]
 }
 
@@ -53,7 +52,7 @@ export const NO_RECORDS: PartitionRange = {
   position: SEGMENT_HEADER_BYTES,
 }
 const SEGMENT_FILE = /^(\d{20})\.(log|gaps|producers|index)$/
-/** Watermarks of a commit vouch for the batches of every writer. */
+/** A commit's watermarks cover the batches of every lease epoch. */
 const LEASE_EPOCH_ANY = 0xffff_ffff
 const OPENING = 1
 

@@ -1,12 +1,12 @@
-// A namespace's directory in which every segment is a stub, kept equal to a manifest. Readers and backups use it meanwhile,
-// so each file is replaced by a rename, and a change is made in the order in which a writing log would show it:
+// A namespace directory that reflects a manifest, with a stub for every segment. Readers and backups use it during updates, so each file is
+// replaced by a rename, and changes are applied in the same order as in a writable log:
 //
-// 1. Deleted topics go. New topics and partitions come, without records.
-// 2. Segments come and grow.
-// 3. All watermarks move at once, so that they are always one cut.
-// 4. Compactions and trims follow, because they rest on the records below those watermarks.
+// 1. Deleted topics are removed. New topics and partitions are created, without records.
+// 2. Segments are added and extended.
+// 3. All watermarks advance atomically, so that they always form one cut.
+// 4. Compactions and trims follow, because they depend on the records below those watermarks.
 //
-// Nothing is synced: the directory does not outlive its process.
+// Nothing is synced, because the directory does not outlive its process.
 
 import path from 'node:path'
 import {
@@ -36,15 +36,15 @@ import {
 const TEMPORARY_FILE = '.writing'
 const DELETED_FOLDER = '.deleting'
 
-/** What the directory has of a topic. It changes with the files, so that an update that has failed can be repeated. */
+/** A topic's state in the directory. It is updated along with the files, so that a failed update can be retried. */
 interface LocalTopic extends StoredTopic {
   partitions: LocalPartition[]
 }
 
 interface LocalPartition extends TopicPartition {
-  /** Only the names of adopted files are known. */
+  /** For adopted files, only the name is known. */
   files: Map<string, StoredFile>
-  /** What its state file says. */
+  /** The contents of the partition's state file. */
   begin?: string
 }
 
@@ -54,7 +54,7 @@ export class StubDirectory {
   readonly #topics = new Map<string, LocalTopic>()
   #logId: string | undefined
   #watermarks: Uint8Array = new Uint8Array(0)
-  /** The directory's watermarks are those of an earlier follower, and not known. */
+  /** The directory's watermarks were written by an earlier follower, and are unknown. */
   #isAdopted = false
 
   /** `fs` is the real file system, and `directory` exists. */
@@ -63,7 +63,7 @@ export class StubDirectory {
     this.#directory = directory
   }
 
-  /** Takes in what an earlier follower has left, so that the next update replaces or removes every file, in the usual order. */
+  /** Adopts an earlier follower's files, so that the next update replaces or removes each of them in the usual order. */
   adopt(): void {
     const store = new TopicStore(this.#fs, this.#directory)
     for (const { name, createdMs, partitions } of store.list()) {
@@ -179,7 +179,7 @@ export class StubDirectory {
   }
 }
 
-/** A manifest that was loaded again has new objects for the same files. */
+/** Compares by value, because a reloaded manifest has new `StoredFile` instances for the same files. */
 function isSameStub(known: StoredFile | undefined, file: StoredFile): boolean {
   return known?.isSettled === file.isSettled && known.locations.join() === file.locations.join()
 }

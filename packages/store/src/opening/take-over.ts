@@ -1,7 +1,7 @@
-// Opens a log in a bucket for writing: decides, waits for the lease, fences the former writer, and makes the directory whole.
+// Opens a log in a bucket for writing: chooses an action, waits for the lease, fences the previous writer, and restores the directory.
 //
-// The note is written before the fence, so that a directory recognizes its own fence after a crash, and never takes it for proof
-// that stale records are current. Nothing else in the directory changes before the fence has been won.
+// The note is written before the fence, so that after a crash the directory recognizes its own fence, and never mistakes it for proof that
+// stale records are current. Nothing else in the directory changes until the fence has succeeded.
 
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
@@ -53,20 +53,20 @@ import {
 import { encodeWatermarks, type StoredTopic, storedTopics } from './stored-log.js'
 
 export interface TakeOverOptions {
-  /** The real file system, which does not read stubs. */
+  /** The real file system, which does not resolve stubs. */
   fs: FileSystem
-  /** The namespace's. The caller holds its lock. */
+  /** The namespace directory. The caller holds its lock. */
   directory: string
   store: ObjectStore
   place: StorePlace
   clock: StoreClock
-  /** The time of day, for the names of what is put aside. */
+  /** Wall-clock time, used in the names of files that are moved aside. */
   timeMs(): number
-  /** Tells this directory from a copy of it, as far as that is possible. */
+  /** Distinguishes this directory from a copy of it, as far as possible. */
   host: string
-  /** Tells this boot and mount from those of a clone of the whole disk. Default: nothing does. */
+  /** Distinguishes this boot and mount from those of a clone of the whole disk. Without it, clones are not detected. */
   mount?: string | undefined
-  /** How long to wait for a host that still commits, and for a store that is down. */
+  /** How long to wait for another host that is still committing, or for a store that is down. */
   lockWaitMs: number
   writer: Omit<WriterOptions, 'logId' | 'owner' | 'mayFence'>
   onEvent(event: StoreEvent): void
@@ -75,23 +75,20 @@ export interface TakeOverOptions {
 const ASIDE_PREFIX = '.aside-'
 const POLL_MS = 1000
 const PROGRESS_MS = 1000
-/** Local work lets the writer's timers run this often. */
+/** How often local work yields to the writer's timers. */
 const PAUSE_EVERY_MS = 200
-/** Keys that may be in a prefix without a log. */
+/** Keys that are allowed in a prefix without a log. */
 const NOT_FOREIGN = [CHECKS_PREFIX, NAMESPACES_FOLDER]
-/** A prefix with many other namespaces is searched only this far for foreign objects. */
+/** Limits the search for foreign objects in a prefix with many other namespaces. */
 const LIST_PAGES_MAX = 8
 
-/** Resolves when the directory has everything that the bucket has. Throws `LOCKED`, `INVALID_ARGUMENT`, `STORE_UNAVAILABLE`. */
+/** Resolves once the directory has caught up with the bucket. Throws `LOCKED`, `INVALID_ARGUMENT` or `STORE_UNAVAILABLE`. */
 export const takeOver = (options: TakeOverOptions): Promise<Writer> => new TakeOver(options).run()
 
-/**
- * Replaces the writer of a log that is open, and changes no file but the note. Throws `STORE_FENCED` if another host has taken over
- * meanwhile.
- */
+/** Replaces the writer of an open log, changing no file except the note. Throws `STORE_FENCED` if another host has taken over. */
 export const rejoin = (options: TakeOverOptions): Promise<Writer> => new TakeOver(options).rejoin()
 
-/** Ends a writer that has committed no records. Frees the lease if the store answers soon. */
+/** Stops a writer that has committed no records. Releases the lease if the store responds quickly. */
 export async function giveUp(writer: Writer, clock: StoreClock): Promise<void> {
   const timer = clock.after(POLL_MS, () => writer.abort())
   await writer.close().catch(() => {})
@@ -121,7 +118,7 @@ class TakeOver {
   }
 
   async run(): Promise<Writer> {
-    const { writer, action } = await this.#outlast(() => this.#fence())
+    const { writer, action } = await this.#retryTransient(() => this.#fence())
     try {
       await this.#prepare(writer, action)
       return writer
@@ -139,7 +136,7 @@ class TakeOver {
     const mayFence = (): boolean => follower.manifest.epoch === epoch
     const options = isOwnFence(this.#note, follower.manifest) && (await this.#announce(follower, 'resume'))
     const writer = options && (await Writer.open(follower, { ...options, mayFence }))
-    // The fence that has come in between may be that of an earlier attempt.
+    // The intervening fence may be our own, from an earlier attempt.
     if (!writer && isOwnFence(this.#note, follower.manifest)) return this.rejoin()
     if (!writer) throw new WalrusError('STORE_FENCED', `${logUrl(place)} is no longer written from ${directory}`)
     const { ownerNext: owner, revision } = this.#note!
@@ -147,8 +144,8 @@ class TakeOver {
     return writer
   }
 
-  /** A standby outlasts an outage of the store, as it outlasts the other host. */
-  async #outlast<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  /** A standby waits out a store outage, just as it waits for the other host. */
+  async #retryTransient<Result>(attempt: () => Promise<Result>): Promise<Result> {
     for (;;) {
       try {
         return await attempt()
@@ -160,15 +157,15 @@ class TakeOver {
   }
 
   /**
-   * Whether the other host is alive shows only in its commits. So this watches until the lease ends or a commit comes, even
-   * beyond `lockWaitMs`: otherwise an opening without that option could never follow a lost host.
+   * Commits are the only sign that the other host is alive, so this polls until the lease expires or a commit arrives, even beyond
+   * `lockWaitMs`. Otherwise, opening without that option could never take over from a dead host.
    */
   async #fence(): Promise<{ writer: Writer; action: Action }> {
     const { store, clock } = this.#options
     const follower = new Follower({ store, clock })
     let commitFirst: number | undefined
     for (;;) {
-      await this.#outlast(() => follower.poll())
+      await this.#retryTransient(() => follower.poll())
       const action = await this.#decide(follower)
       const { commit, epoch } = follower.manifest
       commitFirst ??= commit
@@ -177,7 +174,7 @@ class TakeOver {
         const options = await this.#announce(follower, action)
         const mayFence = (): boolean => follower.manifest.epoch === epoch && (isOwn || follower.leaseLeftMs === 0)
         const writer = await Writer.open(follower, { ...options, mayFence }).catch((error) => {
-          // Another host has begun a log of its own in the empty prefix.
+          // If the epoch changed, another host has started its own log in the empty prefix.
           if (follower.manifest.epoch === epoch) throw error
         })
         if (writer !== undefined) return { writer, action }
@@ -189,7 +186,7 @@ class TakeOver {
     }
   }
 
-  /** Only then does the directory's lock prove that the owner has ended. The owners of earlier releases name no mount. */
+  /** The directory lock proves that the owner has exited only if the owner is this host. Earlier releases recorded no mount. */
   #isThisHost(owner: string): boolean {
     const { host, mount = '' } = this.#options
     const [ownerHost, , ownerMount = mount] = owner.split(' ')
@@ -206,7 +203,7 @@ class TakeOver {
   async #decide(follower: Follower): Promise<Action> {
     const { fs, directory, place } = this.#options
     const foreignKey = follower.manifest.commit === 0 ? await this.#foreignKey() : undefined
-    // It may be the first commit of another host.
+    // The key may be the first commit of another host.
     if (foreignKey !== undefined) await follower.poll()
     const hasTopics = fs
       .list(directory)
@@ -222,7 +219,7 @@ class TakeOver {
     let from: string | undefined
     for (let page = 0; page < LIST_PAGES_MAX; page++) {
       const { objects, next } = await this.#options.store.list('', { from })
-      // Consoles and scripts mark a folder by an empty object.
+      // Consoles and scripts create empty objects as folder markers.
       const isForeign = ({ key, bytes }: { key: string; bytes: number }): boolean =>
         !NOT_FOREIGN.some((folder) => key.startsWith(folder)) && bytes > 0
       const found = objects.find(isForeign)
@@ -232,7 +229,7 @@ class TakeOver {
     return undefined
   }
 
-  /** All that has to be done before the fence is sent. */
+  /** The steps that must precede the fence. */
   async #announce({ manifest }: Follower, action: Action): Promise<WriterOptions> {
     const { fs, directory, store, place, clock, host, mount = '', writer } = this.#options
     const note = this.#note
@@ -250,7 +247,7 @@ class TakeOver {
     if (logId === undefined) {
       throw new WalrusError('DISK_FULL', `${directory} has no room for the log's id; free some space, then open again`)
     }
-    // The same until it is confirmed, because the fence of an earlier attempt may still arrive.
+    // Reuse the owner until it is confirmed, because the fence of an earlier attempt may still arrive.
     const owner = note?.ownerNext ?? `${host} ${this.#randomId()} ${mount} ${server}`
     const isOvertaken = note?.restoring !== undefined && (note.isStale || !isOwnFence(note, manifest))
     const isStale = action === 'replace' || isOvertaken || undefined
@@ -263,7 +260,7 @@ class TakeOver {
     const { fs, directory, place, timeMs } = this.#options
     const { ownerNext: owner, restoring, isStale, revision = 0 } = this.#note!
     const current: StoreNote = { ...place, epoch: writer.epoch, owner, revision }
-    // An earlier copy of the disk has the same fence, but would bring back old settings and deleted topics.
+    // An outdated copy of the disk has the same fence, but would resurrect old settings and deleted topics.
     const revisionStored = settingsRevisionOf(writer.manifest)
     const isCurrent =
       revision >= revisionStored || (revision >= revisionOf(writer.manifest) && this.#hasSettingsOf(writer.manifest))
@@ -274,7 +271,7 @@ class TakeOver {
     }
     const logId = writer.manifest.tenure!.logId
     const topics = storedTopics(writer.manifest)
-    // The folder of a topic that has lost its settings is in the way too.
+    // The folder of a topic that has lost its settings must be moved aside too.
     const isInTheWay = ({ name }: StoredTopic): boolean =>
       !restoring?.topics.includes(name) && fs.exists(path.join(directory, name))
     const aside = restoring?.aside ?? (action !== 'restore' || topics.some(isInTheWay) ? this.#freeAside() : undefined)
@@ -301,7 +298,7 @@ class TakeOver {
       this.#options.onEvent({ type: 'store-incomplete', topics: damaged, error: incomplete(place, damaged) })
   }
 
-  /** Whether each stored topic that the directory has is set alike there. */
+  /** Whether every stored topic that exists in the directory has the same settings there. */
   #hasSettingsOf(manifest: Manifest): boolean {
     const { fs, directory } = this.#options
     return storedTopics(manifest).every(({ name, files }) => {
@@ -315,7 +312,7 @@ class TakeOver {
     for (let ms = timeMs(); ; ms++) if (!fs.exists(path.join(directory, ASIDE_PREFIX + ms))) return ASIDE_PREFIX + ms
   }
 
-  /** Moves the contents, so that the lock holds and the directory may be a mount point. The result opens as a read-only log. */
+  /** Moves the contents rather than the directory, which is locked and may be a mount point. The result can be opened as a read-only log. */
   #putAside(aside: string): void {
     const { fs, directory, place, onEvent } = this.#options
     const target = path.join(directory, aside, place.namespace)
@@ -344,7 +341,7 @@ class TakeOver {
       this.#pausedMs = clock.nowMs()
       return this.#sleep(0)
     }
-    return this.#outlast(() =>
+    return this.#retryTransient(() =>
       catchUp({ fs, directory, store, manifest, timeMs: timeMs(), isResume, onProgress, pause }),
     )
   }
@@ -354,7 +351,7 @@ class TakeOver {
     try {
       writeStoreNote(fs, directory, note)
     } catch (error) {
-      // A disk that has filled up during an outage gets room again only once the log is open.
+      // A disk that filled up during an outage cannot be freed until the log is open.
       const reserve = path.join(directory, RESERVE_FILE)
       if (!isDiskFull(error) || !fs.exists(reserve)) throw error
       fs.remove(reserve)

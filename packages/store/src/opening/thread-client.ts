@@ -26,11 +26,11 @@ import {
 /** The thread's garbage is mostly socket buffers, which are freed sooner if it is collected often. */
 const YOUNG_GENERATION_MB = 8
 const RESTART_MS_MIN = 100
-/** A thread that has lived this long is replaced after the shortest pause again. */
+/** If a thread ran at least this long, the restart backoff is reset. */
 const RESTART_MS_MAX = 10_000
 
 export interface ThreadListener {
-  /** Undefined: the log is read-only. */
+  /** Undefined for a read-only log. */
   newLink: (() => LinkPlace) | undefined
   onEvent(event: StoreEvent): void
   onSettled(): void
@@ -38,54 +38,53 @@ export interface ThreadListener {
 
 type Start = Omit<StoreThreadData, 'link' | 'isRestart' | 'signals'>
 
-interface Life {
+interface Incarnation {
   thread: StartedThread
   calls: Calls<StoreCalls>
   startedMs: number
-  /** Why it has ended. */
   error?: Error
 }
 
 /**
- * A store thread, as the thread that opened the log sees it. It keeps the process alive only while a call is under way. Once the log
- * is open, a thread that ends is replaced, and its calls are repeated. Only `stored` waits for that without a limit.
+ * The host's handle on a store thread. It keeps the process alive only while a call is in flight. Once the log is open, a thread that exits
+ * is replaced, and its calls are retried. Only `stored` waits for that indefinitely.
  *
- * Invariant: the former thread has exited before the next one starts.
+ * Invariant: the previous thread has exited before the next one starts.
  */
 export class StoreThread {
   readonly #start: Start
   readonly #listener: ThreadListener
   readonly #signals = new Int32Array(new SharedArrayBuffer(SIGNAL_COUNT * Int32Array.BYTES_PER_ELEMENT))
-  /** Its reason is what calls reject with once there will be no more thread. */
+  /** Aborted once no more threads will be started. Calls then reject with its reason. */
   readonly #ending = new AbortController()
-  #life: Life
+  #current: Incarnation
   #isOpen = false
   #callCount = 0
   #lag = { seconds: 0, bytes: 0 }
   #restart: Promise<void> | undefined
   #restartCount = 0
   #progress = 0
-  /** When a thread has crashed, if none has done its work since. */
+  /** The time of the first crash since a thread last completed its work. */
   #crashedMs: number | undefined
-  /** The last `store-failed` that is not over. */
+  /** The last `store-failed` error, until recovery. */
   #failure: Error | undefined
   #retry: { error: Error; atMs: number } | undefined
 
   constructor(start: Start, listener: ThreadListener) {
     this.#start = start
     this.#listener = listener
-    this.#life = this.#spawn(false)
+    this.#current = this.#spawn(false)
   }
 
-  /** After a crash the lag grows until the work is done, so that an alert shows it. */
+  /** After a crash, the lag keeps growing until the work is done, so that it triggers alerts. */
   get lag(): { lagSeconds: number; lagBytes: number } {
     const downSeconds = this.#crashedMs === undefined ? 0 : (performance.now() - this.#crashedMs) / 1000
     return { lagSeconds: Math.max(this.#lag.seconds, downSeconds), lagBytes: this.#lag.bytes }
   }
 
-  /** Threads that keep crashing read the same bytes again and again, which is no progress. */
+  /** Threads in a crash loop keep rereading the same bytes, which does not count as progress. */
   get progress(): number {
-    if (this.#restartCount > 1 && performance.now() - this.#life.startedMs < RESTART_MS_MAX) return this.#progress
+    if (this.#restartCount > 1 && performance.now() - this.#current.startedMs < RESTART_MS_MAX) return this.#progress
     this.#progress = Atomics.load(this.#signals, PROGRESS_AT)
     return this.#progress
   }
@@ -98,7 +97,7 @@ export class StoreThread {
     return Atomics.load(this.#signals, REWRITES_PAUSED_AT) === 1
   }
 
-  /** A request counts as failed only after `timeoutMs`, when its callers have just given up. So a recent attempt's error counts too. */
+  /** Includes the error of a recent attempt, because a request fails only after `timeoutMs`, when its callers have already timed out. */
   get failure(): Error | undefined {
     const isRecent = performance.now() - (this.#retry?.atMs ?? -Infinity) < this.#start.settings.timeoutMs
     return isRecent ? this.#retry!.error : this.#failure
@@ -112,7 +111,7 @@ export class StoreThread {
     name: Name,
     ...args: Parameters<StoreCalls[Name]>
   ): Promise<AnswerOf<StoreCalls, Name>> {
-    if (this.#callCount++ === 0) this.#life.thread.ref()
+    if (this.#callCount++ === 0) this.#current.thread.ref()
     let untilMs = name === 'stored' ? Number.POSITIVE_INFINITY : undefined
     try {
       for (;;) {
@@ -121,32 +120,32 @@ export class StoreThread {
           await this.#restarted(this.#restart, untilMs)
         }
         this.#ending.signal.throwIfAborted()
-        const life = this.#life
+        const incarnation = this.#current
         try {
-          const answer = await life.calls.ask(undefined, name, ...args)
+          const answer = await incarnation.calls.ask(undefined, name, ...args)
           this.#isOpen ||= name === (this.#listener.newLink === undefined ? 'open' : 'start')
           return answer
         } catch (error) {
-          if (life.error === undefined) throw error
+          if (incarnation.error === undefined) throw error
         }
       }
     } finally {
-      if (--this.#callCount === 0 && !this.#ending.signal.aborted) this.#life.thread.unref()
+      if (--this.#callCount === 0 && !this.#ending.signal.aborted) this.#current.thread.unref()
     }
   }
 
-  /** Calls that are still under way reject with `CLOSED`. */
+  /** Pending calls reject with `CLOSED`. */
   async stop(): Promise<void> {
     this.#ending.abort(new WalrusError('CLOSED', 'the log is closed; open it again'))
-    await this.#endLife(this.#life, this.#ending.signal.reason)
+    await this.#terminate(this.#current, this.#ending.signal.reason)
   }
 
   async #restarted(restart: Promise<void>, untilMs: number): Promise<void> {
     const limit = new AbortController()
     const check = (): void => {
-      if (performance.now() >= untilMs) limit.abort(this.#life.error ?? this.#failure)
+      if (performance.now() >= untilMs) limit.abort(this.#current.error ?? this.#failure)
     }
-    // Also keeps the process alive between two threads.
+    // The timer also keeps the process alive while no thread is running.
     const timer = setInterval(check, RESTART_MS_MIN)
     try {
       await unlessAborted(limit.signal, restart)
@@ -155,7 +154,7 @@ export class StoreThread {
     }
   }
 
-  #spawn(isRestart: boolean): Life {
+  #spawn(isRestart: boolean): Incarnation {
     const link = this.#listener.newLink?.()
     let thread: StartedThread
     try {
@@ -168,27 +167,31 @@ export class StoreThread {
     } catch (error) {
       throw threadNotStarted(error)
     }
-    const life: Life = { thread, calls: new Calls((_, call) => thread.postMessage(call)), startedMs: performance.now() }
-    thread.onMessage((message: StoreThreadMessage) => life.error ?? this.#receive(life, message))
-    void thread.ended.then(({ error }) => this.#onCrash(life, error))
+    const incarnation: Incarnation = {
+      thread,
+      calls: new Calls((_, call) => thread.postMessage(call)),
+      startedMs: performance.now(),
+    }
+    thread.onMessage((message: StoreThreadMessage) => incarnation.error ?? this.#receive(incarnation, message))
+    void thread.ended.then(({ error }) => this.#onCrash(incarnation, error))
     if (!isRestart || this.#callCount > 0) thread.ref()
-    return life
+    return incarnation
   }
 
-  async #endLife(life: Life, error: Error): Promise<void> {
-    life.error ??= error
-    life.calls.rejectAll(error)
-    life.thread.ref()
-    await life.thread.terminate()
+  async #terminate(incarnation: Incarnation, error: Error): Promise<void> {
+    incarnation.error ??= error
+    incarnation.calls.rejectAll(error)
+    incarnation.thread.ref()
+    await incarnation.thread.terminate()
     Atomics.store(this.#signals, REWRITES_PAUSED_AT, 0)
   }
 
-  #receive(life: Life, message: StoreThreadMessage): void {
+  #receive(incarnation: Incarnation, message: StoreThreadMessage): void {
     if (message[0] === 'lag') this.#lag = { seconds: message[1], bytes: message[2] }
     else if (message[0] === 'settled') this.#listener.onSettled()
     else if (message[0] === 'retry') this.#retry = { error: decodeError(message[1]), atMs: performance.now() }
-    else if (message[0] === 'broken') this.#onCrash(life, decodeError(message[1]))
-    else if (message[0] !== 'event') life.calls.receive(message)
+    else if (message[0] === 'broken') this.#onCrash(incarnation, decodeError(message[1]))
+    else if (message[0] !== 'event') incarnation.calls.receive(message)
     else this.#emit({ ...message[1], ...(message[2] && { error: decodeError(message[2]) }) } as StoreEvent)
   }
 
@@ -202,54 +205,54 @@ export class StoreThread {
     this.#listener.onEvent(event)
   }
 
-  #onCrash(life: Life, cause: unknown): void {
-    if (life.error !== undefined) return
+  #onCrash(incarnation: Incarnation, cause: unknown): void {
+    if (incarnation.error !== undefined) return
     const reason = isError(cause) ? cause.message : String(cause)
     const next = this.#isOpen
-      ? `it is restarted. If that recurs, ${remedyFor(cause)}`
+      ? `it will be restarted. If this recurs, ${remedyFor(cause)}`
       : `${remedyFor(cause)}, then open the log again`
     const error = new WalrusError('STORE_UNAVAILABLE', `the log's store thread has ended (${reason}); ${next}`, {
       cause,
     })
     if (!this.#isOpen) this.#ending.abort(error)
-    const ended = this.#endLife(life, error)
+    const ended = this.#terminate(incarnation, error)
     if (!this.#isOpen) return
     this.#restart ??= ended.then(() => this.#replace())
-    if (performance.now() - life.startedMs >= RESTART_MS_MAX) this.#restartCount = 0
+    if (performance.now() - incarnation.startedMs >= RESTART_MS_MAX) this.#restartCount = 0
     this.#report(error)
   }
 
-  /** Once for each cause. */
+  /** Reports each cause once. */
   #report(error: Error): void {
     const isKnown = this.#crashedMs !== undefined && this.#failure?.message === error.message
     this.#crashedMs ??= performance.now()
     if (!isKnown) this.#emit({ type: 'store-failed', error })
   }
 
-  /** Ends when a new thread runs, or there will be none. Never rejects. */
+  /** Resolves when a new thread is running, or none will be started. Never rejects. */
   async #replace(): Promise<void> {
     const { signal } = this.#ending
     for (let isReported = false; !signal.aborted; isReported = true) {
       try {
         await sleep(backoffMs(this.#restartCount++, RESTART_MS_MIN, RESTART_MS_MAX), undefined, { signal, ref: false })
-        const life = this.#spawn(true)
-        this.#life = life
-        await life.calls.ask(undefined, 'open')
-        if (this.#listener.newLink !== undefined) await life.calls.ask(undefined, 'start')
-        if (life.error !== undefined) throw life.error
-        void this.#awaitRecovery(life)
+        const incarnation = this.#spawn(true)
+        this.#current = incarnation
+        await incarnation.calls.ask(undefined, 'open')
+        if (this.#listener.newLink !== undefined) await incarnation.calls.ask(undefined, 'start')
+        if (incarnation.error !== undefined) throw incarnation.error
+        void this.#awaitRecovery(incarnation)
         break
       } catch (error) {
         if (systemErrorCode(error) === 'STORE_FENCED') this.#ending.abort(error)
         if (!signal.aborted && !isReported) this.#report(error as Error)
-        await this.#endLife(this.#life, error as Error)
+        await this.#terminate(this.#current, error as Error)
       }
     }
     this.#restart = undefined
   }
 
-  /** If this thread fails at its work, it reports that, and its recovery, by itself. */
-  async #awaitRecovery({ calls }: Life): Promise<void> {
+  /** If the new thread's work fails, the thread itself reports the failure and the recovery. */
+  async #awaitRecovery({ calls }: Incarnation): Promise<void> {
     const work =
       this.#listener.newLink === undefined ? calls.ask(undefined, 'refresh') : calls.ask(undefined, 'stored', undefined)
     const isDone = await work.then(

@@ -1,5 +1,3 @@
-// The reads that writer, follower and collector share.
-
 import type { ObjectStore } from '../object-store.js'
 import { faultOf } from '../store-faults.js'
 import { COMMIT_BYTES_MIN, type Commit, decodeCommit } from './formats.js'
@@ -8,11 +6,10 @@ import { commitKey, parseKey } from './keys.js'
 
 export interface ReadCommit {
   commit: Commit
-  /** Where its data begins. */
   dataAt: number
 }
 
-/** Runs `action` for each item, `width` at a time. After a failure it starts no more, and waits for those that run. */
+/** Runs `action` for each item, `width` at a time. After a failure, it starts no more, and waits for the running ones. */
 export async function inParallel<Item>(
   items: readonly Item[],
   width: number,
@@ -37,7 +34,7 @@ export class Bucket {
     this.#signal = signal
   }
 
-  /** Without a range, the whole of a checkpoint or page. */
+  /** Without a range, reads an entire checkpoint or page. */
   async get(key: string, range?: { position: number; length: number }): Promise<Uint8Array | undefined> {
     const bytesMax = range?.length ?? PREFIX_BYTES + HEADER_BYTES_MAX
     try {
@@ -57,7 +54,7 @@ export class Bucket {
     return bytes && { commit: decodeCommit(number, bytes), dataAt }
   }
 
-  /** The highest number below that prefix, or 0. Reads all pages, because some servers do not sort them. */
+  /** The highest commit number under the prefix, or 0. Reads all pages, because some servers do not sort listings. */
   async newest(prefix: 'commits/' | 'checkpoints/'): Promise<number> {
     let newest = 0
     let from: string | undefined

@@ -1,6 +1,6 @@
-// Writes a writer's checkpoints. Settled files never change, so most of them are in pages, which many checkpoints share.
+// Writes checkpoints. Settled files never change, so most of them are listed in pages, which are shared between checkpoints.
 //
-// A checkpoint names only pages of its own epoch: a fenced writer that does not know it yet may still delete the pages that it has replaced.
+// A checkpoint refers only to pages of its own epoch, because a writer that is unaware of being fenced may still delete its replaced pages.
 
 import type { Handover } from './follower.js'
 import { type Checkpoint, type Page, rowOf } from './formats.js'
@@ -14,14 +14,13 @@ import type { StoredFile, Tenure } from './types.js'
 interface PageInUse {
   serial: number
   files: StoredFile[]
-  /** More files would not fit. */
   isFull: boolean
 }
 
 const PAGE_BYTES_MAX = HEADER_BYTES_MAX / 4
 
 export class Checkpoints {
-  /** The commit of the newest checkpoint that this writer knows, which is an earlier writer's at first. */
+  /** The commit of the newest known checkpoint, which is initially an earlier writer's. */
   commit: number
   /** The objects of that checkpoint. */
   keys: readonly string[]
@@ -31,7 +30,7 @@ export class Checkpoints {
   readonly #release: (key: string) => void
   #pages: PageInUse[] = []
 
-  /** `release` is told each object that a new checkpoint may have made garbage. */
+  /** `release` is called for each object that a new checkpoint may have turned into garbage. */
   constructor(
     session: Session,
     manifest: ManifestState,
@@ -47,19 +46,19 @@ export class Checkpoints {
     this.keys = base.keys
   }
 
-  /** What a checkpoint of the current manifest would replace. */
+  /** The objects that a checkpoint of the current manifest would supersede. */
   superseded(): string[] {
     const keys = [...this.keys]
     for (let number = this.commit + 1; number <= this.#manifest.commit; number++) keys.push(commitKey(number))
     return keys
   }
 
-  /** The next checkpoint shares none of these pages. */
+  /** Prevents the next checkpoint from reusing these pages. */
   forgetPages(lost: ReadonlySet<string>): void {
     this.#pages = this.#pages.filter(({ serial }) => !lost.has(pageKey(this.#session.epoch, serial)))
   }
 
-  /** Stores the manifest as it is at the call. One call at a time. */
+  /** Stores the manifest as of the call. Calls must not overlap. */
   async write(garbage: Checkpoint['garbage'] = []): Promise<void> {
     if (this.#manifest.commit === this.commit) return
     const superseded = this.superseded()

@@ -1,8 +1,9 @@
-// Deletes the objects that a writer's manifest has not named for `graceMs`.
+// Deletes objects that a writer's manifest has not referenced for `graceMs`.
 //
-// The writer reports every object that it stops naming, so the usual garbage needs no listing. A sweep lists the prefix for the rest: what earlier
-// writers left, and PUTs that arrived late. Anything may be a candidate, because `#garbage` decides just before the deletion. That is
-// safe because an object that is neither named nor pending is never named again, by this writer or a later one. Staged extents count as named.
+// The writer reports each object that it stops referencing, so ordinary garbage needs no listing. A sweep lists the prefix to find the
+// rest: leftovers of earlier writers, and late PUTs. Any key may be a candidate, because `#garbage` decides just before the deletion. This
+// is safe because an object that is neither referenced nor pending is never referenced again, by any writer. Staged extents count as
+// references.
 
 import { faultOf } from '../store-faults.js'
 import { inParallel } from './bucket.js'
@@ -13,10 +14,10 @@ import type { ManifestState } from './manifest.js'
 import type { Session } from './session.js'
 
 export const PASSES_PER_GRACE = 10
-/** Sweeps become rarer while no PUT fails, down to one a day with the default `graceMs`. */
+/** Sweeps back off while no PUT fails, to one per day with the default `graceMs`. */
 const SWEEP_GRACES_MAX = 144
 const DELETES_MAX = 8
-/** Keys that a closing checkpoint passes on. The next sweep finds the others. */
+/** Limit on garbage keys recorded in a closing checkpoint. The next sweep finds the rest. */
 const REMAINING_MAX = 10_000
 
 /** Saves memory: the epoch and the serial identify a data object. */
@@ -28,7 +29,7 @@ export class Collector {
   readonly #manifest: ManifestState
   readonly #checkpoints: Checkpoints
   readonly #graceMs: number
-  /** When each was last seen to lose a reference. */
+  /** When each object last lost a reference. */
   readonly #candidates = new Map<string, number>()
   #sweepAtMs = -Infinity
   #sweepGraces = 1
@@ -44,23 +45,23 @@ export class Collector {
     }
   }
 
-  /** Starts the object's grace period, or starts it again. */
+  /** Starts or restarts the object's grace period. */
   release(key: string, ageMs = 0): void {
     this.#candidates.set(key, this.#session.clock.nowMs() - ageMs)
   }
 
-  /** The candidates with their ages, for the closing checkpoint, so that writers which each run for less than `graceMs` still collect. */
+  /** The candidates and their ages, for the closing checkpoint, so that garbage is collected even if no writer runs for `graceMs`. */
   remaining(): Checkpoint['garbage'] {
     for (const key of this.#checkpoints.superseded()) this.release(key)
     const nowMs = this.#session.clock.nowMs()
-    const isNamed = this.#names()
+    const isReferenced = this.#references()
     return [...this.#candidates]
-      .filter(([key]) => !isNamed(key))
+      .filter(([key]) => !isReferenced(key))
       .slice(0, REMAINING_MAX)
       .map(([key, sinceMs]) => [key, Math.floor(nowMs - sinceMs)])
   }
 
-  /** Resolves to the objects that a restore needs and the listing lacks, or to undefined if no sweep was due. */
+  /** Resolves to the required objects that are missing from the listing, or to undefined if no sweep was due. */
   async sweepIfDue(): Promise<string[] | undefined> {
     const { store, clock, signal } = this.#session
     if (clock.nowMs() < this.#sweepAtMs) return undefined
@@ -93,7 +94,7 @@ export class Collector {
     if (due.length === 0) return
     const garbage = due.filter(this.#garbage())
     for (const key of due) this.#candidates.delete(key)
-    // A policy or a lock may forbid a deletion for ever. That must not hold up the others, so the object is left to a later sweep.
+    // A policy or a lock may forbid a deletion permanently. To avoid blocking other deletions, leave the object to a later sweep.
     let refusal: unknown
     const remove = (key: string): Promise<void> =>
       store.delete(key, { signal }).catch((error: unknown) => {
@@ -107,21 +108,21 @@ export class Collector {
 
   #garbage(): (key: string) => boolean {
     const { epoch, pending } = this.#session
-    const isNamed = this.#names()
+    const isReferenced = this.#references()
     const fences = new Set(this.#manifest.fences)
     const { commit: checkpointed, keys } = this.#checkpoints
     const checkpointKeys = new Set(keys)
     return (key) => {
       const parsed = parseKey(key)
-      if (parsed === undefined || pending.has(key) || checkpointKeys.has(key) || isNamed(key)) return false
+      if (parsed === undefined || pending.has(key) || checkpointKeys.has(key) || isReferenced(key)) return false
       if ('epoch' in parsed) return parsed.epoch <= epoch
       if (parsed.commit > checkpointed) return false
       return parsed.kind === 'checkpoint' || !fences.has(parsed.commit)
     }
   }
 
-  /** Whether a file has an extent in the object. Only the keys of shared objects are gathered: a data object's key names its file. */
-  #names(): (key: string) => boolean {
+  /** Returns a test for whether any file references an object. Only shared objects are indexed, as a data object's key names its file. */
+  #references(): (key: string) => boolean {
     const shared = new Set([...this.#manifest.staged.values()].map((extent) => keyOf(extent, extent.location)))
     for (const file of this.#manifest.files()) {
       const { locations } = file

@@ -7,7 +7,7 @@ import { extentsOf } from './keys.js'
 import { pathOf } from './manifest.js'
 import type { Extent, StoredFile } from './types.js'
 
-/** A range of a file. Left out: from its start, and to its end. */
+/** A range of a file. The default is the entire file. */
 export interface Wanted {
   file: StoredFile
   from?: number | undefined
@@ -16,7 +16,7 @@ export interface Wanted {
 
 interface Piece extends Extent {
   wanted: Wanted
-  /** In the file. */
+  /** The position in the file. */
   at: number
 }
 
@@ -27,7 +27,7 @@ const SMALL_REQUESTS_MAX = 16
 const LARGE_REQUESTS_MAX = 4
 
 /**
- * Reads ranges of files, and checks each extent before `write` sees any of it. Neighbours in an object share a request. The pieces arrive
+ * Reads ranges of files, and verifies each extent before passing it to `write`. Nearby extents in an object share a request. Pieces arrive
  * in any order, and at most 64 MiB are in memory.
  */
 export async function download(
@@ -39,7 +39,7 @@ export async function download(
   const bucket = new Bucket(store, signal)
   const fetch = async ({ key, position, length, pieces }: Request): Promise<void> => {
     const object = await bucket.get(key, { position, length })
-    if (object === undefined) throw damaged(key, `is missing, and has a part of ${pathOf(pieces[0].wanted.file)}`)
+    if (object === undefined) throw damaged(key, `is missing, and contained part of ${pathOf(pieces[0].wanted.file)}`)
     for (const piece of pieces) {
       const { file, from = 0, to = file.bytes } = piece.wanted
       const bytes = object.subarray(piece.position - position, piece.position - position + piece.length)

@@ -1,4 +1,4 @@
-// How a writer begins: with a commit without data, on top of the newest one. The previous writer finds its next number taken.
+// A writer starts with a fence: a commit without data, after the newest commit. The previous writer then finds its next number taken.
 
 import { WalrusError } from '@walrus-log/core'
 import type { Follower, Handover } from './follower.js'
@@ -13,7 +13,7 @@ export function commitParts(frame: Uint8Array, body: Uint8Array = new Uint8Array
   return [frame, body, padding].filter(({ length }) => length > 0)
 }
 
-/** Undefined as soon as `mayFence` refuses. It is asked again after each lost race. */
+/** Resolves to undefined as soon as `mayFence` returns false. `mayFence` is called again after each lost race. */
 export async function fence(
   follower: Follower,
   tenure: Tenure,
@@ -43,7 +43,7 @@ export async function fence(
     const frame = encodeFrame('commit', commit)
     const outcome = await bucket.store.put(commitKey(number), commitParts(frame), { ifAbsent: true, signal })
     if (outcome === 'exists' && (await bucket.readCommit(number))?.commit.writer !== writer) continue
-    // The number may have been free only because the collector had deleted its commit. Then a checkpoint covers it.
+    // The number may have been free only because the collector deleted that commit, in which case a checkpoint covers it.
     if ((await bucket.newest('checkpoints/')) >= number) continue
     const handover = follower.handOver()
     handover.manifest.prepare(commit, frame.length)(newUpdate())

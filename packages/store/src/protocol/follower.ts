@@ -1,8 +1,8 @@
-// Follows the commits of a bucket, for a read-only process, a standby, and a writer before its fence. It only reads, and sets no timer.
+// Follows a bucket's commits, for a read-only process, a standby, or a writer before its fence. It only reads, and sets no timers.
 //
-// The collector deletes commits that a checkpoint covers. That can mislead a follower which has fallen behind in two ways:
-//   The next commit is missing although later ones exist. So the follower lists the checkpoints once in half of `graceMs`.
-//   The next commit is the fence of an opener that had fallen behind too. So it lists them before it applies any fence.
+// The collector deletes commits that a checkpoint covers, which can mislead a lagging follower in two ways:
+//   The next commit is missing although later ones exist. The follower therefore lists the checkpoints every `graceMs / 2`.
+//   The next commit is a fence from a writer that was lagging too. The follower therefore lists them before applying any fence.
 
 import { assert, inOrder } from '@walrus-log/core'
 import type { ObjectStore } from '../object-store.js'
@@ -19,7 +19,7 @@ export interface FollowerOptions {
   signal?: AbortSignal | undefined
 }
 
-/** What a writer takes over from the follower that found the end of the log. */
+/** The state that a writer inherits from the follower that found the end of the log. */
 export interface Handover {
   store: ObjectStore
   clock: StoreClock
@@ -28,11 +28,10 @@ export interface Handover {
   base: Pick<Checkpoint, 'commit' | 'garbage'> & { keys: string[] }
 }
 
-/** Commits that are requested at once while catching up. */
+/** Limit on concurrent commit reads while catching up. */
 const WINDOW_MAX = 16
 
 export class Follower {
-  /** For the writer's fence. */
   readonly bucket: Bucket
   readonly signal: AbortSignal | undefined
   readonly clock: StoreClock
@@ -42,7 +41,7 @@ export class Follower {
   /** Collects changes until a poll succeeds. */
   #update: Update | undefined = { ...newUpdate(), isReloaded: true }
   #listedMs = -Infinity
-  /** Since when the store has answered, and has had no new commit. */
+  /** The start of the current period in which the store has been reachable, with no new commit. */
   #silentSinceMs: number | undefined
   #silentMs = 0
   #isSpent = false
@@ -53,7 +52,7 @@ export class Follower {
     this.clock = clock
   }
 
-  /** Another object after a checkpoint was loaded. */
+  /** Replaced by a new instance whenever a checkpoint is loaded. */
   get manifest(): Manifest {
     return this.#manifest
   }
@@ -62,13 +61,13 @@ export class Follower {
     return this.#manifest.staged.size > 0
   }
 
-  /** How much longer polls must find nothing until the writer's lease is over. 0 if there is no writer. */
+  /** How much longer polls must find no commit before the writer's lease expires. 0 if there is no writer. */
   get leaseLeftMs(): number {
     const { tenure, isClosed } = this.#manifest
     return tenure === undefined || isClosed ? 0 : Math.max(0, tenure.leaseMs - this.#silentMs)
   }
 
-  /** Reads up to the newest commit. Undefined if there was none since the last poll that succeeded. */
+  /** Reads up to the newest commit. Resolves to undefined if there was none since the last successful poll. */
   poll(): Promise<Update | undefined> {
     return this.#inOrder(async () => {
       await this.#catchUp()
@@ -78,7 +77,7 @@ export class Follower {
     })
   }
 
-  /** Like a poll, but makes sure that no commit is missing: a writer must not put its fence into a gap. */
+  /** Like `poll`, but verifies that no commit is missing, because a writer must not put its fence into a gap. */
   findEnd(): Promise<void> {
     return this.#inOrder(async () => {
       const newest = await this.bucket.newest('commits/')
@@ -88,7 +87,7 @@ export class Follower {
     })
   }
 
-  /** Ends this follower. */
+  /** The follower cannot be used afterwards. */
   handOver(): Handover {
     this.#isSpent = true
     return { store: this.bucket.store, clock: this.clock, manifest: this.#manifest, base: this.#base }
@@ -102,7 +101,7 @@ export class Follower {
       // The process may have paused during the reads.
       while (this.#manifest.commit > 0 && this.#isListingDue() && (await this.#loadNewer())) await this.#readCommits()
     } catch (error) {
-      // The writer may be unable to reach the store too. It gets a whole lease once the store is back.
+      // The writer may be unable to reach the store too, so it gets a full lease once the store is back.
       this.#resetSilence()
       throw error
     }
@@ -119,7 +118,7 @@ export class Follower {
   }
 
   async #readCommits(): Promise<void> {
-    // A follower at the end asks for one commit at a time, so that a poll costs at most one request in vain.
+    // A follower that has caught up requests one commit at a time, so that a poll wastes at most one request.
     for (let found = 0; ; ) {
       const width = Math.max(1, Math.min(found >> 1, WINDOW_MAX))
       const first = this.#manifest.commit + 1
@@ -146,7 +145,7 @@ export class Follower {
     this.#resetSilence()
   }
 
-  /** Loads the newest checkpoint if it is ahead, and says whether it was. */
+  /** Loads the newest checkpoint if it is ahead of the manifest, and returns whether it was. */
   async #loadNewer(): Promise<boolean> {
     for (let tried = 0, missing = ''; ; ) {
       const listedMs = this.clock.nowMs()
@@ -155,14 +154,14 @@ export class Follower {
       if (isAhead && newest === tried) throw damaged(missing, 'is missing')
       tried = newest
       missing = (isAhead && (await this.#load(newest))) || ''
-      // The collector has taken it meanwhile, so there must be a newer one.
+      // The collector has just deleted it, so there must be a newer checkpoint.
       if (missing !== '') continue
       this.#listedMs = listedMs
       return isAhead
     }
   }
 
-  /** Returns the key of an object that is missing. */
+  /** Returns the key of a missing object, or undefined on success. */
   async #load(number: number): Promise<string | undefined> {
     const keys = [checkpointKey(number)]
     const object = await this.bucket.get(keys[0])

@@ -11,18 +11,18 @@ export { EXTENT_BYTES_MAX }
 
 const TEXT_LENGTH_MAX = 4096
 
-/** Replaces the bytes from `from` on with `locations`, as far as those reach. With another `id` it begins a new file. */
+/** Replaces the bytes starting at `from` with `locations`, up to their total length. A different `id` starts a new file. */
 export interface Splice extends FileName {
   id: string
   from: number
-  /** Those in a commit are in this very commit. Their serial is 0, and their position counts from the end of the header. */
+  /** Locations of kind `IN_COMMIT` refer to this commit. Their serial is 0, and their position is relative to the end of the header. */
   locations: number[]
   isSealed: boolean
   isSettled: boolean
   meta?: string | undefined
 }
 
-/** An uploaded range of a file that no commit names yet. A later writer may use it if its own file has that origin, and that checksum there. */
+/** An uploaded range that is not part of a committed file yet. A later writer may reuse it if the origin and checksum match its own file. */
 export interface Staged extends FileName {
   origin?: string | undefined
   from: number
@@ -38,9 +38,9 @@ export interface Edits {
   state?: readonly (readonly [string, string | null])[] | undefined
   partitions?: readonly PartitionOffsets[] | undefined
   splices?: readonly Splice[] | undefined
-  /** Places whose staged extents are dropped. See `placeOf`. */
+  /** The staged extents to drop, identified by `placeOf`. */
   unstaged?: readonly string[] | undefined
-  /** A fence without this field drops all staged extents, because its writer does not know them and will collect them. */
+  /** A fence without this field drops all staged extents, because its writer is unaware of them and will collect them. */
   staged?: readonly Staged[] | undefined
 }
 
@@ -53,7 +53,7 @@ export interface Commit extends Edits {
   isClosing?: true | undefined
 }
 
-/** Partition, name, id, meta, 0 if open or 1 if sealed or 2 if settled, and locations. */
+/** Partition, name, id, meta, stage (0 open, 1 sealed, 2 settled), and locations. */
 export type FileRow = [string, string, string, string, number, readonly number[]]
 
 export interface Checkpoint {
@@ -63,15 +63,15 @@ export interface Checkpoint {
   isClosed: boolean
   /** The numbers of the fences that are kept, in order. */
   fences: readonly number[]
-  /** The last fence has followed a closing commit. */
+  /** The last fence directly followed a closing commit. */
   isFenceSpare?: true | undefined
   staged?: readonly Staged[] | undefined
   state: [string, string][]
   partitions: PartitionOffsets[]
-  /** The pages are of the last fence's epoch. `removed` lists the rows that no longer count. */
+  /** The pages belong to the last fence's epoch. `removed` lists their obsolete rows. */
   pages: { serial: number; removed: number[] }[]
   files: FileRow[]
-  /** After a clean close: objects that wait for the collector, and for how long each has not been named. */
+  /** After a clean close: the objects awaiting collection, and how long each has been unreferenced. */
   garbage: [key: string, ageMs: number][]
 }
 
@@ -139,7 +139,7 @@ const EDITS = {
   partitions: optional(listOf(isOffsets)),
 }
 
-/** A writer commits nothing that a reader would refuse. */
+/** Keeps a writer from committing anything that a reader would reject. */
 export const isChanges = objectOf({ ...EDITS, files: optional(listOf(objectOf({ ...FILE, bytes: isCount }))) })
 
 const isCommit = objectOf({

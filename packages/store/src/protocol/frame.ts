@@ -22,7 +22,6 @@ export function damaged(key: string, problem: string): WalrusError {
   )
 }
 
-/** The prefix and the header. */
 export function encodeFrame(kind: FrameKind, header: unknown): Buffer {
   const text = JSON.stringify(header)
   const headerBytes = Buffer.byteLength(text)

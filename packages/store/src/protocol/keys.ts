@@ -1,4 +1,4 @@
-// The keys of a bucket. A manifest stores numbers and checked names, never keys, so it cannot point outside its prefix.
+// The bucket's keys. A manifest stores numbers and validated names, never keys, so it cannot point outside its prefix.
 
 import type { Extent, FileName, StoredFile } from './types.js'
 
@@ -15,7 +15,7 @@ export const dataKey = ({ partition, name }: FileName, epoch: number, serial: nu
 
 const NAME = /^\w(?:[\w.-]{0,198}[\w-])?$/
 
-/** Whether it is a relative path of at most `namesMax` names, none of which leads out of a directory. */
+/** Whether `path` is a relative path with at most `namesMax` components, none of which escapes its directory. */
 export function isPath(path: unknown, namesMax: number): path is string {
   if (typeof path !== 'string') return false
   const names = path.split('/', namesMax + 1)
@@ -27,7 +27,7 @@ export type ParsedKey =
   | { kind: 'pack' | 'page'; epoch: number }
   | ({ kind: 'data'; epoch: number } & FileName)
 
-/** Undefined for a key that no writer makes. */
+/** Undefined for a key that no writer would create. */
 export function parseKey(key: string): ParsedKey | undefined {
   let match = /^(commit|checkpoint)s\/(\d{16})$/.exec(key)
   if (match?.[1] === 'commit') return { kind: 'commit', commit: Number(match[2]) }
@@ -43,7 +43,7 @@ export const IN_DATA = 0
 export const IN_PACK = 1
 export const IN_COMMIT = 2
 
-/** An extent as a manifest has it. In a commit, `serial` is the commit's number. */
+/** An extent as stored in a manifest. For `IN_COMMIT`, `serial` is the commit number. */
 export type Location = [kind: number, epoch: number, serial: number, position: number, length: number, crc: number]
 export const KIND = 0
 export const SERIAL = 2
@@ -64,7 +64,6 @@ export function keyOf(file: FileName, [kind, epoch, serial]: Location): string {
   return kind === IN_PACK ? packKey(epoch, serial) : commitKey(serial)
 }
 
-/** The file's extents, in order. */
 export function extentsOf(file: StoredFile): Extent[] {
   return splitLocations(file.locations).map((location) => {
     const [, , , position, length, crc] = location

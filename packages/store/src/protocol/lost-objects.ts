@@ -1,4 +1,4 @@
-// Objects that the manifest names and the bucket lacks, because something other than the collector has deleted them.
+// Objects that the manifest references but the bucket lacks, because something other than the collector deleted them.
 
 import { systemErrorCode } from '@walrus-log/core'
 import { dataKey, extentsOf } from './keys.js'
@@ -6,7 +6,7 @@ import type { ManifestState } from './manifest.js'
 import type { Session } from './session.js'
 import type { Extent, StoredFile } from './types.js'
 
-/** A file that cannot be restored, and the first of its objects that is missing. */
+/** A file that cannot be restored, and its first missing object. */
 export interface Gap {
   file: StoredFile
   key: string
@@ -17,7 +17,7 @@ export type ReadLocal = (file: StoredFile, position: number, into: Uint8Array) =
 
 const isData = ({ key }: Extent): boolean => key.startsWith('data/')
 
-/** Knows which objects are lost, and puts back those that hold one file's bytes. Its writer commits the other repairs. */
+/** Tracks lost objects, and uploads lost data objects again. The writer commits all other repairs. */
 export class LostObjects {
   readonly keys = new Set<string>()
   readonly #session: Session
@@ -30,12 +30,11 @@ export class LostObjects {
     this.#readLocal = readLocal
   }
 
-  /** The file's extents that are known to be lost. */
   of(file: StoredFile): Extent[] {
     return this.keys.size === 0 ? [] : extentsOf(file).filter(({ key }) => this.keys.has(key))
   }
 
-  /** Also forgets the objects that no file needs any longer, except for `kept`. */
+  /** Also forgets lost objects that no file needs any longer, except for those in `kept`. */
   gaps(kept: readonly string[]): Gap[] {
     const needed = new Set(kept)
     const gaps: Gap[] = []
@@ -48,7 +47,7 @@ export class LostObjects {
     return gaps
   }
 
-  /** The keys of a file that the bucket lacks now. Takes one listing for its data objects, and one GET for each other extent. */
+  /** Finds a file's missing objects, with one listing for its data objects and one GET for each other extent. */
   async find(file: StoredFile): Promise<string[]> {
     const { store, signal } = this.#session
     const extents = extentsOf(file)
@@ -65,7 +64,7 @@ export class LostObjects {
     return missing
   }
 
-  /** Forgets the objects that are back. In each partition it stops at the first that is not, so that a large loss costs few requests. */
+  /** Forgets objects that have reappeared. In each partition it stops at the first missing object, so a large loss costs few requests. */
   async recheck(gaps: readonly Gap[]): Promise<void> {
     const incomplete = new Set<string>()
     for (const { file } of gaps) {
@@ -78,8 +77,8 @@ export class LostObjects {
   }
 
   /**
-   * Uploads the file's lost data objects from the disk, with the same keys and bytes. Resolves to whether its tail is lost too, and
-   * the disk has that.
+   * Uploads the file's lost data objects from the disk, with the same keys and bytes. Resolves to true if the file's tail is also lost and
+   * is available on the disk.
    */
   async putBack(file: StoredFile): Promise<boolean> {
     const read = async (position: number, length: number): Promise<Uint8Array | undefined> => {

@@ -23,7 +23,7 @@ interface Partition extends PartitionOffsets {
   readonly files: Map<string, StoredFile>
 }
 
-/** A writer that wakes after more takeovers than this has to notice them by itself: see `Writer`. */
+/** A writer that resumes after more takeovers than this must detect them on its own: see `Writer`. */
 export const FENCES_MAX = 1024
 
 export const newUpdate = (): Update => ({ isReloaded: false, state: new Set(), partitions: new Map() })
@@ -35,7 +35,7 @@ export const offsetsOf = ({ partition, first, next, meta }: PartitionOffsets): P
 })
 export const pathOf = ({ partition, name }: FileName): string => `${partition}/${name}`
 
-/** The index in `locations` of the extent that begins at `position`, their length at the file's end, and -1 inside an extent. */
+/** The index in `locations` of the extent that starts at `position`; `locations.length` at the end of the file, and -1 inside an extent. */
 export function boundaryAt(locations: readonly number[], position: number): number {
   let at = 0
   let reached = 0
@@ -69,14 +69,14 @@ export class ManifestState implements Manifest {
   isClosed = false
   /** The commits that are never collected. */
   fences: readonly number[] = []
-  /** The last fence has followed a closing commit. It stops no writer, so the next one replaces it in `fences`. */
+  /** The last fence directly followed a closing commit. It has no writer to stop, so the next fence replaces it in `fences`. */
   isFenceSpare = false
-  /** By `placeOf`. */
+  /** Keyed by `placeOf`. */
   readonly staged = new Map<string, Staged>()
   readonly state = new Map<string, string>()
   readonly partitions = new Map<string, Partition>()
 
-  /** Without the files, which `addRows` adds. */
+  /** Does not load the files; use `addRows` for those. */
   static of(checkpoint: Checkpoint): ManifestState {
     const {
       commit,
@@ -118,8 +118,8 @@ export class ManifestState implements Manifest {
   }
 
   /**
-   * Checks the next commit, whose data begins at `dataAt`, and changes nothing. The function that it returns applies the commit, notes
-   * what that touched, and returns the files that were replaced or removed.
+   * Validates the next commit, whose data starts at `dataAt`, without changing anything. The returned function applies the commit, records
+   * the changes in `update`, and returns the files that were replaced or removed.
    */
   prepare(commit: Commit, dataAt: number): (update: Update) => StoredFile[] {
     const key = commitKey(commit.commit)
@@ -138,7 +138,7 @@ export class ManifestState implements Manifest {
     return (update) => this.#apply(commit, files, update)
   }
 
-  /** Looks files up as they are after the removals. */
+  /** Returns a file lookup that reflects the given removals. */
   survivors({
     removePartitions,
     removeFiles,

@@ -1,4 +1,4 @@
-// What the parts of one writer share: its epoch, its requests and timers, and its end.
+// State shared by the parts of one writer: its epoch, requests, timers and shutdown signal.
 
 import { setMaxListeners } from 'node:events'
 import { backoffMs, systemErrorCode, type WalrusError } from '@walrus-log/core'
@@ -9,18 +9,16 @@ import type { StoreClock } from './types.js'
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 5000
 
-/** Bytes of one object count as progress until it has been sent this often, so that a server which refuses it each time makes none. */
+/** Only this many uploads of an object count as progress, so that a server that always rejects it does not appear to make progress. */
 const SENDINGS_MAX = 3
 
-/** What can fail, and recover, by itself. `request`: all that is repeated until the store answers. */
+/** Kinds of work that fail and recover independently. `request` covers everything that is retried until the store responds. */
 export type Work = 'request' | 'staging' | 'deletion' | 'move' | 'checkpoint' | 'collection' | 'lease' | 'objects'
 
 export interface SessionListener {
-  /** A request or a background task has failed, and will be repeated. */
+  /** Called when a request or a background task fails. It will be retried. */
   onFailure?: ((error: unknown, work: Work) => void) | undefined
-  /** Work that had failed has succeeded. */
   onRecovered?: ((work: Work) => void) | undefined
-  /** Bytes of an object have been sent. */
   onProgress?: (() => void) | undefined
 }
 
@@ -30,15 +28,15 @@ export class Session {
   readonly clock: StoreClock
   readonly epoch: number
   readonly signal: AbortSignal
-  /** Keys that are uploaded, or about to be, and wait for the commit or checkpoint that names them. */
+  /** Keys that are uploaded, or about to be, and are not yet referenced by a commit or checkpoint. */
   readonly pending = new Set<string>()
-  /** Called when a PUT has failed: it may still create its object, even after the collector has deleted that. */
+  /** Called when a PUT fails, because it may still create its object, even after the collector has deleted that key. */
   onLatePut: (() => void) | undefined
   readonly #ending = new AbortController()
   readonly #wakers = new Set<() => void>()
   readonly #listener: SessionListener
   readonly #failing = new Set<Work>()
-  /** Calls of `persist` that have failed and not ended. */
+  /** The number of `persist` calls that are retrying. */
   #retryingCount = 0
   #serial = 0
 
@@ -62,7 +60,7 @@ export class Session {
     if (this.#failing.delete(work)) this.#listener.onRecovered?.(work)
   }
 
-  /** Runs background work, and reports how it ends. Never rejects. */
+  /** Runs background work, and reports its success or failure. Never rejects. */
   attempt(work: Work, action: () => Promise<unknown>): Promise<void> {
     return action().then(
       () => this.succeeded(work),
@@ -74,7 +72,7 @@ export class Session {
     return this.#serial++
   }
 
-  /** From now on each request and each sleep rejects with `reason`. */
+  /** Makes every further request and sleep reject with `reason`. */
   end(reason: WalrusError): void {
     this.#ending.abort(reason)
     for (const wake of this.#wakers) wake()
@@ -94,14 +92,14 @@ export class Session {
     this.signal.throwIfAborted()
   }
 
-  /** Repeats the action for as long as the store is unavailable. */
+  /** Retries the action for as long as the store is unavailable. */
   async persist<Result>(action: () => Promise<Result>): Promise<Result> {
     for (let retries = 0; ; retries++) {
       this.signal.throwIfAborted()
       try {
         const result = await action()
         if (retries > 0) this.#retryingCount--
-        // The success of a small request says nothing about a large one that still fails.
+        // A small request can succeed while a large one still fails.
         if (this.#retryingCount === 0) this.succeeded('request')
         return result
       } catch (error) {

@@ -4,20 +4,20 @@ import { EXTENT_BYTES_MAX } from './formats.js'
 export interface Tuning {
   /** A standby takes over after this time without a commit. */
   leaseMs: number
-  /** An idle writer commits this often. A third of the lease, unless given. */
+  /** An idle writer commits this often. Default: a third of `leaseMs`. */
   idleMs: number
   /** The short tail of a sealed file waits this long for others to share its pack. */
   settleMs: number
-  /** The finished uploads of a commit that takes longer are staged this often, so that they outlive the writer. */
+  /** During a long commit, finished uploads are staged this often, so that they survive the writer. */
   stageMs: number
   checkpointCommits: number
-  /** A data object of an open file has at least this size, and less than twice as much. Also limits the data in a commit or pack. */
+  /** A data object of an open file has at least this size, and less than twice this size. Also limits the data in a commit or pack. */
   dataBytes: number
-  /** The tail of a sealed file gets a data object of its own from this size on. */
+  /** A sealed file's tail gets its own data object if it has at least this size. */
   packBelowBytes: number
   /** Files per page: 10,000 segments, with three files each, need two pages. */
   pageFiles: number
-  /** Settled files that a checkpoint lists itself before they move to a page, and removed rows before their page is rewritten. */
+  /** The number of settled files that a checkpoint lists inline before moving them to a page, and of removed rows before a page is rewritten. */
   looseFiles: number
 }
 

@@ -1,10 +1,10 @@
-// Decides where the bytes of files go, and uploads them for one commit.
+// Decides which objects hold the bytes of each file, and uploads them for one commit.
 //
-// A file is a run of data objects and then a tail of less than `dataBytes`, which is in packs and commits. A tail is always replaced
-// from an extent's start, so no extent is ever split.
+// A file is a series of data objects followed by a tail of less than `dataBytes`, which is stored in packs and commits. A tail is always
+// replaced from the start of an extent, so extents are never split.
 //
-// Two kinds of earlier uploads are used again. The leftovers of this writer's failed commit are known by their file's id. Staged extents
-// may be of an earlier writer, whose ids were others, so they are compared with the file by their origins and checksums.
+// Two kinds of earlier uploads are reused. Leftovers of this writer's failed commit are matched by file id. Staged extents may come from an
+// earlier writer with different ids, so they are matched by origin and checksum.
 
 import { crc32 } from 'node:zlib'
 import { inParallel } from './bucket.js'
@@ -38,12 +38,12 @@ interface Piece {
   read: Read
 }
 
-/** What the uploads of a commit can continue. */
+/** Earlier uploads that a commit can reuse. */
 export interface Earlier {
-  /** By path: what a failed commit has uploaded. */
+  /** The uploads of a failed commit, keyed by path. */
   leftovers: ReadonlyMap<string, Splice>
   staged: ReadonlyMap<string, Staged>
-  /** `extents` has grown. */
+  /** Called when an upload completes, and `extents` may have grown. */
   onUploaded(): void
 }
 
@@ -52,7 +52,7 @@ const NOTHING_EARLIER: Earlier = { leftovers: new Map(), staged: new Map(), onUp
 /** With objects of at most 16 MiB, this bounds the memory of a commit. */
 const UPLOADS_MAX = 4
 
-/** Where the file's data objects end. */
+/** The position at which the file's data objects end. */
 function tailStart({ locations }: StoredFile): number {
   let position = 0
   for (let at = 0; locations[at + KIND] === IN_DATA; at += LOCATION_NUMBERS) position += locations[at + LENGTH]
@@ -60,8 +60,8 @@ function tailStart({ locations }: StoredFile): number {
 }
 
 /**
- * From where an open file moves to a pack: its first extent that is in a commit, or no longer than all that follow it. So the tail keeps a
- * logarithmic number of extents, and a byte is moved a logarithmic number of times.
+ * The position from which an open file's tail moves to a pack: the first extent that is in a commit, or is no longer than all later extents
+ * together. This keeps both the number of tail extents and the number of moves per byte logarithmic.
  */
 function mergeStart({ locations, bytes }: StoredFile): number {
   let position = 0
@@ -79,22 +79,22 @@ export class Uploads {
   readonly splices: Splice[] = []
   /** The data of the commit, after `run`. */
   body: Uint8Array = new Uint8Array(0)
-  /** The objects that are uploaded. They are pending until the caller releases them. */
+  /** The uploaded objects. They are pending until the caller releases them. */
   readonly keys = new Set<string>()
-  /** By place: the extents that are in the bucket, and are worth staging. */
+  /** Uploaded extents that are worth staging, keyed by `placeOf`. */
   readonly extents = new Map<string, Staged>()
   readonly #earlier: Earlier
   readonly #origins = new Map<Splice, string | undefined>()
-  /** Staged extents that have not been compared with their files yet, by place. */
+  /** Staged extents that have not been compared with their files yet, keyed by `placeOf`. */
   readonly #checks = new Map<string, () => Promise<void>>()
   readonly #session: Session
   readonly #tuning: Tuning
   readonly #tasks: (() => Promise<void>)[] = []
-  /** The buffers of finished uploads: the page faults of a new one cost as much as its checksum. */
+  /** Buffers of finished uploads, reused because the page faults of a new buffer cost as much as its checksum. */
   readonly #spares: Buffer[] = []
   readonly #inline: Piece[] = []
   #inlineBytes = 0
-  /** Kept apart, so that a settled file does not keep the superseded tails of open files in the bucket. */
+  /** Packed separately, so that a settled file does not keep the superseded tails of open files alive. */
   readonly #packs: Record<'settled' | 'open', Piece[]> = { settled: [], open: [] }
 
   constructor(session: Session, tuning: Tuning, earlier = NOTHING_EARLIER) {
@@ -103,7 +103,7 @@ export class Uploads {
     this.#tuning = tuning
   }
 
-  /** `stored` is what the bucket has of this very file. */
+  /** `stored` is the bucket's version of the file, if it has the same id. */
   write(file: FileWrite, stored: StoredFile | undefined, mustSettle: boolean): void {
     const { partition, name, id, bytes, isSealed } = file
     const { dataBytes, packBelowBytes } = this.#tuning
@@ -140,7 +140,7 @@ export class Uploads {
     }
   }
 
-  /** Settles a sealed file, or moves the tail of an open one out of the commits. With `isWhole`, no part of the tail stays. */
+  /** Settles a sealed file, or moves an open file's tail out of the commits. With `isWhole`, the entire tail moves. */
   move(file: StoredFile, read: Read, isWhole = false): void {
     const { partition, name, id, bytes, isSealed } = file
     const from = isSealed || isWhole ? tailStart(file) : mergeStart(file)
@@ -151,7 +151,7 @@ export class Uploads {
     this.splices.push(splice)
   }
 
-  /** After a failure: the start of each splice that is uploaded, so that a long backlog need not begin again. */
+  /** After a failure, returns the uploaded prefix of each splice, so that a long backlog need not start over. */
   leftovers(): Map<string, Splice> {
     const leftovers = new Map<string, Splice>()
     for (const splice of this.splices) {
@@ -170,7 +170,7 @@ export class Uploads {
 
   async run(): Promise<void> {
     try {
-      // What the bucket lacks comes first, so that even a writer with a short life adds something.
+      // Upload new data before verifying staged extents, so that even a short-lived writer makes progress.
       await this.#upload()
       await inParallel([...this.#checks.values()], UPLOADS_MAX, (check) => check())
       await this.#upload()
@@ -185,7 +185,7 @@ export class Uploads {
     await inParallel(this.#tasks.splice(0), UPLOADS_MAX, (task) => task())
   }
 
-  /** Begins the splice with the file's leftovers, if they replace the whole stored tail. */
+  /** Starts the splice with the file's leftovers, if they replace the entire stored tail. */
   #resume(splice: Splice, tail: number, bytes: number): boolean {
     const left = this.#earlier.leftovers.get(pathOf(splice))
     if (left?.id !== splice.id || left.from !== tail || (left.isSealed && !splice.isSealed)) return false
@@ -201,7 +201,7 @@ export class Uploads {
     return true
   }
 
-  /** Notes an extent that the bucket has. */
+  /** Records an extent that is in the bucket. */
   #hold(splice: Splice, from: number, location: Location): void {
     const { partition, name } = splice
     const extent = { partition, name, origin: this.#origins.get(splice), from, location }
@@ -254,7 +254,7 @@ export class Uploads {
     }
   }
 
-  /** As far as it is staged, and the rest in equal parts, which leaves no tail. */
+  /** Reuses the staged prefix, and splits the rest into equal data objects, leaving no tail. */
   #toData(piece: Piece): void {
     const { splice, to } = piece
     const { dataBytes } = this.#tuning
@@ -276,7 +276,7 @@ export class Uploads {
       this.#toObject({ ...piece, from: startOf(part), to: startOf(part + 1) }, splice.locations.length)
   }
 
-  /** One data object, whose location is at index `at` of the splice's. */
+  /** Queues one data object, whose location goes at index `at` of `splice.locations`. */
   #toObject({ splice, from, to, read }: Piece, at: number): void {
     const { epoch } = this.#session
     const serial = this.#session.nextSerial()

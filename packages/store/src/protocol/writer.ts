@@ -1,9 +1,10 @@
-// The one writer of a prefix. It commits its caller's changes, keeps the lease, and runs checkpoints and the collector in the background.
+// The single writer of a prefix. It commits its caller's changes, renews the lease, and runs checkpoints and the collector in the
+// background.
 //
 // Three queues keep one kind of work from delaying another:
 //   #calls        the caller's commits, with their uploads
 //   #maintenance  moves to packs, with their uploads, checkpoints and repairs
-//   #commits      the conditional PUTs of both, staging and idle commits. One is in flight, and is repeated until its outcome is known
+//   #commits      the conditional PUTs of both, staging and idle commits. One is in flight, and is retried until its outcome is known
 
 import { inOrder, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { inParallel } from './bucket.js'
@@ -27,24 +28,24 @@ export interface WriterOptions extends SessionListener {
   /** Appears in the manifest's `tenure`. */
   owner?: string | undefined
   graceMs?: number | undefined
-  /** Whether to fence on top of this manifest. Left out: once the lease is free. */
+  /** Whether to fence on top of this manifest. By default, true once the lease is free. */
   mayFence?: ((manifest: Manifest) => boolean) | undefined
-  /** Saves a download when a tail moves, and is the source of repairs. */
+  /** Avoids a download when a tail moves, and supplies the data for repairs. */
   readLocal?: ReadLocal | undefined
-  /** Objects were found missing: call `repair`. */
+  /** Called when objects are found missing. The caller should then call `repair`. */
   onLost?: (() => void) | undefined
-  /** After each commit, including the writer's own. */
+  /** Called after each commit, including the writer's internal ones. */
   onCommit?: ((update: Update) => void) | undefined
   onFenced?: ((error: WalrusError) => void) | undefined
-  /** The writer has ended, because it cannot find out whether the store has a commit. A new writer can continue. */
+  /** Called when the writer stops because it cannot determine whether a commit succeeded. A new writer can continue. */
   onBroken?: ((error: WalrusError) => void) | undefined
   tuning?: Partial<Tuning> | undefined
 }
 
-/** Keeps a checkpoint below its size limit. That many data objects are 800 GB. */
+/** Keeps a checkpoint below its size limit. This many data objects hold 800 GB. */
 const STAGED_MAX = 100_000
 
-/** Files that are repaired at once. Each holds up to 16 MiB in memory. */
+/** Limit on concurrent file repairs. Each holds up to 16 MiB in memory. */
 const REPAIRS_MAX = 4
 
 const invalid = (problem: string): WalrusError =>
@@ -52,7 +53,7 @@ const invalid = (problem: string): WalrusError =>
 
 /** The log has trimmed or rewritten the file since the repair began. */
 const outdatedRepair = (file: StoredFile): Error =>
-  Object.assign(new Error(`${pathOf(file)} has left the disk during its repair`), { code: 'ENOENT' })
+  Object.assign(new Error(`${pathOf(file)} was removed from the disk during its repair`), { code: 'ENOENT' })
 
 export class Writer {
   readonly #options: WriterOptions
@@ -65,11 +66,11 @@ export class Writer {
   readonly #calls = inOrder()
   readonly #maintenance = inOrder()
   readonly #commits = inOrder()
-  /** The uploads of the last call, if that has not succeeded. The next call uses what it can. */
+  /** The uploads of the last call, until it succeeds. If it fails, the next call reuses what it can. */
   #failed: Uploads | undefined
   #checkpointAt: number
   #committedMs: number
-  /** When the last commit that succeeded was first sent. Another writer can have begun only since. */
+  /** When the last successful commit was first sent. No other writer can have started before then. */
   #sentMs: number
   #isSettlingDue = false
   #isStagingDue = false
@@ -79,7 +80,7 @@ export class Writer {
   #isFenced = false
   #closing: Promise<void> | undefined
 
-  /** Fences the previous writer, and ends the follower. Undefined if `mayFence` refuses; the follower can then go on. */
+  /** Fences the previous writer, and consumes the follower. Undefined if `mayFence` returns false; the follower then remains usable. */
   static async open(follower: Follower, options: WriterOptions): Promise<Writer | undefined> {
     const { logId, owner = '', graceMs = GRACE_MS, mayFence = () => follower.leaseLeftMs === 0 } = options
     const tuning = tuningOf(options.tuning)
@@ -127,7 +128,7 @@ export class Writer {
     return this.#isFenced
   }
 
-  /** Resolves when the bucket has the changes. With `settle`, their sealed files are settled by the same commit. */
+  /** Resolves once the changes are in the bucket. With `settle`, the same commit also settles their sealed files. */
   async commit(changes: Changes, { settle = false }: { settle?: boolean | undefined } = {}): Promise<void> {
     this.#requireOpen()
     await this.#calls(async () => {
@@ -145,7 +146,6 @@ export class Writer {
     })
   }
 
-  /** Settles all files that are sealed in the manifest. */
   async settle(): Promise<void> {
     this.#requireOpen()
     await this.#maintenance(() => this.#move((file) => file.isSealed))
@@ -156,7 +156,7 @@ export class Writer {
     return this.#isRepairDue
   }
 
-  /** These objects were not found. Those that the log does not need do no harm. */
+  /** Records missing objects. Keys that the log does not need are harmless. */
   noteLost(keys: readonly string[]): void {
     const known = this.#lost.keys
     const count = known.size
@@ -166,17 +166,16 @@ export class Writer {
     this.#options.onLost?.()
   }
 
-  /** Whether the file is known to lack an object. */
   lacks(file: StoredFile): boolean {
     return this.#lost.of(file).length > 0
   }
 
-  /** Asks the bucket for the objects of a file, and notes those that it lacks. Waits through outages. */
+  /** Checks a file's objects in the bucket, and records the missing ones. Waits through outages. */
   async check(file: StoredFile): Promise<void> {
     this.noteLost(await this.#lost.find(file))
   }
 
-  /** Replaces the lost objects from the disk and the manifest. Resolves to the files that still lack one. */
+  /** Rebuilds lost objects from the disk and the manifest. Resolves to the files that are still incomplete. */
   async repair(): Promise<Gap[]> {
     this.#requireOpen()
     const lost = this.#lost
@@ -208,12 +207,12 @@ export class Writer {
     })
   }
 
-  /** Frees the lease after the commits that were called for, and writes a checkpoint. Waits for the store until `abort`. */
+  /** Completes pending commits, releases the lease, and writes a checkpoint. Waits through outages until `abort` is called. */
   close(): Promise<void> {
     this.#closing ??= this.#calls(() =>
       this.#maintenance(async () => {
         this.#session.signal.throwIfAborted()
-        // Open tails move too: otherwise writers that each make few commits would never move them.
+        // Move open tails too, or a series of writers with few commits each would never move them.
         await this.#session.attempt('move', () => this.#move(() => true))
         await this.#commits(() => this.#put({ isClosing: true }))
         this.#release(this.#failed?.keys ?? [])
@@ -224,7 +223,7 @@ export class Writer {
     return this.#closing
   }
 
-  /** Stops at once, as a crash would. */
+  /** Stops immediately, as in a crash. */
   abort(): void {
     this.#session.end(new WalrusError('CLOSED', "the store's writer is closed"))
   }
@@ -278,13 +277,13 @@ export class Writer {
     }
   }
 
-  /** Records the uploads of a commit that takes long, so that the next writer need not repeat them. */
+  /** Records the uploads of a long commit, so that the next writer need not repeat them. */
   #stageSoon(): void {
     if (this.#isStagingDue) return
     this.#isStagingDue = true
     void this.#session.attempt('staging', async () => {
       const leftMs = (): number => this.#stagedMs + this.#tuning.stageMs - this.#session.clock.nowMs()
-      // The commit of the last upload goes first, and may be followed by other uploads.
+      // Let the last upload's own commit go first. New uploads after it restart the delay.
       do await this.#session.sleep(Math.max(leftMs(), 1))
       while (leftMs() > 0)
       await this.#commits(async () => {
@@ -303,7 +302,7 @@ export class Writer {
     })
   }
 
-  /** Leaves uploads to the collector, which keeps those that the manifest names. */
+  /** Hands uploads to the collector, which keeps those that the manifest references. */
   #release(keys: Iterable<string>): void {
     for (const key of keys) {
       this.#session.pending.delete(key)
@@ -331,13 +330,13 @@ export class Writer {
     this.#options.onCommit?.(update)
   }
 
-  /** Whether the commit under that number is this one. Without an answer the writer ends, because it could not use the number again. */
+  /** Whether our commit won this number. If the outcome is unknown, the writer stops, because it cannot safely reuse the number. */
   async #win({ commit, writer }: Commit, parts: readonly Uint8Array[]): Promise<boolean> {
     const session = this.#session
     const sentMs = session.clock.nowMs()
     try {
       const isWon = await this.#create(commit, writer, parts)
-      // Only the newest fences are kept. After a pause in which its own could have been collected, the writer checks as an opener does.
+      // Only the newest fences are kept. After a long pause, the one that stops us may have been collected, so check as `fence` does.
       const hasPaused = session.clock.nowMs() - this.#sentMs >= this.#manifest.tenure!.graceMs
       this.#sentMs = sentMs
       return isWon && !(hasPaused && (await session.persist(() => session.bucket.newest('checkpoints/'))) >= commit)
@@ -372,7 +371,7 @@ export class Writer {
     return error
   }
 
-  /** Reports the extents of a replaced file that its successor lacks. */
+  /** Releases the extents of a replaced file that its successor does not use. */
   #releaseExtents(old: StoredFile): void {
     const kept = this.#manifest.file(old)?.locations ?? []
     let same = 0
@@ -393,7 +392,7 @@ export class Writer {
     }
   }
 
-  /** Moves tails to packs. The caller's commits go on meanwhile, so a move that they have overtaken is dropped. */
+  /** Moves tails to packs. The caller's commits continue meanwhile, and a move that conflicts with them is dropped. */
   async #moveFiles(files: readonly StoredFile[], isRepair: boolean): Promise<void> {
     const uploads = new Uploads(this.#session, this.#tuning)
     for (const file of files) {
@@ -453,7 +452,7 @@ export class Writer {
     void this.#session.attempt('checkpoint', async () => {
       if (this.#closing !== undefined) return
       await this.#maintenance(async () => {
-        // A tail that cannot be read stays where it is, and must not keep the checkpoint back.
+        // An unreadable tail stays in place, and must not block the checkpoint.
         await this.#session.attempt('move', () => this.#move(() => true))
         this.#checkpointAt = this.#manifest.commit + this.#tuning.checkpointCommits
         await this.#checkpoints.write()
@@ -474,7 +473,7 @@ export class Writer {
   async #collect(graceMs: number): Promise<void> {
     await this.#session.sleep(graceMs / PASSES_PER_GRACE)
     if (this.#closing !== undefined) return
-    // Until this writer has a checkpoint, a late one of its predecessor could become the newest, and name pages that look like garbage.
+    // Until this writer has a checkpoint, a late checkpoint from its predecessor could become the newest, and reference apparent garbage.
     if (this.#checkpoints.commit < this.epoch) await this.#maintenance(() => this.#checkpoints.write())
     const missing = await this.#collector.sweepIfDue()
     if (missing !== undefined) this.noteLost(missing)
@@ -483,8 +482,8 @@ export class Writer {
 
   async #reportLost(): Promise<void> {
     const { keys } = this.#lost
-    const message = `the store has lost at least ${keys.size} of the log's objects, such as ${keys.values().next().value}. What the disk still has is uploaded again; check that no lifecycle rule or other program deletes objects`
-    // A successor may have deleted them, and then this commit is fenced.
+    const message = `the store has lost at least ${keys.size} of the log's objects, such as ${keys.values().next().value}. Any that are still on the disk will be uploaded again; check that no lifecycle rule or other program deletes objects`
+    // A successor may have deleted the objects, in which case this commit is fenced.
     await this.#commits(() => this.#put({}))
     this.#session.failed('objects', new WalrusError('SEGMENT_CORRUPT', message))
   }

@@ -1,5 +1,5 @@
-// Brings the results of a `credentials` function to the threads that make requests. The function stays in the thread that gave it.
-// A broadcast channel needs no port to be handed over, so any clone of the settings can ask, also in a thread that was restarted.
+// Delivers the results of a `credentials` function to the threads that make requests. The function runs on the thread that supplied it.
+// A broadcast channel needs no port transfer, so any clone of the settings can use it, even in a restarted thread.
 
 import { randomUUID } from 'node:crypto'
 import { BroadcastChannel } from 'node:worker_threads'
@@ -20,7 +20,7 @@ function post(name: string, message: Question | Reply): void {
   channel.close()
 }
 
-/** Answers for the function in `option`, if it has one, until the result is called. Keeps no process alive. */
+/** Serves the `credentials` function in `option`, if any, until the returned function is called. Does not keep the process alive. */
 export function serveCredentials({ credentialsChannel }: StoreSettings, option: unknown): () => void {
   if (credentialsChannel === undefined) return () => {}
   const provide = (option as { credentials: Provider }).credentials
@@ -37,7 +37,7 @@ export function serveCredentials({ credentialsChannel }: StoreSettings, option: 
   return () => channel.close()
 }
 
-/** Asks `serveCredentials`, from any thread. */
+/** A provider that queries `serveCredentials` from any thread. */
 export function channelProvider(name: string, timeoutMs: number): Provider {
   return ({ forceRefresh }) =>
     new Promise((resolve, reject) => {

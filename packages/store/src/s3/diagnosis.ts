@@ -1,4 +1,4 @@
-// Turns a server's refusal, or a socket's error, into a fault and a remedy.
+// Converts a server's error response, or a socket error, to a fault and a remedy.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { systemErrorCode } from '@walrus-log/core'
@@ -6,7 +6,7 @@ import type { StoreMethod } from '../request-counts.js'
 import { RAISE_BODY_LIMIT, type StoreFault } from '../store-faults.js'
 import { textOf } from './xml.js'
 
-/** Why an attempt failed. The store adds the request to the message. */
+/** A failed attempt. The store adds the request's details to the message. */
 export class Failure extends Error {
   readonly fault: StoreFault
   readonly remedy: string
@@ -23,9 +23,8 @@ export interface Refusal {
   status: number
   headers: IncomingHttpHeaders
   body: string
-  /** This host's date. */
   dateMs: number
-  /** Removed from the server's text. */
+  /** Redacted from the server's text. */
   secrets: readonly (string | undefined)[]
 }
 
@@ -41,7 +40,7 @@ const REMEDIES: Readonly<Record<StoreFault, string>> = {
   unsupported: "check that the endpoint is an S3 API, and run 'walrus store check'",
 }
 
-/** Without `s3:ListBucket`, Amazon answers 403 for a missing key. */
+/** Without `s3:ListBucket`, Amazon returns 403 for a missing key. */
 const PERMISSIONS: Readonly<Record<StoreMethod, string>> = {
   put: 's3:PutObject on the prefix, and set store.encryption if a policy demands it',
   get: 's3:GetObject on the prefix and s3:ListBucket on the bucket',
@@ -62,7 +61,7 @@ const FAULTS_BY_CODE = new Map<string | undefined, StoreFault>([
   ['IllegalLocationConstraintException', 'region'],
   ['InvalidRegion', 'region'],
   ['InvalidRegionName', 'region'],
-  // These three come with status 400, when a body is delayed, cut or changed on its way.
+  // These three come with status 400 if a body is delayed, truncated or corrupted in transit.
   ['RequestTimeout', 'transient'],
   ['IncompleteBody', 'transient'],
   ['BadDigest', 'transient'],
@@ -72,10 +71,10 @@ const FAULTS_BY_CODE = new Map<string | undefined, StoreFault>([
   ['ThrottlingException', 'transient'],
 ])
 
-/** Amazon refuses a signature whose date is further off. */
+/** Amazon rejects a signature with more clock skew than this. */
 const SKEW_MS_MAX = 15 * 60_000
 const QUOTED_CHARACTERS_MAX = 300
-/** A shorter one would match parts of ordinary words. */
+/** A shorter secret would match parts of ordinary words. */
 const SECRET_CHARACTERS_MIN = 6
 
 export function diagnoseRefusal({ method, status, headers, body, dateMs, secrets }: Refusal): Failure {
@@ -103,7 +102,7 @@ export function diagnoseRefusal({ method, status, headers, body, dateMs, secrets
 function faultOfStatus(status: number): StoreFault {
   if (status === 401) return 'credentials'
   if (status === 403) return 'permission'
-  // A redirect is never followed: it would take the request to a host that the user has not named.
+  // Redirects are never followed, because they would send the request to a host that the user did not configure.
   if (status === 301 || status === 307) return 'region'
   return [408, 409, 429].includes(status) || (status >= 500 && status !== 501) ? 'transient' : 'unsupported'
 }
@@ -118,7 +117,7 @@ export function diagnoseSocket(error: unknown): Failure {
   return new Failure('transient', `the connection failed (${code})`)
 }
 
-/** Another program's text for a message: short, on one line, without secrets or terminal controls. */
+/** Quotes external text for a message: shortened to one line, without secrets or control characters. */
 export function quoted(text: string, secrets: Refusal['secrets'] = []): string {
   let redacted = text
   for (const secret of secrets)

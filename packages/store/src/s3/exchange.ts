@@ -1,4 +1,4 @@
-// One HTTP request and its answer. Knows nothing of S3 or of retries.
+// One HTTP request and its response, without S3 logic or retries.
 
 import http, { type ClientRequest, type IncomingHttpHeaders, type IncomingMessage } from 'node:http'
 import https from 'node:https'
@@ -11,16 +11,15 @@ export interface Head {
   headers: IncomingHttpHeaders
 }
 
-/** Where an answer's body goes. */
 export interface Room {
   bytesMax: number
-  /** Has at least `bytesMax`. */
+  /** At least `bytesMax` long. */
   into?: Uint8Array | undefined
 }
 
 export interface Answer extends Head {
   body: Uint8Array
-  /** The body was longer than its room, and is incomplete. */
+  /** The body exceeded `bytesMax`, and is incomplete. */
   isTooLong: boolean
 }
 
@@ -29,7 +28,7 @@ export interface Exchange {
   path: string
   headers: http.OutgoingHttpHeaders
   body: readonly Uint8Array[]
-  /** May throw, to refuse the answer before its body is read. */
+  /** May throw to reject the response before its body is read. */
   roomFor(head: Head): Room
   onProgress(): void
   onSent: ((bytes: number) => void) | undefined
@@ -38,11 +37,11 @@ export interface Exchange {
 
 /** A body is written in steps of this size, so that a slow upload shows progress. */
 const STEP_BYTES = 256 * 1024
-/** Longer than an idle writer's pause between commits, and shorter than routers remember a connection. */
+/** Longer than an idle writer's interval between commits, and shorter than the idle timeouts of routers. */
 const IDLE_MS_MAX = 15_000
 const IDLE_SOCKETS_MAX = 32
 
-/** Keeps connections to one server open. An idle connection keeps no process alive. */
+/** A connection pool for one server. Idle connections do not keep the process alive. */
 export class Connections {
   readonly #client: typeof http | typeof https
   readonly #options: http.RequestOptions & { agent: http.Agent }
@@ -54,7 +53,7 @@ export class Connections {
     this.#options = { hostname, port, agent }
   }
 
-  /** Rejects with a `Failure`, or with the signal's reason. Once it has settled, it touches neither the body nor the room. */
+  /** Rejects with a `Failure`, or with the signal's reason. Once settled, it no longer accesses the request or response buffers. */
   exchange({ method, path, headers, body, roomFor, onProgress, onSent, signal }: Exchange): Promise<Answer> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted()
@@ -66,7 +65,7 @@ export class Connections {
         reject(error)
       }
       whenAborted(signal, () => fail(signal.reason))
-      // A server may refuse a request and close the connection before it has read the body. Its answer then says more than the write's error.
+      // A server may reject a request and disconnect before reading the body. Its response is then more informative than the write error.
       request.on('error', (error) => response?.complete || fail(diagnoseSocket(error)))
       request.on('response', (incoming) => {
         response = incoming.on('error', (error) => fail(diagnoseSocket(error)))
@@ -134,7 +133,7 @@ function receive(
   response.on('end', onEnd).on('data', (chunk: Buffer) => {
     if (length + chunk.length > bytesMax) return finish(true)
     if (target === undefined) chunks.push(chunk)
-    // Into shared memory, `set` and `copy` move unaligned bytes one by one, which takes ten times as long.
+    // `set` and `copy` write unaligned data to shared memory byte by byte, which takes ten times as long.
     else target.fill(chunk, length, length + chunk.length)
     length += chunk.length
     onProgress()

@@ -1,4 +1,4 @@
-// Signs a request, and repeats it while its failure may pass.
+// Signs requests, and retries them after transient failures.
 
 import { performance } from 'node:perf_hooks'
 import { clearTimeout, setTimeout } from 'node:timers'
@@ -15,17 +15,16 @@ import { type Answer, Connections, type Head, type Room } from './exchange.js'
 import { amazonProvider, type Provider, RoleCredentials } from './role-credentials.js'
 
 export interface ClientOptions {
-  /** Replaces that of the settings. A call is retried for this long, but an attempt that makes progress is never cut. */
+  /** Overrides the settings' timeout. A call is retried for this long, but an attempt that makes progress is never aborted. */
   timeoutMs?: number | undefined
   /** Replaces Amazon's provider, for settings without keys. */
   provider?: Provider | undefined
-  /** An attempt has failed, and the call is repeated. */
   onRetry?: ((error: WalrusError) => void) | undefined
 }
 
 export interface S3Request<Result> {
   method: StoreMethod
-  /** For messages. Relative to the prefix. */
+  /** Used in messages. Relative to the prefix. */
   key: string
   /** Encoded, and relative to the bucket's URL. */
   target: string
@@ -33,9 +32,9 @@ export interface S3Request<Result> {
   body?: readonly Uint8Array[]
   onSent?: ((bytes: number) => void) | undefined
   signal: AbortSignal | undefined
-  /** For an answer that has what was asked for. Undefined for any other. */
+  /** Returns the body's destination for a successful response, and undefined otherwise. */
   roomFor?(head: Head): Room | undefined
-  /** Undefined: the server has refused the request. Throws a `Failure` for an answer that is wrong. */
+  /** Returns undefined if the server rejected the request. Throws a `Failure` for an invalid response. */
   read(answer: Answer): { result: Result } | undefined
 }
 
@@ -73,10 +72,10 @@ export class Requests {
         return await this.#abortable(request.signal, (attempt) => this.#attempt(request, retries, attempt))
       } catch (failure) {
         if (!(failure instanceof Failure)) throw failure
-        // There is always one retry: the first attempt may have been a long transfer, or have met a connection that was closed while idle.
-        const mayPass = failure.fault === 'transient' && (retries === 0 || performance.now() < endMs)
+        // Always retry once: the first attempt may have been a long transfer, or used a connection that was closed while idle.
+        const mayRetry = failure.fault === 'transient' && (retries === 0 || performance.now() < endMs)
         const mayRenew = failure.fault === 'credentials' && retries === 0 && this.#settings.keys === undefined
-        if (!mayPass && !mayRenew) throw this.#errorOf(request, failure, retries + 1)
+        if (!mayRetry && !mayRenew) throw this.#errorOf(request, failure, retries + 1)
         this.#onRetry?.(this.#errorOf(request, failure, retries + 1))
       }
       const pauseMs = Math.random() * backoffMs(retries, RETRY_MS_FIRST, Math.min(RETRY_MS_MAX, this.#timeoutMs / 4))
@@ -91,7 +90,7 @@ export class Requests {
     this.#connections.close()
   }
 
-  /** Gives `work` a controller that aborts with the caller's signal, and when the store closes. */
+  /** Passes `work` a controller that aborts when the caller's signal does, or when the store closes. */
   async #abortable<Result>(
     signal: AbortSignal | undefined,
     work: (controller: AbortController) => Promise<Result>,
@@ -109,7 +108,7 @@ export class Requests {
 
   async #attempt<Result>(request: S3Request<Result>, retries: number, attempt: AbortController): Promise<Result> {
     const { signal } = attempt
-    // A stalled connection is left early, and the retry has time for a server that is only slow.
+    // Abandon a stalled first attempt early, and give retries more time in case the server is merely slow.
     const silenceMs = Math.ceil((this.#timeoutMs * (retries === 0 ? 1 : 2)) / 3)
     let awaited = "the credentials' provider"
     const watch = watchProgress(silenceMs, () =>

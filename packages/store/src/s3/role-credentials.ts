@@ -1,4 +1,4 @@
-// Credentials of a role or a profile, from Amazon's provider. It is an optional peer, and is loaded only if there are no keys.
+// Gets the credentials of a role or a profile from Amazon's provider, an optional peer dependency that is loaded only if there are no keys.
 
 import { systemErrorCode } from '@walrus-log/core'
 import type { Credentials } from '../settings.js'
@@ -13,9 +13,9 @@ interface ProviderModule {
   }): (options: Record<string, unknown>) => ReturnType<Provider>
 }
 
-/** Amazon hands out the next credentials at least this long before the last ones expire. */
+/** Amazon issues new credentials at least this long before the old ones expire. */
 const RENEW_BEFORE_MS = 5 * 60_000
-/** Between two requests to the provider while there are valid credentials. Also how long a request that hangs is waited for. */
+/** The minimum interval between provider calls while the credentials are valid. Also how long to wait for a call that hangs. */
 const RENEW_PAUSE_MS = 10_000
 
 const GIVE_KEYS = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give store.credentials'
@@ -27,7 +27,7 @@ export function amazonProvider(
   let provider: Provider | undefined
   return async (options) => {
     try {
-      // Otherwise it reads the credentials file only once, and never sees the keys that another program renews there.
+      // Without `ignoreCache`, the provider reads the credentials file only once, and misses keys that another program rotates.
       provider ??= (await load()).defaultProvider({ clientConfig: { region }, ignoreCache: true })
     } catch (error) {
       throw new Failure(
@@ -58,12 +58,12 @@ export class RoleCredentials {
     const nowMs = this.#dateMs()
     const mayAsk = Math.abs(nowMs - this.#askedMs) >= RENEW_PAUSE_MS
     if (this.#current === undefined || nowMs >= this.#expiresMs) return (!mayAsk && this.#renewal) || this.#renew()
-    // If it fails until they expire, the line above reports that.
+    // If renewal keeps failing until the credentials expire, the line above reports the error.
     if (mayAsk && nowMs >= this.#expiresMs - RENEW_BEFORE_MS) this.#renew().catch(() => {})
     return this.#current
   }
 
-  /** The server has refused them, so the next `get` asks the provider. */
+  /** Call this when the server rejects the credentials, so that the next `get` renews them. */
   refused(credentials: Credentials): void {
     if (credentials === this.#current) this.#expiresMs = Number.NEGATIVE_INFINITY
   }

@@ -1,4 +1,4 @@
-// The four calls of an `ObjectStore` as S3 requests, and what each accepts as an answer.
+// Implements `ObjectStore` with S3 requests, and validates the responses.
 
 import { createHash } from 'node:crypto'
 import { setImmediate as nextTurn } from 'node:timers/promises'
@@ -13,7 +13,7 @@ import { parseListing, textOf } from './xml.js'
 const PAGE_KEYS_MAX = 1000
 /** A full page of the longest keys, with every byte escaped. */
 const LISTING_BYTES_MAX = 8 * 1024 * 1024
-/** About 2 ms of hashing, after which the thread's other work gets a turn. */
+/** About 2 ms of hashing, after which the thread yields. */
 const HASH_STEP_BYTES = 1024 * 1024
 
 /** Works in any thread. Sends nothing until the first call. */
@@ -76,7 +76,7 @@ class S3Store implements ObjectStore {
         if (isMissingKey(answer)) return { result: undefined }
         if (!hasObject(answer)) return undefined
         if (range !== undefined && (answer.isTooLong || answer.body.length !== range.length)) {
-          throw new Failure('transient', `the answer has not the ${range.length} bytes that were asked for`)
+          throw new Failure('transient', `the response does not have the requested ${range.length} bytes`)
         }
         if (answer.isTooLong) throw tooLong(options)
         return { result: answer.body }
@@ -131,25 +131,24 @@ class S3Store implements ObjectStore {
   }
 }
 
-/** A server that has already sent its status reports a failure in the body, and a proxy may answer with a page of its own. */
+/** A server that has already sent its status reports a failure in the body, and a proxy may return its own HTML page. */
 const isSuccess = (answer: Answer): boolean => answer.status === 200 && !/<(Error|html)[\s>]/i.test(bodyText(answer))
 
 const hasObject = ({ status }: Head): boolean => status === 200 || status === 206
 
-/** A missing bucket is a 404 too, and so is a proxy's error page. Taken for a missing key, either would read as an empty log. */
+/** A missing bucket and a proxy's error page are also 404s. Mistaking either for a missing key would make the log look empty. */
 const isMissingKey = (answer: Answer): boolean =>
   answer.status === 404 && textOf(bodyText(answer), 'Code') === 'NoSuchKey'
 
 const roomBytes = ({ bytesMax, into }: GetOptions): number => Math.min(bytesMax, into?.length ?? bytesMax)
 
 const tooLong = (options: GetOptions): Failure =>
-  new Failure('damaged', `the object is longer than the ${roomBytes(options)} bytes that it may have`)
+  new Failure('damaged', `the object is longer than the limit of ${roomBytes(options)} bytes`)
 
 function roomForObject(head: Head, options: GetOptions): Room | undefined {
   const { range, into } = options
   if (range !== undefined) requireRange(head, range)
-  else if (head.status === 206)
-    throw new Failure('unsupported', 'the server sent a part of the object, and not all of it')
+  else if (head.status === 206) throw new Failure('unsupported', 'the server sent only part of the object')
   if (!hasObject(head)) return undefined
   const length = range?.length ?? Number(head.headers['content-length'])
   if (Number.isNaN(length)) return { bytesMax: roomBytes(options), into }
@@ -169,7 +168,7 @@ function requireRange({ status, headers }: Head, { position, length }: NonNullab
       : (/^bytes (\d+)-(\d+)\/(\d+|\*)$/.exec(headers['content-range'] ?? '') ?? []).slice(1).map(Number)
   if (size < end) throw tooShort()
   if (first !== position || last !== end - 1)
-    throw new Failure('unsupported', 'the server sent other bytes than the range that was asked for')
+    throw new Failure('unsupported', 'the server sent a different range than was requested')
 }
 
 async function md5(parts: readonly Uint8Array[]): Promise<string> {

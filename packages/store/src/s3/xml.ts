@@ -1,4 +1,4 @@
-// As much XML as S3's listings and errors need: elements without attributes, and character references.
+// A minimal XML parser for S3 listings and errors: elements without attributes, and character references.
 
 import type { Listing } from '../object-store.js'
 
@@ -16,7 +16,6 @@ function* elements(xml: string, name: string): Generator<string, undefined> {
   }
 }
 
-/** The text of the first element of that name. */
 export function textOf(xml: string, name: string): string | undefined {
   return elements(xml, name)
     .next()
@@ -31,8 +30,8 @@ export function textOf(xml: string, name: string): string | undefined {
 }
 
 /**
- * Parses the answer to `ListObjectsV2`, and removes `prefix` from its keys. Undefined: it is not a whole listing of that prefix. The request
- * asks for no `encoding-type`, since servers disagree on what `+` means then.
+ * Parses a `ListObjectsV2` response, and strips `prefix` from its keys. Returns undefined unless it is a complete listing of that prefix.
+ * The request sets no `encoding-type`, because servers disagree on what `+` means with it.
  */
 export function parseListing(xml: string, prefix: string): Listing | undefined {
   if (!xml.includes('</ListBucketResult>')) return undefined
@@ -40,7 +39,7 @@ export function parseListing(xml: string, prefix: string): Listing | undefined {
   for (const entry of elements(xml, 'Contents')) {
     const [key, size] = [textOf(entry, 'Key'), textOf(entry, 'Size')]
     if (key === undefined || !key.startsWith(prefix) || !/^\d{1,15}$/.test(size ?? '')) return undefined
-    // Consoles and some servers mark a folder by an empty object.
+    // Consoles and some servers create empty objects as folder markers.
     if (!(key.endsWith('/') && size === '0')) objects.push({ key: key.slice(prefix.length), bytes: Number(size) })
   }
   if (textOf(xml, 'IsTruncated') !== 'true') return { objects, next: undefined }

@@ -55,8 +55,9 @@ export function objectEntry(object: Written, first: number, blocks: readonly Blo
 }
 
 /**
- * The longest end of `entries` whose objects still exist, for a root that is older than the bucket. A later trim has deleted objects at the
- * start, and also the pages that it unfolded, whose other children remain. Those are found among `present`, and `describe` reads their heads.
+ * The longest suffix of `entries` whose objects still exist, for a root that is older than the bucket. A later trim may have deleted
+ * objects at the start, along with the pages that it unfolded. The remaining children of those pages are found in `present`, and `describe`
+ * reads their heads.
  */
 export async function survivorsOf(
   entries: readonly IndexEntry[],
@@ -66,7 +67,7 @@ export async function survivorsOf(
 ): Promise<IndexEntry[]> {
   const names = new Set(present.map(({ name }) => name))
   const childrenOfMissing = async (page: IndexEntry): Promise<IndexEntry[]> => {
-    // A page comes before its children, and the upload that was committed before abandoned ones.
+    // Sort pages before their children, and the committed upload before abandoned ones.
     const candidates = present
       .filter(({ first, level }) => level < page.level && first >= page.first && first < page.next)
       .sort((one, other) => other.level - one.level || other.first - one.first || other.version - one.version)
@@ -93,7 +94,7 @@ export async function survivorsOf(
   return withoutBefore(await survivors(entries), 0, children)
 }
 
-/** Drops the objects that end by `offset`, and unfolds pages until the root begins with an object. */
+/** Drops the objects that end at or before `offset`, and unfolds pages until the root begins with an object. */
 export async function withoutBefore(
   root: readonly IndexEntry[],
   offset: number,
@@ -104,7 +105,7 @@ export async function withoutBefore(
   return withoutBefore([...(await children(entries[0])), ...entries.slice(1)], offset, children)
 }
 
-/** Drops the object or page that begins at `offset`, and all that follow it. Unfolds the pages that reach across it. */
+/** Drops the object or page that begins at `offset`, and all that follow it. Unfolds the pages that span that offset. */
 export async function withoutFrom(
   root: readonly IndexEntry[],
   offset: number,
@@ -140,8 +141,8 @@ export async function isReachable(
 }
 
 /**
- * As `planRetention`, with objects for segments: the offset before which retention lets them go (0 if none), and the date at which the
- * next one comes of age. Reads a page only if some object before it goes.
+ * Like `planRetention`, but for objects. Returns the offset before which objects have expired (0 if none), and the time at which the next
+ * one expires. Reads a page only when all objects before it have expired.
  */
 export async function planExpiry(
   root: readonly IndexEntry[],

@@ -1,4 +1,4 @@
-// Reads the part of a leader's files that the bucket lacks, beside the replica that writes them. Throws `ENOENT` if a segment is removed meanwhile.
+// Reads the part of a leader's files that is not in the bucket yet, while the replica writes them. Throws `ENOENT` if a segment is removed.
 
 import path from 'node:path'
 import {
@@ -46,14 +46,14 @@ export function surveyTail(fs: FileSystem, tail: LocalTail, localRetention: Rete
     dueMs: plan?.dueMs,
   }
   let isFirst = true
-  for (const [place, base] of bases.entries()) {
-    if (base >= open.baseOffset || bases[place + 1] <= from) continue
+  for (const [at, base] of bases.entries()) {
+    if (base >= open.baseOffset || bases[at + 1] <= from) continue
     const index = loadIndex(fs, directory, base)
     if (index !== undefined) {
       const bytes = index.dataBytes - (base < from ? positionOf(fs, directory, from) : SEGMENT_HEADER_BYTES)
-      const share = bytes / index.dataBytes
+      const fraction = bytes / index.dataBytes
       survey.bytes += bytes
-      survey.storedBytes += Math.round(share * fileBytes(fs, path.join(directory, segmentFileName(base))))
+      survey.storedBytes += Math.round(fraction * fileBytes(fs, path.join(directory, segmentFileName(base))))
       survey.segments++
       if (isFirst) survey.lag = { bytes: 0, sinceMs: new SegmentTimes(fs, directory, bases, times).sealedMs(index) }
       if (survey.lag !== undefined) survey.lag.bytes += bytes
@@ -63,7 +63,7 @@ export function surveyTail(fs: FileSystem, tail: LocalTail, localRetention: Rete
   return survey
 }
 
-/** As exact as the segment's index. */
+/** Only as precise as the segment's index. */
 function positionOf(fs: FileSystem, directory: string, offset: number): number {
   const reader = new SegmentReader(fs, directory)
   try {
@@ -73,13 +73,12 @@ function positionOf(fs: FileSystem, directory: string, offset: number): number {
   }
 }
 
-/** The content of one object. */
 export interface Slice {
   first: number
   next: number
   latestMs: number
   head: RecordsHead
-  /** What follows the head. */
+  /** The data after the head. */
   parts: Uint8Array[]
   /** The producers at `next`, for the following slice. */
   producers: readonly StoredProducer[]
@@ -87,13 +86,13 @@ export interface Slice {
 
 export interface SliceLimits {
   objectBytes: number
-  /** Batches are read through it, so its length is that of a block. */
+  /** The read buffer, whose length determines the block size. */
   window: Region
 }
 
 /**
- * The verified batches from the one that has `from`, up to `objectBytes` or the end of their segment, which is sealed and committed.
- * `known` are the producers at `from`, which saves a walk from the segment's start.
+ * Reads and verifies batches, starting with the one that contains `from`, up to `objectBytes` or the end of their segment, which must be
+ * sealed and committed. `known` holds the producers at `from`, which avoids a scan from the start of the segment.
  */
 export function readSlice(
   fs: FileSystem,
@@ -115,7 +114,7 @@ export function readSlice(
   for (const region of piecesOf(fs, directory, from, index.baseOffset + index.recordCount, limits.window)) {
     if (blocks.length === 0) {
       first = batchBaseOffset(region, 0)
-      // The replica's own table is preferred at a segment's start, because only the replica forgets idle producers without a name.
+      // At a segment's start, prefer the replica's own table, because only the replica expires idle unnamed producers.
       const found =
         first === index.baseOffset
           ? (producersAt(fs, directory, first) ?? known)
@@ -147,7 +146,7 @@ export function readSlice(
   }
 }
 
-/** Runs of whole batches, each valid until the next one is asked for. */
+/** Yields runs of complete batches. Each is valid until the next one is requested. */
 function* piecesOf(fs: FileSystem, directory: string, from: number, end: number, given: Region): Generator<Region> {
   const reader = new SegmentReader(fs, directory)
   let window = given
@@ -164,7 +163,7 @@ function* piecesOf(fs: FileSystem, directory: string, from: number, end: number,
       if (fill.bytes === 0 || position.offset <= from) continue
       let at = 0
       while (batchBaseOffset(window, at) + batchRecordCount(window, at) <= from) at += batchLength(window, at)
-      // While the topic was compacted, replicas may have joined empty batches in different ways.
+      // While the topic was compacted, replicas may have merged empty batches differently.
       if (batchBaseOffset(window, at) < from && batchKeptCount(window, at) === 0) {
         yield new Region(fillerFrom(window, at, from).buffer)
         at += batchLength(window, at)
@@ -177,5 +176,5 @@ function* piecesOf(fs: FileSystem, directory: string, from: number, end: number,
   }
 }
 
-/** Most often the replica has just changed its files. The uploader reports it if it persists. */
+/** Usually the replica has just changed its files. The uploader reports the error if it persists. */
 const missing = (message: string): Error => Object.assign(new Error(message), { code: 'ENOENT' })

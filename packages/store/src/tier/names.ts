@@ -1,8 +1,8 @@
 // The keys of a cluster's objects: `cluster`, `owners/<number>`, and `topics/<topic id>/<partition>/<first offset>.<version>.<random>.<level>`.
 
-/** Says which cluster owns the prefix. */
+/** Records which cluster owns the prefix. */
 export const CLAIM_KEY = 'cluster'
-/** Numbered claims. The highest one says which copy of that cluster may write. */
+/** Numbered claims. The highest one determines which copy of that cluster may write. */
 export const OWNERS_PREFIX = 'owners/'
 export const TOPICS_PREFIX = 'topics/'
 
@@ -13,11 +13,10 @@ export interface ObjectName {
   /** The topic's id and the partition's number. */
   partition: string
   name: string
-  /** The offset of its first record. */
   first: number
-  /** Of the partition's entry in the metadata that the upload continues. No later version can take the object in. */
+  /** The version of the partition's metadata entry that the upload extends. No later version can adopt the object. */
   version: number
-  /** 0 for records, and else the height of an index page. */
+  /** 0 for records; otherwise the height of an index page. */
   level: number
 }
 
@@ -28,7 +27,7 @@ export const ownerKey = (number: number): string => `${OWNERS_PREFIX}${String(nu
 export const nameOf = (first: number, version: number, random: string, level: number): string =>
   `${String(first).padStart(OFFSET_DIGITS, '0')}.${version}.${random}.${level}`
 
-/** Undefined for a key that no node has written. */
+/** Undefined for a key that no node would write. */
 export function parseKey(key: string): ObjectName | undefined {
   const [, partition, name, first, version, level] = KEY.exec(key) ?? []
   if (name === undefined) return undefined

@@ -1,4 +1,4 @@
-// Fetches and verifies the parts of objects, and keeps the latest ones. Objects never change, so nothing here goes stale.
+// Fetches, verifies and caches parts of objects. Objects are immutable, so entries never go stale.
 
 import { decodeProducers, Region, type StoredProducer } from '@walrus-log/core'
 import type { ObjectStore } from '../object-store.js'
@@ -10,7 +10,7 @@ import type { IndexEntry } from './types.js'
 const HEADS_BYTES_MAX = 8 * 1024 * 1024
 const BLOCKS_BYTES_MAX = 48 * 1024 * 1024
 
-/** Least recently used values go first. Callers of one key share one load, and a failure is not kept. */
+/** An LRU cache. Concurrent callers of a key share one load, and failures are not cached. */
 class Recent<Value> {
   readonly #values = new Map<string, { value: Promise<Value>; bytes: number }>()
   readonly #bytesMax: number
@@ -40,7 +40,7 @@ class Recent<Value> {
   }
 }
 
-/** Every method rejects with `SEGMENT_CORRUPT`, naming the object, if that is missing or damaged. */
+/** Every method rejects with `SEGMENT_CORRUPT` if the object is missing or damaged. */
 export class ObjectCache {
   readonly #store: ObjectStore
   readonly #heads = new Recent<RecordsHead | PageHead>(HEADS_BYTES_MAX)

@@ -1,4 +1,4 @@
-// The bytes of a cluster's objects. README.md in this folder has the layout.
+// The binary format of a cluster's objects. README.md in this folder has the layout.
 
 import { crc32 } from 'node:zlib'
 import {
@@ -16,7 +16,7 @@ import type { IndexEntry } from './types.js'
 const FORMAT = 1
 const WORD_BYTES = 4
 
-/** Whole batches that are fetched together. */
+/** Complete batches that are fetched together. */
 export interface Block {
   /** The offset after its last record. */
   next: number
@@ -26,10 +26,10 @@ export interface Block {
 }
 
 export interface RecordsHead {
-  /** See `codecOf`; 0: the blocks are not compressed. */
+  /** See `codecOf`. 0 means uncompressed. */
   codec: number
   blocks: Block[]
-  /** The length of the producers' table, which follows the blocks. `headBytesOf` needs this field to be the last. */
+  /** The length of the producer table, which follows the blocks. `headBytesOf` requires this to be the last field. */
   producersBytes: number
 }
 
@@ -38,11 +38,11 @@ export interface PageHead {
 }
 
 export function damaged(key: string, what: string): WalrusError {
-  const message = `the object ${key} in the cluster's store ${what}; restore it from the bucket's versions or a copy, or give its records up with 'walrus trim --cluster'`
+  const message = `the object ${key} in the cluster's store ${what}; restore it from the bucket's versions or a copy, or discard its records with 'walrus trim --cluster'`
   return new WalrusError('SEGMENT_CORRUPT', message, { file: key })
 }
 
-/** The head repeats the key, so that an object under another one's key is noticed. */
+/** The head includes the key, to detect an object stored under the wrong key. */
 export function encodeHead(key: string, head: RecordsHead | PageHead): Uint8Array {
   const bytes = Buffer.from(`\0\0\0\0${JSON.stringify({ format: FORMAT, key, ...head })}`)
   bytes.writeUInt32LE(crc32(bytes.subarray(WORD_BYTES)))
@@ -61,7 +61,7 @@ export function decodeHead<Head extends RecordsHead | PageHead>(key: string, giv
   return head
 }
 
-/** The length of the head with which these bytes begin, for an object whose index entry is lost. */
+/** The length of the head at the start of these bytes, for an object whose index entry is lost. */
 export function headBytesOf(key: string, start: Uint8Array, level: number): number {
   if (level > 0) return start.length
   const bytes = Buffer.from(start.buffer, start.byteOffset, start.length)
@@ -70,7 +70,7 @@ export function headBytesOf(key: string, start: Uint8Array, level: number): numb
   return bytes.indexOf('}', last) + 1
 }
 
-/** Returns a copy. The codecs take 128 KiB at a time, so each such chunk follows its stored length, and stays raw unless it shrinks. */
+/** Returns a copy. Codecs process 128 KiB chunks. Each chunk is prefixed with its stored length, and is stored raw unless it shrinks. */
 export function encodeBlock(batches: Uint8Array, codecNumber: number): Uint8Array {
   const codec = codecOf(codecNumber)?.codec
   if (codec === undefined) return Buffer.from(batches)

@@ -1,4 +1,4 @@
-// All that a node does with its store, and the file work for it. Runs on the node's tier thread, and decides nothing: see README.md.
+// A node's store operations and the related file I/O. Runs on the node's tier thread, and contains no policy: see README.md.
 
 import {
   assert,
@@ -49,9 +49,9 @@ import type {
 export interface TierLimits {
   /** An object ends with the block that brings it to this size. It is held in memory for its PUT. */
   objectBytes: number
-  /** What one GET fetches, unless a batch is longer. */
+  /** The size of one GET, unless a batch is larger. */
   blockBytes: number
-  /** Entries of an index page. A root has up to twice as many of each level. */
+  /** Entries per index page. A root has up to twice as many for each level. */
   fanout: number
 }
 
@@ -59,7 +59,6 @@ export interface TierTasksOptions {
   store: ObjectStore
   fs: FileSystem
   randomBytes(count: number): Buffer
-  /** See `TierTasks.folderId`. */
   folderId(directory: string): string
   limits?: TierLimits | undefined
 }
@@ -68,18 +67,18 @@ const LIMITS: TierLimits = { objectBytes: 16 * 1024 * 1024, blockBytes: 1024 * 1
 const CLAIM = /^walrus cluster (\w+\.\w+)\n$/
 const CLAIM_BYTES_MAX = 1024
 const DELETES_AT_ONCE = 8
-/** Objects that one call of `check` looks for, so that a long backlog leaves the disks in steps. */
+/** Limit on objects per `check` call, so that a long backlog is offloaded in steps. */
 const CHECKED_MAX = 64
 /** Ample for the head of an object, which lists at most a few dozen blocks. */
 const HEAD_BYTES_MAX = 64 * 1024
-/** Partitions whose producers are carried from one upload to the next. */
+/** Limit on partitions whose producers are cached between uploads. */
 const CARRIED_MAX = 64
 
 export class TierTasks {
   readonly #options: TierTasksOptions
   readonly #limits: TierLimits
   readonly #cache: ObjectCache
-  /** By the key of the object that they follow. */
+  /** Keyed by the preceding object. */
   readonly #carried = new Map<string, readonly StoredProducer[]>()
   #window: Region | undefined
 
@@ -89,10 +88,10 @@ export class TierTasks {
     this.#cache = new ObjectCache(options.store)
   }
 
-  /** The id with which a cluster has claimed the prefix; undefined if that is empty. Rejects with `INVALID_ARGUMENT` if it has other content. */
+  /** The id of the cluster that has claimed the prefix, or undefined if it is empty. Rejects with `INVALID_ARGUMENT` for other content. */
   async identify(): Promise<string | undefined> {
     const { store } = this.#options
-    // Listed first: a cluster writes its claim before anything else.
+    // List first, because a cluster writes its claim before anything else.
     const other = await this.#anyKey()
     const claim = await store.get(CLAIM_KEY, { bytesMax: CLAIM_BYTES_MAX }).catch((error) => {
       if (faultOf(error) !== 'damaged') throw error
@@ -103,7 +102,7 @@ export class TierTasks {
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'store' })
   }
 
-  /** What an interrupted `walrus store check` has left does not count. */
+  /** Ignores the leftovers of an interrupted `walrus store check`. */
   async #anyKey(): Promise<string | undefined> {
     for (let from: string | undefined; ; ) {
       const { objects, next } = await this.#options.store.list('', { from, keysMax: 100 })
@@ -113,13 +112,13 @@ export class TierTasks {
     }
   }
 
-  /** Returns the id that the prefix has afterwards, which may be a rival's. */
+  /** Returns the prefix's id afterwards, which is another cluster's if that one won the race. */
   async claim(id: string): Promise<string | undefined> {
     await this.#options.store.put(CLAIM_KEY, [Buffer.from(`walrus cluster ${id}\n`)], { ifAbsent: true })
     return this.identify()
   }
 
-  /** The same for a folder as long as it stays in its place, and different for any copy of its files. */
+  /** An id that is stable as long as the folder is not moved, and differs for any copy of its files. */
   folderId(directory: string): string {
     return this.#options.folderId(directory)
   }
@@ -144,7 +143,7 @@ export class TierTasks {
     return found
   }
 
-  /** Writes that claim unless it exists. Resolves to whether it has this token. */
+  /** Writes the claim unless it exists. Resolves to whether the stored claim has this token. */
   async claimOwner(number: number, token: string): Promise<boolean> {
     await this.#options.store.put(ownerKey(number), [Buffer.from(token)], { ifAbsent: true })
     return this.isOwner(number, token)
@@ -194,7 +193,7 @@ export class TierTasks {
     return { root: grown, next, objects }
   }
 
-  /** The root without the objects that end by `offset`. */
+  /** The root without the objects that end at or before `offset`. */
   prune({ partition, root }: StoredPartition, offset: number): Promise<IndexEntry[]> {
     return withoutBefore(root, offset, this.#childrenIn(partition))
   }
@@ -205,8 +204,8 @@ export class TierTasks {
   }
 
   /**
-   * Looks for the objects and pages that a read of `[from, to)` needs, with one request each. The bucket has those up to `next`, which
-   * may be short of `to` even if none is `missing`.
+   * Checks that the objects and pages needed to read `[from, to)` exist, with one request each. The range is verified up to `next`, which
+   * may be less than `to` even if nothing is `missing`.
    */
   async check(
     { partition, root }: StoredPartition,
@@ -226,7 +225,7 @@ export class TierTasks {
     return { next: to }
   }
 
-  /** An object that ends before its records do counts as missing. */
+  /** A truncated object counts as missing. */
   async #exists(partition: string, { name, level, headBytes, storedBytes }: IndexEntry): Promise<boolean> {
     const range = { position: headBytes + (level === 0 ? storedBytes : 0) - 1, length: 1 }
     const last = await this.#options.store.get(keyOf(partition, name), { range, bytesMax: 1 }).catch((error) => {
@@ -239,7 +238,7 @@ export class TierTasks {
     return planExpiry(root, request, this.#childrenIn(partition))
   }
 
-  /** Whole batches from the one that has `offset`: at most `bytesMax`, but at least one. Prefetches the next block. */
+  /** Reads batches, starting with the one that contains `offset`: at most `bytesMax`, but at least one batch. Prefetches the next block. */
   async read(stored: StoredPartition, offset: number, bytesMax: number): Promise<StoredBatches> {
     const { partition } = stored
     const object = await this.#objectAt(stored, offset)
@@ -263,7 +262,7 @@ export class TierTasks {
     return { first: batchBaseOffset(region, begin), next: endOf(last), bytes: region.u8.slice(begin, end) }
   }
 
-  /** The first offset in `[from, end)` whose record is of that time or later; `end` if there is none. */
+  /** The first offset in `[from, end)` with a timestamp at or after `timeMs`; `end` if there is none. */
   async offsetOfTime({ partition, root }: StoredPartition, from: number, end: number, timeMs: number): Promise<number> {
     const matches = ({ first, next, timestampMax }: IndexEntry): boolean =>
       next > from && first < end && timestampMax >= timeMs
@@ -303,11 +302,11 @@ export class TierTasks {
     return { objects: objects.flatMap(({ key }) => parseKey(key) ?? []), next }
   }
 
-  /** The end of the root whose objects exist. See `survivorsOf`. */
+  /** The suffix of the root whose objects exist. See `survivorsOf`. */
   async survivors({ partition, version, root }: StoredPartition): Promise<IndexEntry[]> {
     const listed = await this.#listAll(keyOf(partition, ''))
     const sizes = new Map(listed.map(({ key, bytes }) => [key, bytes]))
-    // Uploads that continue this version or a later one are not part of it.
+    // Uploads that extend this version or a later one are not part of it.
     const present = listed.flatMap(({ key }) => parseKey(key) ?? []).filter((object) => object.version < version)
     return survivorsOf(root, present, this.#childrenIn(partition), async ({ name, first, level }, latestMs) => {
       const key = keyOf(partition, name)
@@ -320,7 +319,7 @@ export class TierTasks {
     })
   }
 
-  /** The keys of those of the partition's objects that neither this root nor any later one can have. */
+  /** The keys of the given objects that neither this root nor any later one can reference. */
   async garbage({ partition, version, root }: StoredPartition, objects: readonly ObjectName[]): Promise<string[]> {
     const garbage: string[] = []
     for (const object of objects) {

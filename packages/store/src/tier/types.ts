@@ -1,4 +1,4 @@
-// What a node and its tier thread exchange. The property names of `IndexEntry` are part of the metadata's and the bucket's formats.
+// The types exchanged between a node and its tier thread. The property names of `IndexEntry` are part of the metadata and bucket formats.
 
 import type { Compression, KnownTimes, OpenPlace, Retention } from '@walrus-log/core'
 import type { ObjectName } from './names.js'
@@ -7,22 +7,22 @@ import type { ObjectName } from './names.js'
 export interface IndexEntry {
   name: string
   level: number
-  /** Its offsets; `next` is exclusive. */
+  /** The offset range; `next` is exclusive. */
   first: number
   next: number
-  /** The length of the object's head. A page has nothing else. */
+  /** The length of the object's head. A page consists only of its head. */
   headBytes: number
-  /** The remaining fields cover all objects with records below the entry. */
+  /** This field and the following ones aggregate all record objects below the entry. */
   objects: number
-  /** Of the batches, before and after compression. */
+  /** The size of the batches, before and after compression. */
   bytes: number
   storedBytes: number
   timestampMax: number
-  /** From when retention counts its age: see `SegmentTimes.latestMs`. */
+  /** The time from which retention measures the entry's age: see `SegmentTimes.latestMs`. */
   latestMs: number
 }
 
-/** A partition in the bucket, as one version of the metadata has it. */
+/** A partition in the bucket, as of one metadata version. */
 export interface StoredPartition {
   partition: string
   version: number
@@ -42,11 +42,11 @@ export interface TailSurvey {
   bytes: number
   storedBytes: number
   segments: number
-  /** The part that is sealed and committed, and when its oldest segment was sealed. Undefined: nothing waits for an upload. */
+  /** The sealed and committed bytes, and when their oldest segment was sealed. Undefined if nothing is waiting for upload. */
   lag: { bytes: number; sinceMs: number } | undefined
   /** A full segment is not committed yet. */
   isCommitting: boolean
-  /** Where `localRetention` would have the files begin, and the date at which that changes. */
+  /** The first offset that `localRetention` would keep, and the time at which that changes. */
   localFirst: number
   dueMs: number | undefined
 }
@@ -58,19 +58,18 @@ export interface UploadRequest extends LocalTail {
 export interface Uploaded {
   root: IndexEntry[]
   next: number
-  /** The objects that were written, which are garbage unless the metadata takes `root`. */
+  /** The objects that were written. They are garbage unless `root` is committed to the metadata. */
   objects: ObjectName[]
 }
 
 export interface RetentionRequest {
   retention: Retention
-  /** The high watermark, and the bytes that only the replicas have. */
+  /** The high watermark, and the bytes that exist only on the replicas. */
   committed: number
   tailBytes: number
   nowMs: number
 }
 
-/** Whole batches, from offset `first` up to `next`. */
 export interface StoredBatches {
   first: number
   next: number
