@@ -10,33 +10,33 @@ export interface Arguments {
   json: boolean
   list: boolean
   help: boolean
-  /** The one case to be profiled. */
+  /** The case to profile. */
   profile: string | undefined
 }
 
-/** Something the user can mend: told without a stack. */
+/** A mistake on the command line, printed without a stack trace. */
 export class UsageError extends Error {}
 
 export const HELP = `Usage: npm run bench -- [options]
 
-Measures the log and the actors against baselines in the same interleaved rounds, and prints the figures as ratios.
+Measures the log and the actors against baselines in interleaved rounds, and prints the figures as ratios.
 
   --only NAME...    only these cases (see --list)
-  --rounds N        rounds a case (5; with --quick 3)
+  --rounds N        rounds per case (5; with --quick 3)
   --scale X         multiplies the amount of data (1; with --quick 0.3)
-  --quick           everything in some six minutes; shorter runs, wider spreads
-  --patience S      spend up to S seconds on waiting until others leave the machine alone, and on measuring again what
-                    they disturbed (0)
-  --dir PATH        measure on this directory's file system; a new directory is made in it and deleted afterwards
+  --quick           run everything in about six minutes, with shorter runs and wider spreads
+  --patience S      spend up to S seconds waiting for a quiet machine, and repeating measurements that other
+                    processes disturbed (0)
+  --dir PATH        measure on this directory's file system; uses a temporary subdirectory
   --json            print {"figures": [...]} on standard output and nothing else
-  --profile NAME    run one case for one round of twice the data, and print where each thread's time goes
-  --list            names of the cases
+  --profile NAME    run one round of one case with twice the data, and print each thread's CPU profile
+  --list            list the cases
   --help            this text
 `
 
 const QUICK = { rounds: 3, scale: 0.3 }
 const FULL = { rounds: 5, scale: 1 }
-/** Long enough that a thread's start is a small part of its profile. */
+/** Long enough that thread startup is a small part of the profile. */
 const PROFILE = { rounds: 1, scale: 2 }
 
 export function parseArguments(words: readonly string[], caseNames: readonly string[]): Arguments {
@@ -45,11 +45,10 @@ export function parseArguments(words: readonly string[], caseNames: readonly str
   // `--only a b` leaves `b` as a positional.
   const only = [...(values.only ?? []), ...positionals].flatMap((name) => name.split(','))
   if (positionals.length > 0 && values.only === undefined)
-    throw new UsageError(`unexpected '${positionals[0]}'; cases are chosen with --only`)
+    throw new UsageError(`unexpected argument '${positionals[0]}'; select cases with --only`)
   const profile = values.profile
   for (const name of profile === undefined ? only : [...only, profile]) {
-    if (!caseNames.includes(name))
-      throw new UsageError(`no case is called '${name}'; there are: ${caseNames.join(', ')}`)
+    if (!caseNames.includes(name)) throw new UsageError(`unknown case '${name}'; choose from: ${caseNames.join(', ')}`)
   }
   return {
     only: profile === undefined ? only : [profile],
@@ -87,9 +86,9 @@ function parse(words: readonly string[]) {
   }
 }
 
-function positive(name: string, text: string | undefined, preset: number, isWhole: boolean): number {
+function positive(name: string, text: string | undefined, preset: number, isInteger: boolean): number {
   if (text === undefined) return preset
   const value = Number(text)
-  if (value > 0 && Number.isFinite(value) && (!isWhole || Number.isInteger(value))) return value
-  throw new UsageError(`--${name} is a ${isWhole ? 'whole ' : ''}number above zero, '${text}' was given`)
+  if (value > 0 && Number.isFinite(value) && (!isInteger || Number.isInteger(value))) return value
+  throw new UsageError(`--${name} must be a positive ${isInteger ? 'integer' : 'number'}; got "${text}"`)
 }

@@ -17,10 +17,7 @@ import { fileURLToPath } from 'node:url'
 const IN_MEMORY = new Set(['tmpfs', 'ramfs'])
 const CHUNK_BYTES = 1024 * 1024
 
-/**
- * Makes this run's own directory: in `parent`, else in the system's temporary directory, else, where that one is memory and
- * no disk, in the repository's cache.
- */
+/** Creates this run's directory in `parent`. The default is the system's temporary directory or, if that is in memory, the repository's cache. */
 export function makeRunDirectory(parent: string | undefined): string {
   const where = parent ?? (IN_MEMORY.has(fileSystemName(tmpdir())) ? repositoryCache() : tmpdir())
   mkdirSync(where, { recursive: true })
@@ -35,7 +32,7 @@ export function removeTree(directory: string): void {
   rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
 }
 
-/** The file system that holds `directory`, as the mount table calls it; 'unknown' where there is no such table. */
+/** The file system type of `directory` according to the mount table, or 'unknown' if there is no mount table. */
 export function fileSystemName(directory: string): string {
   let table: string
   try {
@@ -57,8 +54,8 @@ export function fileSystemName(directory: string): string {
 }
 
 /**
- * Writes and deletes `bytes`. A host may have taken back pages that its guest left unused; the first to touch them pays
- * for it, and that would be whoever is measured first. Large plain writes pay the most: the baseline.
+ * Writes and deletes `bytes`. A hypervisor may have reclaimed unused guest pages, and the first member to touch them would pay for the
+ * faults. The baseline's large writes would suffer most.
  */
 export function warmMemory(directory: string, bytes: number): void {
   const file = join(directory, 'warm')
@@ -69,7 +66,7 @@ export function warmMemory(directory: string, bytes: number): void {
   rmSync(file)
 }
 
-/** All files below `directory` whose name ends so, with their sizes, by name. */
+/** All files under `directory` that have one of `endings`, with their sizes, sorted by name. */
 export function filesBelow(directory: string, endings: readonly string[]): { path: string; bytes: number }[] {
   return readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((name) => endings.some((ending) => name.endsWith(ending)))

@@ -1,26 +1,26 @@
 /**
- * One measured figure, as `--json` gives it. `value` and `baseline` are medians over the rounds; `ratio` is the median of
- * the rounds' own ratios, since what a round's neighbours do to it they do to both sides.
+ * One measured figure, as printed by `--json`. `value` and `baseline` are medians over the rounds. `ratio` is the median of the per-round
+ * ratios, because noise during a round affects both sides alike.
  */
 export interface Figure {
   /** `case/figure`. */
   name: string
   value: number
   unit: string
-  /** What the same rounds measured of the baseline, in the same unit; null where there is none. */
+  /** The baseline from the same rounds, in the same unit; null if there is none. */
   baseline: number | null
-  /** What the baseline is. */
+  /** Description of the baseline. */
   against: string | null
   /** value / baseline. */
   ratio: number | null
-  /** Smallest and largest of the rounds, of what the target is about (see `on`). */
+  /** Minimum and maximum over the rounds of the quantity that `on` selects. */
   spread: [number, number] | null
   target: number | null
-  /** Whether the target is a least or a most, and of which number; null without a target. */
+  /** Whether the target is a lower or an upper bound; null without a target. */
   bound: '>=' | '<=' | null
   on: 'ratio' | 'value'
   reached: boolean | null
-  /** What one has to know to read the figure. */
+  /** Context needed to interpret the figure. */
   note?: string
 }
 
@@ -36,16 +36,16 @@ export interface FigureParts {
   name: string
   unit: string
   against: string | null
-  /** One number a round, in `unit`. */
+  /** One per round, in `unit`. */
   values: readonly number[]
-  /** One number a round, of the same rounds. */
+  /** One per round, from the same rounds. */
   baselines?: readonly number[]
   target?: Target
   on?: 'ratio' | 'value'
   note?: string
 }
 
-/** A figure whose target, if it has one, is about the ratio unless `on` says otherwise. */
+/** The target applies to the ratio if there are baselines, unless `on` says otherwise. */
 export function figureOf(parts: FigureParts): Figure {
   const { name, unit, against, values, baselines, target, note } = parts
   const ratios = baselines?.map((baseline, round) => values[round] / baseline)

@@ -1,6 +1,6 @@
 import type { OpenFile } from '@walrus-log/core'
 
-/** A file as it is, for those that have something to say of some of its calls. */
+/** Forwards every call to `file`. Subclasses override the calls that they intercept. */
 export class ForwardingFile implements OpenFile {
   protected readonly file: OpenFile
 

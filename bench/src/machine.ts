@@ -1,17 +1,17 @@
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
-/** How busy the machine was with what is not this process, as shares of all its cores' time. */
+/** Load from outside this process, as fractions of the total CPU time of all cores. */
 export interface Disturbance {
-  /** Other processes and the kernel's own threads. */
+  /** Other processes and kernel threads. */
   others: number
-  /** What the host gave to other guests. */
+  /** Time that the hypervisor gave to other guests. */
   stolen: number
 }
 
 /**
- * Begins to watch; the function that is returned says what was there since. Zeros where the system does not tell.
- * `ownSeconds` says how much of the processor's time was the measured one's so far: by default this process'.
+ * Returns a function that reports the disturbance since this call, or zeros if /proc is unavailable. `ownSeconds` returns the CPU time used
+ * so far by the code under test, which by default is this process.
  */
 export function watchDisturbance(ownSeconds: () => number = secondsOfThisProcess): () => Disturbance {
   const before = readTimes()
@@ -31,7 +31,7 @@ function secondsOfThisProcess(): number {
   return (user + system) / 1e6
 }
 
-/** Linux counts in these, whatever its own clock is. */
+/** Linux's USER_HZ, which does not depend on the kernel's tick rate. */
 const TICKS_PER_SECOND = 100
 
 function readTimes(): { busy: number; stolen: number; total: number } | undefined {
@@ -55,15 +55,14 @@ export function formatDisturbance({ others, stolen }: Disturbance): string {
   return `others ${percent(others)}, stolen ${percent(stolen)}`
 }
 
-/** With more than this of all cores' time spent elsewhere, a measurement is not the case's own. The kernel's threads that
- *  write pages back count as others, and are part of what is measured. */
-const DISTURBED_SHARE = 0.15
-const LOOK_MS = 250
-
 /**
- * What a run does about others on the machine: it measures at a quiet moment, and again where it was disturbed all the
- * same, until it has spent its patience. After that it takes what comes.
+ * A measurement is disturbed if more than this fraction of CPU time went elsewhere. The limit allows for the kernel's writeback threads,
+ * which count as `others` although they work for the benchmark.
  */
+const DISTURBED_SHARE = 0.15
+const POLL_MS = 250
+
+/** Waits for a quiet machine, and repeats disturbed measurements, until its time budget is spent. After that it accepts any result. */
 export class Patience {
   #leftMs: number
   readonly #progress: (line: string) => void
@@ -73,7 +72,7 @@ export class Patience {
     this.#progress = progress
   }
 
-  /** Returns what `measure` gave, with what was going on beside it. */
+  /** Returns the result of `measure`, and the disturbance during it. */
   async quietly<Result>(measure: () => Promise<Result>): Promise<{ result: Result; disturbance: Disturbance }> {
     for (;;) {
       await this.#waitForQuiet()
@@ -83,16 +82,16 @@ export class Patience {
       const disturbance = disturbanceSince()
       if (this.#leftMs <= 0 || !isDisturbed(disturbance)) return { result, disturbance }
       this.#leftMs -= performance.now() - startMs
-      this.#progress(`again: ${formatDisturbance(disturbance)}`)
+      this.#progress(`repeating a disturbed measurement: ${formatDisturbance(disturbance)}`)
     }
   }
 
   async #waitForQuiet(): Promise<void> {
     while (this.#leftMs > 0) {
       const disturbanceSince = watchDisturbance()
-      await sleep(LOOK_MS)
+      await sleep(POLL_MS)
       if (!isDisturbed(disturbanceSince())) return
-      this.#leftMs -= LOOK_MS
+      this.#leftMs -= POLL_MS
     }
   }
 }

@@ -36,7 +36,7 @@ async function main(): Promise<void> {
     if (chosen.only.length === 0 ? !isOptional : chosen.only.includes(name)) figures.push(...(await run(settings)))
   }
   await profiler?.end()
-  settings.progress(`of all cores' time meanwhile: ${formatDisturbance(disturbance())}`)
+  settings.progress(`background load on all cores: ${formatDisturbance(disturbance())}`)
   if (chosen.json) return print(JSON.stringify({ figures }))
   print(formatTable(figures))
   for (const profile of profiler?.profiles ?? [])

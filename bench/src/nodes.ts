@@ -54,7 +54,7 @@ export class ServedCluster {
     return askNode(this.nodes.get(id)!.clientPort, request)
   }
 
-  async holderOf(topic: string): Promise<number> {
+  async leaderOf(topic: string): Promise<number> {
     const [id] = this.nodes.keys()
     return JSON.parse(await this.ask(id, `STATE ${topic}`)).leader_node
   }
@@ -75,23 +75,23 @@ export class ServedCluster {
   }
 }
 
-/** Nanoseconds on a processor, by thread. Linux only. */
+/** CPU time in nanoseconds, by thread. Linux only. */
 export function threadTimes(processId: number): Map<string, number> {
   const times = new Map<string, number>()
   for (const thread of readdirSync(`/proc/${processId}/task`)) {
     try {
       times.set(thread, Number.parseInt(readFileSync(`/proc/${processId}/task/${thread}/schedstat`, 'utf8'), 10))
     } catch {
-      // The thread has ended since it was listed.
+      // The thread has exited since it was listed.
     }
   }
   return times
 }
 
-/** A busy machine is to slow a run down, and not to end it. */
+/** Long, so that a busy machine slows a run down without failing it. */
 const TIMEOUT_MS = 300_000
 
-/** Starts three nodes in a new directory, lets `use` work with a client of theirs, and removes everything. */
+/** Starts three nodes in a new directory, calls `use` with a connected client, and cleans up. */
 export async function withCluster<Result>(
   directory: string,
   flags: readonly string[],
@@ -114,7 +114,7 @@ export async function withCluster<Result>(
   }
 }
 
-/** One request of the text protocol, to the node at that port of this host. */
+/** Sends one text-protocol request to the local node on `port`. */
 export async function askNode(port: number, request: string): Promise<string> {
   const socket = connect({ host: '127.0.0.1', port })
   const length = Buffer.alloc(4)

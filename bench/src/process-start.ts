@@ -1,34 +1,34 @@
-// Times new Node processes from their start to their first durable write, beside an empty process.
+// Times new Node processes from launch to their first durable write, with an empty process as the baseline.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-/** One number a round. */
+/** One number per round. */
 export interface Starts {
   ms: number[]
   peakBytes: number[]
 }
 
-/** The name of the empty process in the results. Its time is its whole run. */
+/** The name of the empty process in the results. It is timed until it exits. */
 export const EMPTY = 'an empty process'
 
-/** The package as it is installed, with its defaults. Like every program here, it writes below `process.argv[2]`. */
+/** Uses the published package with its defaults. Like every program here, it writes under `process.argv[2]`. */
 export const WALRUS_PROGRAM = `
 import { Walrus } from '${new URL('../../dist/index.js', import.meta.url).href.replaceAll("'", '%27')}'
 const walrus = await Walrus.open(process.argv[2])
 const topic = await walrus.topic('records', { codec: 'json' })
 await topic.producer().append({ id: 1 })`
 
-/** Prints the peak memory in KiB. On Linux, `maxRSS` would include that of the parent. */
+/** Prints the peak memory in KiB. On Linux, `maxRSS` would include the parent's. */
 const REPORT = `
 const fs = process.getBuiltinModule('node:fs')
 const status = process.platform === 'linux' ? fs.readFileSync('/proc/self/status', 'latin1') : ''
 fs.writeSync(1, /VmHWM:\\s*(\\d+)/.exec(status)?.[1] ?? String(process.resourceUsage().maxRSS))
 `
 
-/** Runs the programs, which are ES modules by name, in interleaved rounds after one that warms the page cache. Each run has a new directory. */
+/** Runs the programs (ES module sources, by name) in interleaved rounds, after one round that warms the page cache. Each run gets a new directory. */
 export async function measureStarts(
   programs: Record<string, string>,
   directory: string,
@@ -66,7 +66,8 @@ interface Run {
 }
 
 async function runProgram(file: string, data: string): Promise<Run> {
-  // Extra certificates and preloaded modules slow every process down, which would improve the ratios. The others change the log's defaults.
+  // Extra certificates and preloaded modules slow every process down, which would flatter the ratios. `WALRUS_*` changes the log's
+  // defaults.
   const env = Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(NODE_EXTRA_CA_CERTS$|NODE_OPTIONS$|WALRUS_)/.test(name)),
   )
@@ -78,6 +79,6 @@ async function runProgram(file: string, data: string): Promise<Run> {
     run.peakBytes = Number(text) * 1024
   })
   const [code, signal] = await once(child, 'close')
-  if (code !== 0) throw new Error(`a process whose start was timed ended with ${signal ?? code}`)
+  if (code !== 0) throw new Error(`a timed process exited with ${signal ?? code}`)
   return { ...run, exitMs: performance.now() - startMs }
 }

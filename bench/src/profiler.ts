@@ -1,6 +1,6 @@
 import { Session } from 'node:inspector'
 
-/** What is kept of a node of a CPU profile. */
+/** The fields that we use from a CPU profile's node. */
 interface ProfileNode {
   id: number
   callFrame: { functionName: string; url: string; lineNumber: number }
@@ -18,7 +18,7 @@ interface WorkerMessage {
   result?: { profile?: CpuProfile }
 }
 
-/** A thread's functions by their own time. */
+/** A thread's functions, sorted by self time. */
 export interface ThreadProfile {
   thread: string
   seconds: number
@@ -28,13 +28,12 @@ export interface ThreadProfile {
 const START_ID = 2
 const STOP_ID = 3
 const SAMPLING_MICROSECONDS = 200
-/** Longest wait for a thread that may have ended in the meantime. */
+/** Timeout for a thread that may already have exited. */
 const STOP_MS_MAX = 2_000
 
 /**
- * Takes CPU profiles of all threads of the process at once. `--cpu-prof` does not reach worker threads that are started
- * with an `execArgv` of their own, as the log's are; the inspector's NodeWorker domain reaches all of them, and one that
- * is blocked in `Atomics.wait` too.
+ * Profiles all threads of the process at once. `--cpu-prof` misses workers that have their own `execArgv`, as the log's do. The inspector's
+ * NodeWorker domain reaches all of them, even while they are blocked in `Atomics.wait`.
  */
 export class Profiler {
   readonly profiles: ThreadProfile[] = []
@@ -59,7 +58,7 @@ export class Profiler {
     await this.#post('Profiler.start')
   }
 
-  /** Ends the profiles of all worker threads that run; to be called before they end. */
+  /** Stops profiling the running workers. Call it before they exit. */
   async stop(): Promise<void> {
     const stopped = [...this.#running.keys()].map((session) => {
       return new Promise<void>((resolve) => {
@@ -76,7 +75,7 @@ export class Profiler {
     this.#running.clear()
   }
 
-  /** Ends the main thread's profile too. */
+  /** Stops profiling all threads, including the main thread. */
   async end(): Promise<void> {
     await this.stop()
     const { profile } = (await this.#post('Profiler.stop')) as { profile: CpuProfile }
@@ -103,7 +102,7 @@ export class Profiler {
   }
 }
 
-/** Adds up the time of samples by the function that was on top. */
+/** Sums the self time of each function. */
 function summarize(thread: string, profile: CpuProfile): ThreadProfile {
   const nodes = new Map(profile.nodes.map((node) => [node.id, node]))
   const byFunction = new Map<string, { name: string; place: string; microseconds: number }>()
@@ -125,7 +124,7 @@ function summarize(thread: string, profile: CpuProfile): ThreadProfile {
   return { thread, seconds: total / 1e6, functions }
 }
 
-/** The work of a thread's start, all of it as one. */
+/** Whether a frame belongs to module loading, which is reported as a single entry. */
 function isLoading(functionName: string, url: string): boolean {
   return /^node:internal\/(modules|bootstrap|deps|url)/.test(url) || LOADING_FUNCTIONS.has(functionName)
 }

@@ -6,7 +6,7 @@ const FUNCTIONS_MAX = 12
 const SHARE_MIN = 0.01
 const HEADINGS = ['figure', 'value', 'unit', 'baseline', 'ratio', 'spread', 'target', 'reached']
 
-/** The figures as a table for people, with what the baselines are below each case's first figure. */
+/** Formats the figures as a table, followed by their baselines and notes. */
 export function formatTable(figures: readonly Figure[]): string {
   const rows = figures.map((figure) => [
     figure.name,
@@ -43,10 +43,7 @@ function formatNotes(figures: readonly Figure[]): string[] {
   const missed = figures.filter(({ reached }) => reached === false).map(({ name }) => name)
   if (missed.length === 0) return lines
   const cases = [...new Set(missed.map((name) => name.split('/')[0]))]
-  lines.push(
-    '',
-    `Not reached: ${missed.join(', ')}. Where the time goes: npm run bench -- --profile ${cases.join(' | ')}`,
-  )
+  lines.push('', `Not reached: ${missed.join(', ')}. To profile: npm run bench -- --profile ${cases.join(' | ')}`)
   return lines
 }
 

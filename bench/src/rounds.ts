@@ -7,15 +7,15 @@ import { type Settings, scaled } from './settings.js'
 /** One side of a comparison. */
 export interface Member {
   name: string
-  /** Memory to be warmed before each run, in bytes: what the run writes. 0 where it writes next to nothing. */
+  /** Bytes of memory to warm before each run, equal to what the run writes. 0 if it writes almost nothing. */
   warmBytes: number
-  /** Measures once, with files below `directory`, which is new and deleted afterwards. */
+  /** Measures once. `directory` is a new path for its files, and is deleted afterwards. */
   run: (directory: string) => Promise<number>
 }
 
-/** More than this is not warmed: a run that writes more has paid for its memory in its first part. */
+/** Limit on warmed memory. A run that writes more has faulted in its memory early on. */
 const WARM_BYTES_MAX = 1.75 * 1024 ** 3
-/** Beside what a run writes: the pages of its threads, its lanes, its warm-up. */
+/** Extra memory for a run's threads, lanes and warm-up. */
 const WARM_EXTRA_BYTES = 128 * 1024 * 1024
 
 /** How long `runWarmRounds` measures a member. */
@@ -25,8 +25,8 @@ const WINDOW_MS_MIN = 200
 export type Samples = Record<string, number[]>
 
 /**
- * Measures all members, round by round: A B C, A B C … Whatever drifts (the disk, the neighbours, the clock of the CPU) is
- * the same for all members of a round, so that a round's ratios stand when its numbers do not.
+ * Measures the members in interleaved rounds: A B C, A B C … Drift in the disk, the background load or the CPU clock affects all members of
+ * a round alike, so the ratios are more stable than the absolute numbers.
  */
 export async function runRounds(settings: Settings, caseName: string, members: readonly Member[]): Promise<Samples> {
   const samples: Samples = Object.fromEntries(members.map(({ name }) => [name, []]))
@@ -51,7 +51,7 @@ export async function runRounds(settings: Settings, caseName: string, members: r
   return samples
 }
 
-/** The same for members that share a log or a cluster. Each first runs once uncounted, so that its files and its compiled code are there. */
+/** Like `runRounds`, for members that share a log or a cluster. Each first runs once unmeasured, to create its files and warm up the JIT. */
 export async function runWarmRounds(
   settings: Settings,
   caseName: string,

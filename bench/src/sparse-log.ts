@@ -3,17 +3,14 @@ import { Walrus } from '@walrus-log/actors'
 import { encodeBatch, type FileSystem, NodeFileSystem, type OpenFile, PartitionLog } from '@walrus-log/core'
 import { ForwardingFile } from './forwarding-file.js'
 
-/** One record a segment: its zeros are holes of the file. */
+/** One record per segment. Its zeros become holes in the file. */
 const VALUE_BYTES = 63 * 1024 * 1024
 export const SPARSE_SEGMENT_BYTES = 64 * 1024 * 1024
-/** What is written of a view's beginning and end; what is between them is zeros. */
+/** Only this many bytes are written at each end of a buffer. The rest is zeros. */
 const EDGE_BYTES = 4096
 const TOPIC = 'sparse'
 
-/**
- * Makes a log of so many sealed segments, with a tail of a few records behind them, which takes next to no space: the
- * engine writes it through a file system that leaves zeros out.
- */
+/** Creates a log with `segments` sealed segments and a short tail. It takes almost no disk space, because the files are sparse. */
 export async function makeSparseLog(directory: string, segments: number): Promise<void> {
   await openSparse(directory, async () => {})
   const log = PartitionLog.open({
@@ -40,7 +37,7 @@ export async function makeSparseLog(directory: string, segments: number): Promis
   log.close()
 }
 
-/** Opens the log with its topic, lets `use` work, and closes it. */
+/** Opens the log and its topic, calls `use`, and closes the log. */
 export async function openSparse<Result>(directory: string, use: () => Promise<Result>): Promise<Result> {
   const walrus = await Walrus.open(directory, { durability: 'os', writerThreadsMax: 1 })
   try {
@@ -57,7 +54,7 @@ class SparseFileSystem extends NodeFileSystem implements FileSystem {
   }
 }
 
-/** The engine gives a file its size before it writes: what is left out reads as zeros. */
+/** The engine sets a file's size before writing, so skipped ranges read as zeros. */
 class SparseFile extends ForwardingFile {
   override write(source: Uint8Array, offset: number, length: number, position: number): void {
     if (length <= 2 * EDGE_BYTES) return super.write(source, offset, length, position)

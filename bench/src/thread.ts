@@ -4,7 +4,7 @@ import type { TaskName, TaskReply, Tasks } from './workers/tasks.js'
 
 const ENTRY = new URL('./workers/task.worker.js', import.meta.url)
 
-/** A thread that does tasks one after the other. */
+/** A worker thread that runs tasks sequentially. */
 export interface TaskThread {
   call<Name extends TaskName>(name: Name, input: Parameters<Tasks[Name]>[0]): Promise<Awaited<ReturnType<Tasks[Name]>>>
   end(): Promise<void>
@@ -40,7 +40,7 @@ export function openThread(settings: Settings, title: string): TaskThread {
   }
 }
 
-/** Runs one task in a thread of its own, which begins cold and ends with it: no case inherits another's compiled code. */
+/** Runs one task on a new thread, so that no case inherits another's compiled code. */
 export async function inThread<Name extends TaskName>(
   settings: Settings,
   name: Name,

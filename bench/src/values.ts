@@ -1,7 +1,7 @@
-/** As many different values as keep a producer from sending one cached line again and again, and stay in its cache. */
+/** Enough values to avoid resending the same cache lines, but few enough to stay in the core's cache. */
 const VALUES = 64
 
-/** The values that a case sends, in turn; record number n carries value n modulo their count. The same in all threads. */
+/** The values that a case sends: record n carries value n modulo their count. They are identical on all threads. */
 export function makeValues(recordBytes: number): Uint8Array[] {
   let state = recordBytes
   return Array.from({ length: VALUES }, () => {
@@ -14,7 +14,7 @@ export function makeValues(recordBytes: number): Uint8Array[] {
   })
 }
 
-/** `bytes` of those values, one behind the other. */
+/** Concatenates those values into a buffer of `bytes`. */
 export function makeChunk(recordBytes: number, bytes: number): Uint8Array {
   const values = makeValues(recordBytes)
   const chunk = new Uint8Array(bytes)

@@ -18,7 +18,7 @@ afterEach(() => rm(directory, { recursive: true, force: true }))
 const bench = (...words: string[]) => run(process.execPath, [MAIN, '--dir', directory, ...words])
 
 describe('npm run bench', () => {
-  it('prints one object of figures on standard output, and leaves no file', async () => {
+  it('prints the figures as one JSON object, and leaves no files behind', async () => {
     const { stdout } = await bench('--json', '--rounds', '2', '--scale', '0.001', '--only', 'os-100', 'disk-bytes')
     const { figures } = JSON.parse(stdout)
     expect(figures.map(({ name }: { name: string }) => name)).toEqual([
@@ -42,12 +42,12 @@ describe('npm run bench', () => {
       expect(most).toBeGreaterThanOrEqual(figure.ratio)
       expect(figure.reached).toBe(figure.target === null ? null : figure.ratio >= figure.target)
     }
-    // 16 bytes have a header of 16, and a share of the batch's.
+    // A 16-byte record has a 16-byte header, plus its share of the batch header.
     expect(figures[1].value).toBeGreaterThanOrEqual(32)
     expect(await readdir(directory)).toEqual([])
   })
 
-  it('measures the start of a process against an empty one', async () => {
+  it('compares startup time and memory with an empty process', async () => {
     const { stdout } = await bench('--json', '--rounds', '1', '--scale', '0.001', '--only', 'start')
     const { figures } = JSON.parse(stdout)
     expect(figures).toMatchObject([
@@ -58,7 +58,7 @@ describe('npm run bench', () => {
     expect(figures[1].ratio).toBeGreaterThan(1)
   })
 
-  it('measures actors against each way that can do the same work', async () => {
+  it('compares actors with every baseline that can run the workload', async () => {
     const { stdout } = await bench(
       '--json',
       '--rounds',
@@ -83,14 +83,14 @@ describe('npm run bench', () => {
     for (const { ratio } of figures) expect(ratio).toBeGreaterThan(0)
   })
 
-  it('says where the time of each thread goes', async () => {
+  it('prints a profile of each thread with --profile', async () => {
     const { stdout } = await bench('--profile', 'os-100', '--scale', '0.002')
     expect(stdout).toMatch(/walrus-writer-0: [\d.]+ s\n/)
     expect(stdout).toMatch(/produceInThread: [\d.]+ s\n/)
     expect(stdout).toMatch(/main thread: [\d.]+ s\n/)
   })
 
-  it('refuses a case that there is none of, with the names of those there are', async () => {
+  it('rejects an unknown case, and lists the valid names', async () => {
     await expect(bench('--only', 'nonsense')).rejects.toMatchObject({
       code: 2,
       stderr: expect.stringContaining('os-727'),

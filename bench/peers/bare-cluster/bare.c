@@ -1,8 +1,8 @@
-// What three nodes cannot leave out. The first one takes `PUT`s of the text protocol, sends their payloads to the other two, writes
-// and syncs its own file, and answers when one of the others has synced too. All that has come meanwhile goes with the next sync.
+// The minimum work of a three-node cluster. The leader accepts text-protocol `PUT`s, sends their payloads to both followers, writes
+// and syncs its own file, and replies once one follower has synced too. Requests that arrive meanwhile share the next sync.
 //
-//   bare FILE PORT             the second and third node
-//   bare FILE PORT PORT PORT   the first one, with the ports of the others
+//   bare FILE PORT             a follower
+//   bare FILE PORT PORT PORT   the leader, with the followers' ports
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
@@ -44,7 +44,7 @@ static int open_port(const char *port, int is_own) {
   return fd;
 }
 
-/** Pieces come behind their lengths. Each answer says how many of them are synced. */
+/** Pieces are length-prefixed. Each reply carries the number of pieces synced. */
 static void follow(int first) {
   for (uint32_t pieces = 0;;) {
     size_t filled = 0;
@@ -59,7 +59,7 @@ static void follow(int first) {
   }
 }
 
-/** Adds the payloads of the client's whole requests to the piece. Returns the piece's new end. */
+/** Adds the payloads of the client's complete requests to the piece. Returns the piece's new end. */
 static char *take_requests(int fd, char *end) {
   char *bytes = clients[fd].bytes, *at = bytes;
   ssize_t count = read(fd, bytes + clients[fd].length, READ_MAX - clients[fd].length);

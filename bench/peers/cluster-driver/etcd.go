@@ -13,7 +13,7 @@ func init() {
 	systems["etcd"] = func(addresses []string) system { return &keys{addresses, addresses[0]} }
 }
 
-// An entry is a new key: the topic, and the head of its value.
+// Each entry gets a new key: the topic plus the value's prefix.
 type keys struct {
 	addresses []string
 	leader    string

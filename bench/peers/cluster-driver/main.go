@@ -1,4 +1,4 @@
-// The clients of all clusters that have one in Go: driver SYSTEM ADDRESS,ADDRESS,ADDRESS. It speaks src/peers/clusters/orders.ts.
+// The driver for all clusters with a Go client: driver SYSTEM ADDRESS,ADDRESS,ADDRESS. See src/peers/clusters/orders.ts.
 package main
 
 import (
@@ -16,15 +16,15 @@ import (
 
 // With several topics, `create` and `read` are called concurrently.
 type system interface {
-	// Makes the topic, and finds the node that writes it.
+	// Creates the topic, and finds its leader.
 	create(topic string) error
-	// One client, with a connection of its own to that node.
+	// One client, with its own connection to the leader.
 	connect(topic string, client int) (send sender, close func())
-	// Gives all entries of the topic, of which there should be so many.
+	// Reads all entries of the topic, given their expected count.
 	read(topic string, count int, take func([]byte))
 }
 
-// Keeps up to `depth` entries under way until `next` gives nil, and returns when all are acknowledged.
+// Keeps up to `depth` entries in flight until `next` returns nil, and returns when all are acknowledged.
 type sender func(depth int, next func() []byte)
 
 var systems = map[string]func(addresses []string) system{}
@@ -85,7 +85,7 @@ func main() {
 	}
 }
 
-// Works on some topics at once, because each one mostly waits.
+// Processes several topics concurrently, because the work is mostly waiting.
 func eachTopic(topics []string, work func(index int, topic string)) {
 	var all sync.WaitGroup
 	room := make(chan struct{}, 16)
@@ -146,11 +146,11 @@ func readBack(target system, topics []string, counts []int) result {
 		digits := must(strconv.Atoi(string(value[:headBytes])))
 		client, number := digits/1e9, digits%1e9
 		if number != next[client] || !bytes.Equal(value[headBytes:], filling(client, number)) {
-			log.Fatalf("entry %d of client %d is due, and %.40s came", next[client], client, value)
+			log.Fatalf("expected entry %d of client %d; got %.40s", next[client], client, value)
 		}
 		next[client]++
 	}
-	// A client writes one topic, so these share no counter.
+	// Each client writes to one topic, so the topics share no counter.
 	eachTopic(topics, func(index int, topic string) {
 		count := 0
 		for client := index; client < len(counts); client += len(topics) {
@@ -159,7 +159,7 @@ func readBack(target system, topics []string, counts []int) result {
 		target.read(topic, count, take)
 	})
 	if !slices.Equal(next, counts) {
-		check(fmt.Errorf("%d entries are there, and %d were acknowledged", sum(next), sum(counts)))
+		check(fmt.Errorf("%d entries were read, but %d were acknowledged", sum(next), sum(counts)))
 	}
 	return result{sum(counts), time.Since(start).Seconds()}
 }

@@ -16,7 +16,7 @@ func init() {
 
 type streams struct {
 	addresses []string
-	// The number of each topic's leader.
+	// The node number of each topic's leader.
 	leaders sync.Map
 }
 

@@ -35,7 +35,7 @@ func (target *text) dial() connection {
 	return connection{socket, bufio.NewReaderSize(socket, 1<<16), bufio.NewWriterSize(socket, 1<<16)}
 }
 
-// Keeps up to `depth` requests under way, each the verb with what `next` gives. An answer is valid until `take` returns.
+// Keeps up to `depth` requests in flight, each made of the verb and the result of `next`. A reply is valid until `take` returns.
 func (to connection) ask(verb string, depth int, next func() []byte, take func([]byte)) {
 	for open, isOver := 0, false; !isOver || open > 0; {
 		for !isOver && open < depth {
@@ -80,7 +80,7 @@ func (target *text) connect(topic string, _ int) (sender, func()) {
 	return func(depth int, next func() []byte) {
 		node.ask("PUT "+topic+" ", depth, next, func(answer []byte) {
 			if string(answer) != "OK" {
-				log.Fatalf("a PUT is answered with %s", answer)
+				log.Fatalf("a PUT failed with %s", answer)
 			}
 		})
 	}, func() { node.Close() }
@@ -96,7 +96,7 @@ func (target *text) read(topic string, count int, take func([]byte)) {
 	})
 }
 
-// A bare loop knows no topics and no readers. The files of its nodes are compared, from where they ended before.
+// A bare loop has no topics or readers, so compare the nodes' files from their previous end.
 type bare struct {
 	text
 	position int64
@@ -105,7 +105,7 @@ type bare struct {
 func (*bare) create(string) error { return nil }
 
 func (target *bare) read(_ string, count int, take func([]byte)) {
-	// The slower copy was not waited for.
+	// The slower follower may still be writing.
 	time.Sleep(100 * time.Millisecond)
 	var files [3]*bufio.Reader
 	for node := range files {

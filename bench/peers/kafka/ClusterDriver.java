@@ -12,13 +12,13 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** The clients of a cluster of brokers, whose addresses are its argument. It speaks src/peers/clusters/orders.ts. */
+/** The driver for a Kafka cluster. Its argument lists the broker addresses. See src/peers/clusters/orders.ts. */
 public final class ClusterDriver {
   static final int VALUE_BYTES = 1024, HEAD_BYTES = 12, FILLINGS = 251;
   static final long NUMBERS = 1_000_000_000L;
   static final byte[] LETTERS = new byte[VALUE_BYTES + FILLINGS];
   static String addresses;
-  /** The topics of the last write, and how many entries each client has in them. */
+  /** The topics of the last write, and each client's entry count in them. */
   static List<String> written;
   static int[] counts;
 
@@ -115,11 +115,11 @@ public final class ClusterDriver {
           for (int at = 0; at < HEAD_BYTES; at++) digits = digits * 10 + value[at] - '0';
           int client = (int) (digits / NUMBERS), from = (client + next[client]) % FILLINGS;
           if (digits % NUMBERS != next[client]++ || !Arrays.equals(value, HEAD_BYTES, value.length, LETTERS, from, from + VALUE_BYTES - HEAD_BYTES))
-            throw new IllegalStateException("entry " + count + " is not the one that was due");
+            throw new IllegalStateException("entry " + count + " differs from what was sent");
           count++;
         }
       }
-      if (!Arrays.equals(next, counts)) throw new IllegalStateException("other entries are there than were acknowledged");
+      if (!Arrays.equals(next, counts)) throw new IllegalStateException("the stored entries differ from the acknowledged ones");
       return new Result(end, (System.nanoTime() - start) / 1e9);
     }
   }

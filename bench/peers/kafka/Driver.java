@@ -28,12 +28,12 @@ import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
- * The driver of the peer Kafka: what bench/src/peers/protocol.ts tells, with the official client. Arguments: `original`
- * (the settings of Walrus' own benchmark: one client for all threads) or `tuned` (a client a thread), the assignment's path.
+ * The Kafka driver: implements bench/src/peers/protocol.ts with the official client. Arguments: `original`
+ * (the settings of Walrus' own benchmark: one client for all threads) or `tuned` (one client per thread), and the assignment's path.
  */
 public final class Driver {
   static final int PRODUCER_STEP = 17;
-  /** Where a topic forgets, it forgets whole segments. */
+  /** Retention deletes whole segments, so the retained bytes are divided into this many. */
   static final int SEGMENTS_KEPT = 16;
   static final ObjectMapper JSON = new ObjectMapper();
   static final BufferedReader ORDERS = new BufferedReader(new InputStreamReader(System.in));
@@ -58,7 +58,7 @@ public final class Driver {
     if (work.get("written").isEmpty()) {
       records = write(topics);
     } else {
-      // What a killed broker has left, and the one that was started behind it has found.
+      // After a kill, check that the restarted broker serves the topics.
       records = StreamSupport.stream(work.get("written").spliterator(), false).mapToLong(JsonNode::asLong).toArray();
       try (var consumer = new KafkaConsumer<byte[], byte[]>(consumerSettings())) {
         consumer.endOffsets(topics.stream().map(topic -> new TopicPartition(topic, 0)).toList());
@@ -66,7 +66,7 @@ public final class Driver {
       say(Map.of("event", "ready"));
     }
 
-    if (retainBytes() > 0) { // What is forgotten cannot be read back.
+    if (retainBytes() > 0) { // With retention, the records cannot be read back.
       ordered("end");
       System.exit(0);
     }
@@ -78,7 +78,7 @@ public final class Driver {
     System.exit(0);
   }
 
-  /** So many readers at once, each of all topics; says how long they took. */
+  /** Runs concurrent readers that each read all topics, and reports the time taken. */
   static double replayAll(int readers, List<String> topics, long[] records) throws Exception {
     List<KafkaConsumer<byte[], byte[]>> consumers = new ArrayList<>();
     List<Thread> threads = new ArrayList<>();
@@ -113,7 +113,7 @@ public final class Driver {
       try {
         var producer = isTuned ? new KafkaProducer<byte[], byte[]>(producerSettings()) : shared;
         var warm = produce(producer, "warm-" + index, index, counts, true);
-        if (index == 0) replayAll(1, List.of("warm-0"), new long[] {warm.records()}); // What reads is compiled too.
+        if (index == 0) replayAll(1, List.of("warm-0"), new long[] {warm.records()}); // Warm up the read path too.
         var tail = isTail() ? new Tail(new KafkaConsumer<>(consumerSettings()), topics.get(index)) : null;
         warmed.countDown();
         start.await();
@@ -194,8 +194,8 @@ public final class Driver {
     long fromNs = System.nanoTime();
     while (records < recordsMax && !(isWarmUp ? isWarm : isOver)) {
       byte[] value = values[next];
-      // The first of a topic always: its partition may have no leader yet. If that refused the first batch and took the second,
-      // an idempotent producer would never get the first in any more, and try for ever.
+      // Always await a topic's first record, as its partition may have no leader yet. If the broker refused the first batch and
+      // accepted the second, an idempotent producer would retry the first forever.
       send(producer, topic, value, waits || records == 0);
       next = next + 1 == values.length ? 0 : next + 1;
       bytes += value.length;
@@ -223,11 +223,11 @@ public final class Driver {
     consumer.assign(List.of(partition));
     consumer.seekToBeginning(List.of(partition));
     long end = consumer.endOffsets(List.of(partition)).get(partition);
-    if (end != records) fail(new IllegalStateException(topic + ": " + end + " records are there, " + records + " were acknowledged"));
+    if (end != records) fail(new IllegalStateException(topic + ": " + end + " records are stored, but " + records + " were acknowledged"));
     while (count < records) {
       for (var message : consumer.poll(Duration.ofSeconds(10))) {
         if (!Arrays.equals(message.value(), values[next]))
-          fail(new IllegalStateException(topic + ": record " + count + " holds something else than what was sent"));
+          fail(new IllegalStateException(topic + ": record " + count + " differs from what was sent"));
         next = next + 1 == values.length ? 0 : next + 1;
         count++;
       }
@@ -242,7 +242,7 @@ public final class Driver {
     settings.put("acks", "all");
     settings.put("enable.idempotence", "true");
     settings.put("linger.ms", isTuned && work.get("depth").asInt() > 1 && !isTail() ? "5" : "0");
-    // What is in flight goes with one sync, as with the others.
+    // One sync covers all records in flight, as for the other peers.
     int tunedBytes = work.get("durability").asText().equals("each") ? 1 << 20 : 256 << 10;
     settings.put("batch.size", isTuned ? String.valueOf(tunedBytes) : "16384");
     if (isTuned) settings.put("buffer.memory", String.valueOf(64 << 20));
@@ -300,7 +300,7 @@ public final class Driver {
 
   static void ordered(String order) throws Exception {
     String line = ORDERS.readLine();
-    if (!order.equals(line)) throw new IllegalStateException("the driver was told '" + line + "' where '" + order + "' comes");
+    if (!order.equals(line)) throw new IllegalStateException("the driver received '" + line + "' instead of '" + order + "'");
   }
 
   static void fail(Throwable error) {

@@ -7,14 +7,14 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.TopicPartition;
 
 /**
- * A reader that follows the producer: bench/src/peers/schedule.ts and latencies.ts tell when a record is due and how latencies
+ * A tailing reader. bench/src/peers/schedule.ts and latencies.ts define when a record is due and how latencies
  * are counted.
  */
 final class Tail {
   static final int BUCKETS_PER_DECADE = 100;
   static final int BUCKETS = 10 * BUCKETS_PER_DECADE;
 
-  /** The times at which the records from `first` on are due; changed only while all that was sent is received. */
+  /** The due times of the records from `first` on. Changes only while no record is in flight. */
   record Schedule(long startNs, long first, long recordsPerTick, long tickNs, long[] buckets) {
     static Schedule of(double recordsPerSecond, long first) {
       double perTick = Math.max(1, Math.rint(recordsPerSecond / 1000));
@@ -35,7 +35,7 @@ final class Tail {
     }
   }
 
-  /** One record more; says how many there are. */
+  /** Sends one record, and returns the new count. */
   interface Sender {
     long send() throws Exception;
   }
@@ -43,7 +43,7 @@ final class Tail {
   private volatile long received;
   private volatile Schedule schedule;
 
-  /** Reads in a thread of its own until the process ends. */
+  /** Reads on a separate thread until the process exits. */
   Tail(KafkaConsumer<byte[], byte[]> consumer, String topic) {
     var partition = new TopicPartition(topic, 0);
     consumer.assign(List.of(partition));
@@ -62,12 +62,12 @@ final class Tail {
     thread.start();
   }
 
-  /** First as fast as producer and reader can, then at each load. */
+  /** Measures the maximum rate, then runs at each load. */
   List<Map<String, Object>> produce(List<Double> loads, double mostSeconds, double seconds, long recordsMax, Sender sender, Runnable flush)
       throws Exception {
     long phaseNs = (long) (seconds * 1e9);
     long recordsPerPhase = recordsMax / (loads.size() + 1);
-    // The reader has opened the topic when it has its first record.
+    // The first record proves that the reader has opened the topic.
     long sent = sender.send();
     untilReceived(sent, flush);
     long startNs = System.nanoTime();

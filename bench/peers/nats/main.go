@@ -1,5 +1,5 @@
-// The driver of the peer NATS JetStream: what bench/src/peers/protocol.ts tells, with the official client. A connection
-// and a stream a producer; publishes run ahead of their acknowledgements by the assignment's depth.
+// The NATS JetStream driver: implements bench/src/peers/protocol.ts with the official client. Each producer has its own
+// connection and stream, and keeps up to the assignment's depth in flight.
 package main
 
 import (
@@ -74,7 +74,7 @@ func main() {
 		records = write(work, values)
 	}
 
-	if work.RetainBytes > 0 { // What is forgotten cannot be read back.
+	if work.RetainBytes > 0 { // With retention, the records cannot be read back.
 		ordered("end")
 		return
 	}
@@ -99,7 +99,7 @@ func main() {
 	ordered("end")
 }
 
-// What a killed server has left, and the one that was started behind it has found.
+// Opens the existing streams after a restart.
 func openStreams(work assignment) {
 	connection, err := nats.Connect(work.Address)
 	check(err)
@@ -194,7 +194,7 @@ func openProducer(work assignment, index int, values [][]byte) *producer {
 func (one *producer) openStream(topic string) {
 	_, err := one.js.CreateStream(context.Background(), jetstream.StreamConfig{
 		Name: topic, Subjects: []string{topic}, Storage: jetstream.FileStorage, Replicas: 1,
-		MaxBytes: one.work.RetainBytes, // 0: all
+		MaxBytes: one.work.RetainBytes, // 0: unlimited
 	})
 	check(err)
 }
@@ -214,7 +214,7 @@ func (one *producer) produce(topic string, isOver *atomic.Bool, count *atomic.Ui
 	return sum
 }
 
-// The next record, behind all that `sum` counts.
+// Sends the record that follows those counted in `sum`.
 func (one *producer) send(topic string, sum *result) {
 	value := one.values[(one.index*producerStep+int(sum.records))%len(one.values)]
 	if one.work.Depth == 1 {
@@ -228,7 +228,7 @@ func (one *producer) send(topic string, sum *result) {
 	sum.bytes += uint64(len(value))
 }
 
-// All of a topic, in order, on a connection of its own.
+// Reads a whole topic in order, on a separate connection.
 func consume(address, topic string) (*nats.Conn, jetstream.JetStream, jetstream.MessagesContext) {
 	connection, err := nats.Connect(address)
 	check(err)
@@ -250,14 +250,14 @@ func replay(address, topic string, values [][]byte, index int, records uint64) {
 		message, err := messages.Next()
 		check(err)
 		if !bytes.Equal(message.Data(), values[next]) {
-			log.Fatalf("%s: record %d holds something else than what was sent", topic, count)
+			log.Fatalf("%s: record %d differs from what was sent", topic, count)
 		}
 		next = (next + 1) % len(values)
 	}
 	stream, err := js.Stream(context.Background(), topic)
 	check(err)
 	if held := stream.CachedInfo().State.Msgs; held != records {
-		log.Fatalf("%s: %d records are there, %d were acknowledged", topic, held, records)
+		log.Fatalf("%s: %d records are stored, but %d were acknowledged", topic, held, records)
 	}
 }
 
@@ -303,7 +303,7 @@ func say(message any) {
 
 func ordered(order string) {
 	if !orders.Scan() || strings.TrimSpace(orders.Text()) != order {
-		log.Fatalf("the driver was told '%s' where '%s' comes", orders.Text(), order)
+		log.Fatalf("the driver received '%s' instead of '%s'", orders.Text(), order)
 	}
 }
 

@@ -1,4 +1,4 @@
-// A reader that follows the producer: bench/src/peers/schedule.ts and latencies.ts tell when a record is due and how
+// A tailing reader. bench/src/peers/schedule.ts and latencies.ts define when a record is due and how
 // latencies are counted.
 package main
 
@@ -20,7 +20,7 @@ const (
 	buckets          = 10 * bucketsPerDecade
 )
 
-// The times at which the records from `first` on are due; changed only while all that was sent is received.
+// The due times of the records from `first` on. Changes only while no record is in flight.
 type schedule struct {
 	start          time.Time
 	first          uint64
@@ -71,7 +71,7 @@ func follow(address, topic string) *follower {
 	return one
 }
 
-// First as fast as producer and reader can, then at each load.
+// Measures the maximum rate, then runs at each load.
 func (one *producer) produceTails(topic string, reader *follower, count *atomic.Uint64) (result, []tail) {
 	var sum result
 	phase := seconds(one.work.Seconds)
@@ -83,7 +83,7 @@ func (one *producer) produceTails(topic string, reader *follower, count *atomic.
 		}
 	}
 
-	// The reader has opened the topic when it has its first record.
+	// The first record proves that the reader has opened the topic.
 	one.send(topic, &sum)
 	received()
 	start := time.Now()

@@ -1,6 +1,6 @@
 //go:build tools
 
-// Keeps the server's version beside the client's: both are built from this module.
+// Pins the server's version along with the client's, since both are built from this module.
 package main
 
 import _ "github.com/nats-io/nats-server/v2"

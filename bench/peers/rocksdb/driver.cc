@@ -1,5 +1,5 @@
-// The driver of the peer RocksDB: what bench/src/peers/protocol.ts tells. One database, a thread a producer.
-// Arguments: `put`, as the original's benchmark uses it, or `batch`, settings for a log; the path of the assignment.
+// The RocksDB driver: implements bench/src/peers/protocol.ts with one database, and one thread per producer.
+// Arguments: `put` (as in the original Walrus benchmark) or `batch` (tuned as a log), and the path of the assignment.
 
 #include <rocksdb/db.h>
 #include <rocksdb/memtablerep.h>
@@ -30,9 +30,9 @@ using Clock = std::chrono::steady_clock;
 
 constexpr size_t kProducerStep = 17;
 constexpr size_t kKeyBytes = 12;
-// The first topic of the warm-up: behind all others.
+// The first warm-up topic, which sorts after all others.
 constexpr uint32_t kWarmTopic = 1u << 24;
-// So that one sync is of all producers' batches: the default joins no more than 1 MiB.
+// Lets one sync cover the batches of all producers. The default groups at most 1 MiB.
 constexpr size_t kGroupBytes = 1u << 30;
 constexpr size_t kWriteBufferBytes = 256u << 20;
 constexpr int kWriteBuffers = 8;
@@ -52,7 +52,7 @@ std::string ReadFile(const std::string& path) {
   return {std::istreambuf_iterator<char>(file), {}};
 }
 
-// The assignment is one flat object; its arrays are of numbers, and of topic names, of which the count is enough.
+// The assignment is one flat object; its arrays hold numbers, or topic names, which only need counting.
 class Assignment {
  public:
   explicit Assignment(const std::string& path) : text_(ReadFile(path)) {}
@@ -102,7 +102,7 @@ std::vector<std::string> ReadValues(const std::string& path) {
 
 size_t FirstValue(size_t producer, size_t count) { return producer * kProducerStep % count; }
 
-// Topic, then number, so that a topic's records lie together and in order.
+// Topic, then number, so that a topic's records are contiguous and in order.
 rocksdb::Slice KeyOf(uint32_t topic, uint64_t number, char* key) {
   for (int byte = 0; byte < 4; byte++) key[byte] = static_cast<char>(topic >> (24 - 8 * byte));
   for (int byte = 0; byte < 8; byte++) key[4 + byte] = static_cast<char>(number >> (56 - 8 * byte));
@@ -121,7 +121,7 @@ struct Producer {
   bool is_batch, is_synced;
   size_t depth;
   uint64_t records_max;
-  // Of each producer, a record to each in turn.
+  // Topics per producer, written round-robin.
   size_t topics;
 
   Result Produce(uint32_t topic, size_t producer, const std::atomic<bool>& is_over, std::atomic<uint64_t>& count) const {
@@ -153,7 +153,7 @@ struct Producer {
   }
 };
 
-// All topics of one producer, which lie one behind the other.
+// Verifies all topics of one producer, whose keys are contiguous.
 void Replay(rocksdb::DB* db, const std::vector<std::string>& values, size_t producer, size_t topics, uint64_t records) {
   char from[kKeyBytes], end[kKeyBytes];
   rocksdb::ReadOptions options;
@@ -166,7 +166,7 @@ void Replay(rocksdb::DB* db, const std::vector<std::string>& values, size_t prod
   for (size_t turn = 0; turn < topics; turn++) {
     size_t next = (FirstValue(producer, values.size()) + turn) % values.size();
     for (uint64_t left = (records + topics - 1 - turn) / topics; left > 0 && iterator->Valid(); left--, iterator->Next()) {
-      if (iterator->value() != values[next]) Fail("record " + std::to_string(count) + " holds something else than what was sent");
+      if (iterator->value() != values[next]) Fail("record " + std::to_string(count) + " differs from what was sent");
       next = (next + topics) % values.size();
       count++;
     }
@@ -179,7 +179,7 @@ void Replay(rocksdb::DB* db, const std::vector<std::string>& values, size_t prod
 void Ordered(const std::string& order) {
   std::string line;
   std::getline(std::cin, line);
-  if (line != order) Fail("the driver was told '" + line + "' where '" + order + "' comes");
+  if (line != order) Fail("the driver received '" + line + "' instead of '" + order + "'");
 }
 
 template <class Numbers>
@@ -210,7 +210,7 @@ rocksdb::Options OptionsFor(bool is_batch, bool is_synced) {
   return options;
 }
 
-// All producers at once; returns the records of each.
+// Runs all producers concurrently, and returns their record counts.
 std::vector<uint64_t> Write(const Assignment& assignment, const Producer& producer, size_t producers) {
   rocksdb::DB* const db = producer.db;
   const bool is_second = assignment.Text("durability") == "second";
@@ -229,7 +229,7 @@ std::vector<uint64_t> Write(const Assignment& assignment, const Producer& produc
       results[index] = producer.Produce(static_cast<uint32_t>(index * producer.topics), index, is_over, counts[index]);
       finished++;
     });
-  // As the original's benchmark syncs: the log, each second, from a thread of its own.
+  // As in the original Walrus benchmark, a separate thread syncs the WAL every second.
   std::thread syncing;
   if (is_second)
     syncing = std::thread([&] {
@@ -292,13 +292,13 @@ int main(int count_of_words, char** words) {
   const Producer producer{db.get(), values, is_batch, is_synced, static_cast<size_t>(assignment.Number("depth")),
                           static_cast<uint64_t>(assignment.Number("recordsMax")), topics};
 
-  // What a killed process has left is there as soon as the database is open.
+  // After a kill, recovery is complete once the database is open.
   std::vector<uint64_t> records = assignment.Numbers("written");
   if (records.empty()) records = Write(assignment, producer, producers);
   else std::cout << "{\"event\":\"ready\"}" << std::endl;
 
   Ordered("replay");
-  // Vectors are sorted anew for each iterator; files are sorted already.
+  // Vector memtables are sorted again for each iterator; files are sorted already.
   if (is_batch) Require(db->Flush(rocksdb::FlushOptions()));
   const auto readers = static_cast<size_t>(assignment.Number("readers"));
   const auto replay_start = Clock::now();

@@ -7,22 +7,22 @@ import { POOL_TASK } from './piscina-way.js'
 import type { WayName } from './way.js'
 
 const ECHO = new URL('./echo.actor.js', import.meta.url)
-/** All ways are measured in turn, so many asks at a time. */
+/** Asks per slice. The transports take turns, one slice each. */
 const SLICE_ASKS = 200
-/** All threads have to have run a while before what is measured is compiled code. */
+/** Enough for the JIT to compile the hot code on every thread. */
 const WARM_UP_ASKS = 10_000
 const WARM_UP_SLICES = 15
 const IN_FLIGHT = 32
-/** About how long a slice lasts where some are always under way: it takes a while until threads that slept have a core each. */
+/** Approximate length of a pipelined slice. It is long because threads that slept take a while to get a core each. */
 const BUSY_SLICE_MS = 250
 const PAUSE_MS = 1
 
 type Ask = (value: number) => Promise<unknown>
 
-/** Microseconds, by way. */
+/** Microseconds, by transport. */
 export type Times = Partial<Record<WayName, number>>
 
-/** Microseconds of single round trips, each begun when the one before had ended, or so long after that. */
+/** Times sequential round trips, `pauseMs` apart, in microseconds. */
 async function single(ask: Ask, pauseMs: number): Promise<number[]> {
   const all: number[] = []
   for (let number = 0; number < SLICE_ASKS; number++) {
@@ -34,8 +34,8 @@ async function single(ask: Ask, pauseMs: number): Promise<number[]> {
   return all
 }
 
-/** Microseconds that each takes where some are always under way. */
-async function together(ask: Ask, count: number): Promise<number[]> {
+/** Mean microseconds per ask, with `IN_FLIGHT` asks in flight. */
+async function pipelined(ask: Ask, count: number): Promise<number[]> {
   let left = count
   const next = async (): Promise<void> => {
     while (left-- > 0) await ask(left)
@@ -48,11 +48,11 @@ async function together(ask: Ask, count: number): Promise<number[]> {
 export const ASK_SITUATIONS = {
   asleep: (ask: Ask) => single(ask, 0),
   'after-a-pause': (ask: Ask) => single(ask, PAUSE_MS),
-  busy: together,
+  busy: pipelined,
 }
 export type AskSituation = keyof typeof ASK_SITUATIONS
 
-/** Medians of round trips to another thread in microseconds, by what that does meanwhile. */
+/** Median round trip to another thread in microseconds, for each situation. */
 export async function interleavedAsks({ slices }: { slices: number }): Promise<Record<AskSituation, Times>> {
   const system = await ActorSystem.start()
   const thread = await startEchoThread()
@@ -67,10 +67,10 @@ export async function interleavedAsks({ slices }: { slices: number }): Promise<R
     }
     const busyCounts = new Map<WayName, number>()
     for (const [way, ask] of Object.entries(asks) as [WayName, Ask][]) {
-      await together(ask, WARM_UP_ASKS)
-      const [microseconds] = await together(ask, WARM_UP_ASKS)
+      await pipelined(ask, WARM_UP_ASKS)
+      const [microseconds] = await pipelined(ask, WARM_UP_ASKS)
       busyCounts.set(way, Math.ceil((BUSY_SLICE_MS * 1000) / microseconds))
-      // What a thread does to fall asleep, and as it wakes, is other code.
+      // Warm up the code for sleeping and waking too, which pipelined asks do not reach.
       for (let slice = 0; slice < WARM_UP_SLICES; slice++) await single(ask, 0)
     }
     const times = {} as Record<AskSituation, Times>

@@ -3,12 +3,12 @@ import { expose, nodeEndpoint, wrap } from './comlink.js'
 import { type MeshThread, nodesOf, type Start } from './mesh.js'
 import { type Node, type Post, WORKLOADS } from './workloads.js'
 
-/** What a thread shows to the others. */
+/** The interface that each thread exposes to the others. */
 interface Thread {
   take(node: number, method: keyof Node, value: unknown): void
 }
 
-/** A thread whose nodes call each other through comlink, and do not wait for what a call returns. */
+/** This thread's nodes call their peers through comlink, without awaiting the results. */
 const { name, thread, out, in: incoming } = workerData as MeshThread
 const { nodes, threads } = WORKLOADS[name]
 
@@ -34,11 +34,11 @@ const post: Post = {
   done: () => parentPort!.postMessage('done'),
 }
 const mine = nodesOf(name, thread, (node) => WORKLOADS[name].makeNode(node, post) as Node)
-const shown: Thread = {
+const exposed: Thread = {
   take(node, method, value) {
     mine.get(node)![method](value as never)
   },
 }
-for (const port of incoming) expose(shown, nodeEndpoint(port))
+for (const port of incoming) expose(exposed, nodeEndpoint(port))
 parentPort!.on('message', ({ node, count }: Start) => mine.get(node)!.start(count))
 parentPort!.postMessage('ready')

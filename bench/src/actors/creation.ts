@@ -11,7 +11,7 @@ interface Once {
   work(theta: number): void
 }
 
-/** The suite's fork-join of actors that do one computation each and end; all in this thread. */
+/** Savina's fork-join creation benchmark: each actor does one computation and stops. The actors all run on this thread. */
 export async function interleavedCreation({ slices, actors }: { slices: number; actors: number }): Promise<Rates> {
   const system = await ActorSystem.start()
   const pool = new Piscina({ filename: POOL_TASK, minThreads: 1, maxThreads: 1 })
@@ -56,7 +56,7 @@ function byActors(system: ActorSystem, count: number): Promise<void> {
   })
 }
 
-/** Something with an address of its own is a channel. */
+/** A channel is the closest equivalent of an actor with its own address. */
 function byPorts(count: number): Promise<void> {
   return new Promise((resolve) => {
     let left = count

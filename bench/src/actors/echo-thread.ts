@@ -7,18 +7,18 @@ import type { EchoThread } from './echo.worker.js'
 const ENTRY = new URL('./echo.worker.js', import.meta.url)
 
 export interface EchoEnds {
-  /** By `postMessage` there and back. */
+  /** A round trip with `postMessage`. */
   byPort(value: number): Promise<unknown>
   remote: Remote<EchoThread>
   end(): Promise<unknown>
 }
 
-/** A thread that answers; it keeps the one that started it alive until `end`. */
+/** Starts an echo thread, which keeps the calling thread alive until `end`. */
 export async function startEchoThread(): Promise<EchoEnds> {
   const { port1, port2 } = new MessageChannel()
   const worker = new Worker(ENTRY, { workerData: { comlink: port2 }, transferList: [port2] })
   await once(worker, 'message')
-  // Answers come in the order of the questions.
+  // Replies arrive in request order.
   const waiting: ((value: unknown) => void)[] = []
   worker.on('message', (value) => waiting.shift()!(value))
   return {

@@ -1,6 +1,5 @@
 import { defineActor } from '@walrus-log/actors'
 
-/** Answers with what it is asked. */
 interface Echo {
   echo(value: number): number
 }

@@ -1,7 +1,7 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { expose, nodeEndpoint } from './comlink.js'
 
-/** What comlink shows of the thread. */
+/** The interface exposed through comlink. */
 export interface EchoThread {
   echo(value: number): number
   Thing: new (value: number) => { value(): number }
@@ -19,9 +19,9 @@ class Thing {
   }
 }
 
-/** A thread that answers with what it is sent: bare on its port, and through comlink on another. */
+/** This thread echoes messages directly on its parent port, and through comlink on a second port. */
 const port = parentPort!
 port.on('message', (value) => port.postMessage(value))
-const shown: EchoThread = { echo: (value) => value, Thing }
-expose(shown, nodeEndpoint((workerData as { comlink: MessagePort }).comlink))
+const exposed: EchoThread = { echo: (value) => value, Thing }
+expose(exposed, nodeEndpoint((workerData as { comlink: MessagePort }).comlink))
 port.postMessage('ready')

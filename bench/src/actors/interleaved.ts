@@ -11,29 +11,29 @@ const WAYS: Record<WayName, Way> = {
   piscina: piscinaWay,
 }
 
-/** Operations a second, by way. */
+/** Operations per second, by transport. */
 export type Rates = Partial<Record<WayName, number>>
 
 export interface Interleaved {
   name: WorkloadName
   slices: number
-  /** About how long a slice lasts, of each way: what a fast one does in a few milliseconds is mostly waking up. */
+  /** Approximate length of each transport's slice. A slice of a few milliseconds would mostly measure wake-ups. */
   sliceMs: number
-  /** Operations at a time as a way warms up, and the least of a slice; at least one for each starter and slow way. */
+  /** Operations per warm-up run, and the minimum per slice. Must leave at least one per starter, even for slow transports. */
   operations: number
-  /** Of each way with few threads, so that what is measured is compiled code. */
+  /** JIT warm-up time per transport, for up to `THREADS_PER_WARM_UP` threads. */
   warmUpMs: number
 }
 
-/** Threads that are warm after `warmUpMs`. */
+/** The number of threads that `warmUpMs` is enough for. */
 const THREADS_PER_WARM_UP = 3
-/** Ways that take so many times as long get fewer at a time. */
+/** Slow transports run fewer operations, by this factor. */
 const SLOW = 8
 
 const operationsOf = (way: WayName, operations: number): number =>
   way === 'actors' || way === 'port' ? operations : Math.ceil(operations / SLOW)
 
-/** All ways in turn, a slice each, on threads that stay: those of the ways that have no turn sleep meanwhile. */
+/** Runs the transports in turn, one slice each. Their threads stay alive, and sleep between slices. */
 export async function interleavedWorkload(options: Interleaved): Promise<Rates> {
   const { name, slices, sliceMs, operations, warmUpMs } = options
   const ways = WAY_NAMES.filter((way) => way !== 'piscina' || WORKLOADS[name].tasksAtOnce !== undefined)
@@ -42,7 +42,7 @@ export async function interleavedWorkload(options: Interleaved): Promise<Rates> 
   const counts = new Map<WayName, number>()
   try {
     for (const way of ways) running.push([way, await WAYS[way](name)])
-    // Each thread compiles for itself, and the cores are few.
+    // Each thread compiles its own code, and they share few cores.
     const allMs = warmUpMs * Math.max(WORKLOADS[name].threads / THREADS_PER_WARM_UP, 1)
     for (const [way, { run }] of running) {
       const count = operationsOf(way, operations)

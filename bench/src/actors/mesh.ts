@@ -3,11 +3,11 @@ import { MessageChannel, type MessagePort, type TransferListItem, Worker } from 
 import { type Running, shareOf } from './way.js'
 import { WORKLOADS, type WorkloadName } from './workloads.js'
 
-/** What a thread of a mesh is started with; its parent's messages are `Start`, its own answers `'ready'`, then `'done'`. */
+/** The `workerData` of a mesh thread. The thread receives `Start` messages, and replies `'ready'`, then `'done'`. */
 export interface MeshThread {
   name: WorkloadName
   thread: number
-  /** To each thread, by its number; to itself too, through a channel of its own. */
+  /** A port to each thread, including this one, indexed by thread number. */
   out: MessagePort[]
   in: MessagePort[]
 }
@@ -17,7 +17,7 @@ export interface Start {
   count: number
 }
 
-/** Starts as many threads as the workload wants, with a port from each to each. */
+/** Starts the workload's threads, and connects every pair with a channel. */
 export async function startMesh(entry: URL, name: WorkloadName): Promise<Running> {
   const { nodes, threads, starters, dones } = WORKLOADS[name]
   const numbers = Array.from({ length: threads }, (_, thread) => thread)
@@ -53,7 +53,7 @@ export async function startMesh(entry: URL, name: WorkloadName): Promise<Running
   }
 }
 
-/** The nodes of one thread, by number. */
+/** Creates the nodes of one thread, keyed by node number. */
 export function nodesOf<Made>(name: WorkloadName, thread: number, make: (node: number) => Made): Map<number, Made> {
   const { nodes, threads } = WORKLOADS[name]
   const made = new Map<number, Made>()

@@ -5,7 +5,7 @@ export interface Driver {
   done(): void
 }
 
-/** A node of a workload, once it has met the others. */
+/** A workload node as an actor. `meet` passes it the refs of all nodes. */
 export interface NodeActor extends Node {
   meet(all: ActorRef<NodeActor>[], driver: ActorRef<Driver>): void
 }

@@ -5,11 +5,11 @@ interface Counter {
   total(): number
 }
 
-/** Has many children in its thread, who wait for messages. */
+/** Spawns many idle children on its own thread. */
 export interface Nursery {
-  /** Resolves when each of so many has answered. */
+  /** Spawns children until there are `count`, and resolves once each has replied. */
   grow(count: number): Promise<void>
-  /** Of this thread's heap, after a collection. */
+  /** This thread's heap usage after a garbage collection. */
   heapBytes(): number
 }
 
@@ -23,7 +23,7 @@ const counter = defineActor<Counter>(() => {
   }
 })
 
-/** Asks under way at a time. */
+/** Asks in flight. */
 const AT_ONCE = 1_000
 
 export default defineActor<Nursery>(({ spawn }) => {
@@ -31,9 +31,9 @@ export default defineActor<Nursery>(({ spawn }) => {
   return {
     async grow(count) {
       while (all.length < count) {
-        const young = Array.from({ length: Math.min(AT_ONCE, count - all.length) }, () => spawn(counter))
-        await Promise.all(young.map((ref) => ref.ask.total()))
-        all.push(...young)
+        const children = Array.from({ length: Math.min(AT_ONCE, count - all.length) }, () => spawn(counter))
+        await Promise.all(children.map((ref) => ref.ask.total()))
+        all.push(...children)
       }
     },
     heapBytes() {

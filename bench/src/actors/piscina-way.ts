@@ -5,7 +5,7 @@ import { WORKLOADS } from './workloads.js'
 
 export const POOL_TASK = fileURLToPath(new URL('./pool-task.js', import.meta.url))
 
-/** An operation is a task; a thread sends, the pool has the others. */
+/** Runs each operation as a piscina task. One thread submits the tasks, and the others form the pool. */
 export const piscinaWay: Way = async (name) => {
   const { threads, placement, tasksAtOnce = 1, valueFor } = WORKLOADS[name]
   const poolThreads = placement === 'pinned' ? threads - 1 : threads

@@ -2,34 +2,31 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { ActorSystem } from '@walrus-log/actors'
 
-/**
- * A process that holds many actors or ports, or nothing, and says what they take. Its argument is a `ResidentRequest`; it
- * is started with `--expose-gc`.
- */
+/** The argument of this process, which creates many actors, many ports or nothing, and reports their cost. Requires `--expose-gc`. */
 export interface ResidentRequest {
   what: 'actors' | 'ports' | 'nothing'
   count: number
-  /** How long it does nothing, for `cpuMs`. */
+  /** How long to idle while measuring `cpuMs`. */
   idleMs: number
 }
 
 export interface Resident {
-  /** Of the process, since it had its threads. */
+  /** Growth of the process's RSS since its threads started. */
   residentBytes: number
-  /** Of the thread that they live in. */
+  /** Heap growth of the thread that holds the actors or ports. */
   heapBytes: number
-  /** Of all threads, while nothing happens. */
+  /** CPU time of all threads while idle. */
   cpuMs: number
 }
 
 /**
- * What starting left to do (compiling, collecting) is done when so many looks in a row find next to no work: V8 collects once more
- * when a heap has been left alone for some eight seconds.
+ * Background work from startup (JIT, GC) counts as finished after `QUIET_POLLS` consecutive quiet polls. V8 runs one more collection after
+ * a heap has been idle for about eight seconds.
  */
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 const QUIET_CPU_MS = 1.5
-const QUIET_LOOKS = 10
-const LOOKS_MAX = 40
+const QUIET_POLLS = 10
+const POLLS_MAX = 40
 
 const { what, count, idleMs } = JSON.parse(process.argv[2]) as ResidentRequest
 
@@ -39,9 +36,9 @@ function residentNow(): number {
 }
 
 async function idle(): Promise<number> {
-  let quietLooks = 0
-  for (let look = 0; look < LOOKS_MAX && quietLooks < QUIET_LOOKS; look++) {
-    quietLooks = (await cpuMsOf(LOOK_MS)) < QUIET_CPU_MS ? quietLooks + 1 : 0
+  let quietPolls = 0
+  for (let poll = 0; poll < POLLS_MAX && quietPolls < QUIET_POLLS; poll++) {
+    quietPolls = (await cpuMsOf(POLL_MS)) < QUIET_CPU_MS ? quietPolls + 1 : 0
   }
   return cpuMsOf(idleMs)
 }
@@ -60,7 +57,7 @@ async function withActors(): Promise<Resident> {
     { placement: 'shared' },
   )
   const ask = nursery.ask.with({ timeout: 600_000 })
-  // Once, so that what their code takes is there.
+  // Spawn one first, so that the memory for their code is not counted.
   await ask.grow(1)
   const heapBefore = await ask.heapBytes()
   const residentBefore = residentNow()

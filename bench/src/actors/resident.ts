@@ -5,14 +5,14 @@ import type { Resident, ResidentRequest } from './resident.process.js'
 
 const PROCESS = fileURLToPath(new URL('./resident.process.js', import.meta.url))
 
-/** Asks a process of its own. */
+/** Measures in a separate process. */
 export async function residentOf(request: ResidentRequest): Promise<Resident> {
   const child = fork(PROCESS, [JSON.stringify(request)], { execArgv: ['--expose-gc'] })
   try {
     const [message] = await Promise.race([
       once(child, 'message'),
       once(child, 'exit').then(([code]) => {
-        throw new Error(`the process that holds ${request.what} ended with code ${code}`)
+        throw new Error(`the process that holds ${request.what} exited with code ${code}`)
       }),
     ])
     return message as Resident

@@ -8,7 +8,7 @@ export interface SkynetArgs {
   first: number
   size: number
   to: ActorRef<Sum>
-  /** Its children go over the shared threads; theirs stay where their parents are. */
+  /** Spreads this actor's children over the shared threads. Further descendants stay on their parent's thread. */
   isSpread?: boolean
 }
 
@@ -18,12 +18,12 @@ const BRANCHES = Array.from({ length: 10 }, (_, branch) => branch)
 const URL_OF_THIS = new URL(import.meta.url)
 const SPREAD = { placement: 'shared', spread: true } as const
 
-/** A tree of actors with `size` leaves: each leaf says its number, each other one the sum of its children's, and ends. */
+/** A tree of actors with `size` leaves. A leaf reports its number and an inner node the sum of its children; then each stops. */
 const skynet: ActorDefinition<Sum, SkynetArgs> = defineActor<Sum, SkynetArgs>(({ args, self, spawn, stop }) => {
   const { first, size, to, isSpread } = args
   let left = BRANCHES.length
   let sum = 0
-  const say = (value: number): void => {
+  const report = (value: number): void => {
     to.tell.done(value)
     stop()
   }
@@ -31,7 +31,7 @@ const skynet: ActorDefinition<Sum, SkynetArgs> = defineActor<Sum, SkynetArgs>(({
   const argsOf = (branch: number): SkynetArgs => ({ first: first + branch * part, size: part, to: self })
   return {
     onStart() {
-      if (size === 1) return say(first)
+      if (size === 1) return report(first)
       if (isSpread)
         return Promise.all(BRANCHES.map((branch) => spawn<Module>(URL_OF_THIS, { ...SPREAD, args: argsOf(branch) })))
       for (const branch of BRANCHES) void spawn(skynet, { args: argsOf(branch) })
@@ -39,7 +39,7 @@ const skynet: ActorDefinition<Sum, SkynetArgs> = defineActor<Sum, SkynetArgs>(({
     },
     done(value) {
       sum += value
-      if (--left === 0) say(sum)
+      if (--left === 0) report(sum)
     },
   }
 })

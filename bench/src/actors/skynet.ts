@@ -5,11 +5,11 @@ const TREE = new URL('./skynet.actor.js', import.meta.url)
 
 export const SKYNET_LEAVES = 1_000_000
 
-/** Seconds of trees with so many leaves. */
+/** Seconds to build and sum the tree. */
 export interface SkynetTimes {
   'one-thread': number
   'shared-threads': number
-  /** The same tree of async functions in one thread: nothing has an address, a mailbox or a fate. */
+  /** The same tree as async functions on one thread, without addresses, mailboxes or supervision. */
   functions: number
 }
 
@@ -35,7 +35,7 @@ async function treeOfActors(leaves: number, threads: number): Promise<number> {
       system.spawn<typeof import('./skynet.actor.js')>(TREE, { placement: 'shared', args }).catch(reject)
     })
   system.ref()
-  // The threads are there, and so is the code.
+  // Start the threads and load the code.
   await grow(10)
   const seconds = await secondsOf(leaves, () => grow(leaves))
   system.unref()
@@ -46,7 +46,7 @@ async function secondsOf(leaves: number, grow: () => Promise<number>): Promise<n
   const from = performance.now()
   const sum = await grow()
   const seconds = (performance.now() - from) / 1000
-  if (sum !== (leaves * (leaves - 1)) / 2) throw new Error(`the leaves' sum is ${sum}`)
+  if (sum !== (leaves * (leaves - 1)) / 2) throw new Error(`the leaves have the wrong sum: ${sum}`)
   return seconds
 }
 

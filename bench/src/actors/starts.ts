@@ -7,17 +7,17 @@ import { startEchoThread } from './echo-thread.js'
 import { POOL_TASK } from './piscina-way.js'
 
 const ECHO = new URL('./echo.actor.js', import.meta.url)
-const SAYS_READY = "require('node:worker_threads').parentPort.postMessage('ready')"
+const READY_SCRIPT = "require('node:worker_threads').parentPort.postMessage('ready')"
 
 type EchoModule = typeof import('./echo.actor.js')
 
-/** Medians of single starts, from the call until the other side has answered; milliseconds for threads, microseconds else. */
+/** Median time from a spawn call to the first reply: milliseconds for `pinned`, microseconds for `shared`. */
 export interface StartTimes {
   pinned: { actors: number; worker: number; piscina: number }
   shared: { actors: number; port: number; comlink: number }
 }
 
-/** Starts one after the other, each way in turn; what was started is ended off the clock. */
+/** Times sequential starts, alternating between the implementations. Teardown is not timed. */
 export async function startTimes({ threads, things }: { threads: number; things: number }): Promise<StartTimes> {
   return { pinned: await pinnedStarts(threads), shared: await sharedStarts(things) }
 }
@@ -28,7 +28,7 @@ async function timed<Value>(start: () => Promise<Value>): Promise<{ ms: number; 
   return { ms: performance.now() - fromMs, value }
 }
 
-/** Something in a thread of its own. */
+/** Starts that create a thread. */
 async function pinnedStarts(count: number): Promise<StartTimes['pinned']> {
   const system = await ActorSystem.start()
   const actors: number[] = []
@@ -39,7 +39,7 @@ async function pinnedStarts(count: number): Promise<StartTimes['pinned']> {
     actors.push(actor.ms)
     await system.stop(actor.value)
     const worker = await timed(async () => {
-      const started = new Worker(SAYS_READY, { eval: true })
+      const started = new Worker(READY_SCRIPT, { eval: true })
       await once(started, 'message')
       return started
     })
@@ -57,7 +57,7 @@ async function pinnedStarts(count: number): Promise<StartTimes['pinned']> {
   return { actors: median(actors), worker: median(workers), piscina: median(pools) }
 }
 
-/** Something of its own in a thread that is there. */
+/** Starts on an existing thread. */
 async function sharedStarts(count: number): Promise<StartTimes['shared']> {
   const system = await ActorSystem.start()
   const thread = await startEchoThread()

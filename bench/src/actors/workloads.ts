@@ -1,50 +1,50 @@
 /**
- * The workloads, written once: numbered nodes that send each other messages. Each way (actors, ports, comlink) runs the same
- * nodes on as many threads, in the same places, so that what differs is the road of a message alone.
+ * The workloads: numbered nodes that send each other messages. Every transport (actors, ports, comlink) runs the same nodes on the same
+ * threads, so only the message path differs.
  */
 
-/** What a node understands; a way calls it for each message, one at a time. The driver sends `start`. */
+/** A node's message handlers, which the transport calls one at a time. The driver sends `start`. */
 export interface Node {
   start(count: number): unknown
   work(value: unknown): unknown
-  /** Behind the last of that sender's work, of which there was so much for this node. */
+  /** Follows a sender's last `work`. `sent` is the number of messages that it sent to this node. */
   last(sent: number): unknown
   ping(from: number): unknown
   pong(): unknown
   hop(left: number): unknown
 }
 
-/** What a way gives to a node. Sending returns false where nothing was taken; not where there is no bound. */
+/** A node's interface to its transport. A send returns false if the mailbox is full; unbounded transports never do. */
 export interface Post {
   to(node: number): Node
   ready(node: number): Promise<void>
-  /** Tells the driver; it waits for as many as the workload says. */
+  /** Notifies the driver, which waits for `Workload.dones` calls. */
   done(): void
 }
 
 export interface Workload {
   nodes: number
   threads: number
-  /** A node's thread is its number modulo `threads`; pinned: the only one in it. */
+  /** A node runs on the thread with its number modulo `threads`. A pinned node has the thread to itself. */
   placement: 'pinned' | 'shared'
-  /** Who is started, each with its share of the operations. */
+  /** The number of nodes that receive `start` and divide the operations. */
   starters: number
-  /** How often the driver is told `done`. */
+  /** The number of `done` calls that end a run. */
   dones: number
-  /** The same work as tasks of a pool: how many are under way at a time; undefined: it cannot be done so. */
+  /** Tasks in flight when the workload runs on a pool; undefined if it cannot run on one. */
   tasksAtOnce: number | undefined
-  /** What the task is given. */
+  /** The argument of a pool task. */
   valueFor: (number: number) => unknown
   makeNode(self: number, post: Post): Partial<Node>
 }
 
 const bytes64 = new Uint8Array(64).fill(7)
 const RING_NODES = 100
-/** The suite's own numbers of actors. */
+/** The actor counts of the Savina suite. */
 const FORK_JOIN_ACTORS = 60
 const BIG_ACTORS = 120
 
-/** Sends as fast as the receivers take it: `count` messages, the next one to the next of `receivers`; then a `last` to each. */
+/** Sends `count` messages round-robin to `receivers`, as fast as they accept them, then a `last` to each. */
 async function burst(
   post: Post,
   receivers: readonly number[],
@@ -62,7 +62,7 @@ async function burst(
   }
 }
 
-/** Counts work until so many senders have said that it was their last, and that all of it was there. */
+/** Counts `work` messages until every sender has sent `last`, and checks the total. */
 function makeCounter(senders: number, post: Post, onWork: (value: unknown) => void): Partial<Node> {
   let lasts = 0
   let taken = 0
@@ -74,13 +74,13 @@ function makeCounter(senders: number, post: Post, onWork: (value: unknown) => vo
     last(sent) {
       taken -= sent
       if (++lasts % senders !== 0) return
-      if (taken !== 0) throw new Error(`${taken} messages more were handled than were sent`)
+      if (taken !== 0) throw new Error(`${taken} more messages were handled than sent`)
       post.done()
     },
   }
 }
 
-/** Senders with a thread each, and node 0, which counts what they send. */
+/** Each sender has its own thread, and node 0 counts their messages. */
 function fanIn(senders: number, valueFor: (number: number) => unknown): Workload {
   return {
     nodes: senders + 1,
@@ -88,7 +88,7 @@ function fanIn(senders: number, valueFor: (number: number) => unknown): Workload
     placement: 'pinned',
     starters: senders,
     dones: 1,
-    // Senders in different threads have no pool in common.
+    // Senders on different threads cannot share a pool.
     tasksAtOnce: senders === 1 ? Number.POSITIVE_INFINITY : undefined,
     valueFor,
     makeNode(self, post) {
@@ -98,7 +98,7 @@ function fanIn(senders: number, valueFor: (number: number) => unknown): Workload
   }
 }
 
-/** So many messages go round; neighbours live in different threads. */
+/** `tokens` messages circle a ring in which adjacent nodes are on different threads. */
 function ring(tokens: number): Workload {
   return {
     nodes: RING_NODES,
@@ -112,7 +112,7 @@ function ring(tokens: number): Workload {
       const next = (self + 1) % RING_NODES
       const hop = (left: number): void => {
         if (left === 0) post.done()
-        else if (post.to(next).hop(left - 1) === false) throw new Error('a mailbox is full in which one message is')
+        else if (post.to(next).hop(left - 1) === false) throw new Error('a mailbox in the ring is unexpectedly full')
       }
       return { start: hop, hop }
     },
@@ -147,13 +147,13 @@ const pingPong: Workload = {
 
 const thetaOf = (number: number): number => number + 0.5
 
-/** The suite's computation. */
+/** The computation of the Savina suite. */
 export function compute(theta: number): number {
   const sine = Math.sin(theta)
   return sine * sine
 }
 
-/** The last node, in one of the threads, hands out the work of all others. */
+/** The last node distributes work to all the others. */
 const forkJoin: Workload = {
   nodes: FORK_JOIN_ACTORS + 1,
   threads: 2,
@@ -168,19 +168,19 @@ const forkJoin: Workload = {
     let sum = 0
     return makeCounter(1, post, (theta) => {
       sum += compute(theta as number)
-      if (Number.isNaN(sum)) throw new Error('no number was sent')
+      if (Number.isNaN(sum)) throw new Error('a message was not a number')
     })
   },
 }
 
-/** Each pings a random other one, and the next when it was answered. */
+/** Each node pings a random other node, and waits for the pong before the next ping. */
 const big: Workload = {
   nodes: BIG_ACTORS,
   threads: 2,
   placement: 'shared',
   starters: BIG_ACTORS,
   dones: BIG_ACTORS,
-  // A task has no address that another one could send to.
+  // Tasks cannot send messages to each other.
   tasksAtOnce: undefined,
   valueFor: (number) => number,
   makeNode(self, post) {

@@ -5,12 +5,12 @@ import { type Settings, scaled } from '../settings.js'
 import { inThread } from '../thread.js'
 import type { Case } from './case.js'
 
-/** Rounds of what is long, or hardly varies. */
+/** Caps the rounds of cases that are slow or hardly vary. */
 const ROUNDS_MAX = 3
 const SKYNET_THREADS = 2
 
 /**
- * Others' figures, of others' machines: to be read beside ours, never divided by them. Sources: the README of
+ * Published figures from other machines, for context only: never compute ratios against them. Sources: the README of
  * github.com/atemerev/skynet, which names its two machines, and proto.actor/docs/performance, which names none.
  */
 const SKYNET_PUBLISHED = [
@@ -23,14 +23,14 @@ async function rounds<Result>(
   settings: Settings,
   caseName: string,
   measure: () => Promise<Result>,
-  tell: (result: Result) => string,
+  format: (result: Result) => string,
 ): Promise<Result[]> {
   const results: Result[] = []
   const count = Math.min(settings.rounds, ROUNDS_MAX)
   for (let round = 0; round < count; round++) {
     const { result } = await settings.patience.quietly(measure)
     results.push(result)
-    settings.progress(`${caseName} round ${round + 1}/${count}: ${tell(result)}`)
+    settings.progress(`${caseName} round ${round + 1}/${count}: ${format(result)}`)
   }
   return results
 }
@@ -59,12 +59,12 @@ async function runSkynet(settings: Settings): Promise<Figure[]> {
   )
 }
 
-/** The tree's leaves are a power of its branches. */
+/** Rounds down, because the number of leaves must be a power of the branching factor. */
 const powerOfTen = (count: number): number => 10 ** (String(count).length - 1)
 
 export const actorsSkynet: Case = {
   name: 'actors-skynet',
-  about: 'a tree of 1,111,111 actors, each of which has ten children, sums up their answers and ends',
+  about: 'a tree of 1,111,111 actors, in which each parent sums the replies of ten children and stops',
   run: runSkynet,
 }
 
@@ -110,7 +110,7 @@ async function runSpawn(settings: Settings): Promise<Figure[]> {
 
 export const actorsSpawn: Case = {
   name: 'actors-spawn',
-  about: 'how long an actor takes to start: in a thread of its own, and in a shared one',
+  about: 'time to spawn an actor, on its own thread and on a shared thread',
   run: runSpawn,
 }
 
@@ -133,7 +133,7 @@ async function runMemory(settings: Settings): Promise<Figure[]> {
       }
     },
     ({ resident, heap, channel }) =>
-      `an actor ${resident.toFixed(0)}, of it heap ${heap.toFixed(0)}; a channel ${channel.toFixed(0)}`,
+      `an actor ${resident.toFixed(0)}, of which heap ${heap.toFixed(0)}; a channel ${channel.toFixed(0)}`,
   )
   return [
     figureOf({
@@ -156,13 +156,13 @@ async function runMemory(settings: Settings): Promise<Figure[]> {
 
 export const actorsMemory: Case = {
   name: 'actors-memory',
-  about: 'memory of an actor, where 100,000 share a thread',
+  about: 'memory per actor, with 100,000 on one thread',
   run: runMemory,
 }
 
 const IDLE_ACTORS = 1_000
 const IDLE_MS = 10_000
-/** A thousandth of one core: looks of the watch over threads, and what Node itself does. */
+/** A thousandth of one core, for the thread watchdog's polling and Node's own background work. */
 const IDLE_CPU_MS_MAX = 10
 
 async function runIdle(settings: Settings): Promise<Figure[]> {
@@ -170,7 +170,7 @@ async function runIdle(settings: Settings): Promise<Figure[]> {
   const cpu = await rounds(
     settings,
     'actors-idle',
-    // Beside each other: neither disturbs the other.
+    // Both are idle, so they can run concurrently.
     async () => {
       const [actors, nothing] = await Promise.all([
         residentOf({ what: 'actors', count: IDLE_ACTORS, idleMs }),
@@ -196,6 +196,6 @@ async function runIdle(settings: Settings): Promise<Figure[]> {
 
 export const actorsIdle: Case = {
   name: 'actors-idle',
-  about: 'processor time of a process whose 1,000 actors do nothing for ten seconds',
+  about: 'CPU time of a process with 1,000 idle actors, over ten seconds',
   run: runIdle,
 }

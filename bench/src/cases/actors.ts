@@ -16,13 +16,13 @@ const SLICE_MS = 100
 const WARM_UP_MS = 800
 
 interface Measured {
-  /** Against `postMessage`. */
+  /** Relative to `postMessage`. */
   target?: Target
   note: string
   measure(settings: Settings): Promise<Rates>
 }
 
-/** A round measures each of them once, in new threads; a figure for each way that can do the same work. */
+/** Each round runs every entry of `measured` once, on new threads. Returns a figure for each baseline that can run the workload. */
 async function runWays(
   settings: Settings,
   caseName: string,
@@ -52,8 +52,8 @@ function figuresOf(
   target: Target | undefined,
   note: string,
 ): Figure[] {
-  const there = BASELINES.filter(([way]) => rounds[0][way] !== undefined)
-  return there.map(([way, suffix, against]) =>
+  const measured = BASELINES.filter(([way]) => rounds[0][way] !== undefined)
+  return measured.map(([way, suffix, against]) =>
     figureOf({
       name: `${name}${suffix}`,
       unit,
@@ -65,7 +65,7 @@ function figuresOf(
   )
 }
 
-/** `operations`: the least of a slice, at full scale. */
+/** `operations` is the minimum per slice at full scale. */
 function workload(name: WorkloadName, operations: number, note: string, target?: Target): Measured {
   return {
     target,
@@ -83,7 +83,7 @@ function workload(name: WorkloadName, operations: number, note: string, target?:
 
 export const actorsTell: Case = {
   name: 'actors-tell',
-  about: 'messages from an actor to another one in its own thread, which counts them: a small object, and 64 bytes',
+  about: 'one-way messages between actors on two threads: a small object, and 64 bytes',
   run: (settings) =>
     runWays(settings, 'actors-tell', 'messages/s', {
       object: workload('tell-object', 60_000, 'an object of four members', atLeast(4)),
@@ -91,7 +91,7 @@ export const actorsTell: Case = {
     }),
 }
 
-/** Asks are measured together, and are times: less is better. */
+/** Measures all situations together. The figures are latencies, so lower is better. */
 async function runAsks(settings: Settings): Promise<Figure[]> {
   const notes = {
     asleep: 'median; each is asked when the one before is answered',
@@ -122,13 +122,13 @@ async function runAsks(settings: Settings): Promise<Figure[]> {
 
 export const actorsAsk: Case = {
   name: 'actors-ask',
-  about: 'round trips between two threads: one after the other, after a pause, and with 32 under way',
+  about: 'round trips between two threads: sequential, after a pause, and with 32 in flight',
   run: runAsks,
 }
 
 export const actorsFanIn: Case = {
   name: 'actors-fan-in',
-  about: 'messages of 2 and of 8 actors with a thread each to one in its own',
+  about: 'messages from 2 and from 8 actors to one receiver, each on its own thread',
   run: (settings) =>
     runWays(settings, 'actors-fan-in', 'messages/s', {
       'from-2': workload('fan-in-2', 80_000, 'a number each'),
@@ -138,7 +138,7 @@ export const actorsFanIn: Case = {
 
 export const actorsRing: Case = {
   name: 'actors-ring',
-  about: '100 actors on two shared threads, neighbours in different ones: 1 and 100 messages go round',
+  about: '1 and 100 messages circling a ring of 100 actors, which alternate between two threads',
   run: (settings) =>
     runWays(settings, 'actors-ring', 'hops/s', {
       'one-message': workload('ring-1', 3_000, 'each hop wakes a thread'),
@@ -146,13 +146,13 @@ export const actorsRing: Case = {
     }),
 }
 
-/** Actors of a slice. */
+/** Actors created per slice. */
 const CREATED = 5_000
 
 export const actorsSavina: Case = {
   name: 'actors-savina',
   about:
-    "of the Savina suite: counting, ping-pong, fork-join (throughput and creation) and big, with the suite's numbers of actors",
+    "from the Savina suite: counting, ping-pong, fork-join (throughput and creation) and big, with the suite's numbers of actors",
   run: (settings) =>
     runWays(settings, 'actors-savina', 'operations/s', {
       counting: workload('counting', 100_000, 'one sends, one counts, in two threads'),

@@ -1,12 +1,12 @@
 import type { Figure } from '../figure.js'
 import type { Settings } from '../settings.js'
 
-/** Figures that come out of the same rounds. */
+/** A group of figures that are measured in the same rounds. */
 export interface Case {
   name: string
   /** One line for `--list`. */
   about: string
-  /** It runs only when `--only` names it. */
+  /** If true, the case runs only when `--only` names it. */
   isOptional?: boolean
   run: (settings: Settings) => Promise<Figure[]>
 }

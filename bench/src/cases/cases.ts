@@ -29,7 +29,7 @@ import { store } from './store.js'
 import { topics } from './topics.js'
 import { waitingCluster, waitingHost } from './waiting.js'
 
-/** All cases, in the order in which they run. */
+/** All cases, in run order. */
 export const CASES: readonly Case[] = [
   os727,
   os100,

@@ -10,15 +10,15 @@ import type { Case } from './case.js'
 const RECORD_BYTES = 727
 const CLIENTS = [1, 16, 100]
 const LOOP_MS = 3_000
-/** Of bare appends, which are the same for any number of clients. */
+/** The baseline does not depend on the number of clients, so it is measured once per round. */
 const BARE_APPENDS = 400
-/** Around the death of a holder: long enough for another node to notice, at least. */
+/** Length of the run in which the leader is killed. Must be long enough for a failover. */
 const PAUSE_MS = 8_000
 const KILL_MS = 3_000
 const TOPIC = 'trips'
 
-/** Who takes the records: each place is measured once a round, for each number of clients. */
-type Place = 'embedded' | 'one copy' | 'three copies' | 'three copies, forwarded'
+/** Where the records go. Each setup is measured once per round and client count. */
+type Setup = 'embedded' | 'one copy' | 'three copies' | 'three copies, forwarded'
 
 async function runCluster(settings: Settings): Promise<Figure[]> {
   const samples = new Map<string, LoopRate[]>()
@@ -32,11 +32,11 @@ async function runCluster(settings: Settings): Promise<Figure[]> {
       await one.start(1)
       for (const id of [1, 2, 3]) await three.start(id)
       for (const cluster of [one, three]) await cluster.ask(1, `REGISTER ${TOPIC}`)
-      const holder = await three.holderOf(TOPIC)
-      const other = (holder % 3) + 1
+      const leader = await three.leaderOf(TOPIC)
+      const other = (leader % 3) + 1
       const ports = {
         'one copy': one.nodes.get(1)!.clientPort,
-        'three copies': three.nodes.get(holder)!.clientPort,
+        'three copies': three.nodes.get(leader)!.clientPort,
         'three copies, forwarded': three.nodes.get(other)!.clientPort,
       }
       const put = (clients: number, port: number, ms = LOOP_MS * settings.scale): Promise<LoopRate> =>
@@ -45,17 +45,17 @@ async function runCluster(settings: Settings): Promise<Figure[]> {
         const input = { file: join(directory, 'bare'), recordBytes: RECORD_BYTES, count: BARE_APPENDS }
         for (const clients of CLIENTS) {
           const loop = { clients, ms: LOOP_MS * settings.scale, recordBytes: RECORD_BYTES, handle: walrus.handle() }
-          const take = (place: Place, rate: LoopRate): void => {
-            const key = keyOf(place, clients)
+          const take = (setup: Setup, rate: LoopRate): void => {
+            const key = keyOf(setup, clients)
             samples.set(key, [...(samples.get(key) ?? []), rate])
             note(key, `${Math.round(rate.perSecond)}/s, ${rate.ms.toFixed(2)} ms`)
           }
           take('embedded', await inThread(settings, 'appendInLoop', loop))
-          for (const [place, port] of Object.entries(ports)) take(place as Place, await put(clients, port))
+          for (const [setup, port] of Object.entries(ports)) take(setup as Setup, await put(clients, port))
         }
         bareMs.push(median(await inThread(settings, 'bareAppendLatencies', input)))
       })
-      const killed = new Promise((resolve) => setTimeout(resolve, KILL_MS)).then(() => three.kill(holder))
+      const killed = new Promise((resolve) => setTimeout(resolve, KILL_MS)).then(() => three.kill(leader))
       const { longestMs } = await put(16, ports['three copies, forwarded'], PAUSE_MS)
       await killed
       pausesMs.push(longestMs)
@@ -64,28 +64,28 @@ async function runCluster(settings: Settings): Promise<Figure[]> {
       await Promise.all([one.end(), three.end()])
     }
   }
-  const of = (place: Place, clients: number, field: keyof LoopRate): number[] =>
-    samples.get(keyOf(place, clients))!.map((rate) => rate[field])
-  const places: [Place, string][] = [
+  const of = (setup: Setup, clients: number, field: keyof LoopRate): number[] =>
+    samples.get(keyOf(setup, clients))!.map((rate) => rate[field])
+  const setups: [Setup, string][] = [
     ['one copy', '1-copy'],
     ['three copies', '3-copies'],
     ['three copies, forwarded', '3-copies-forwarded'],
   ]
   return [
-    ...places.flatMap(([place, name]) =>
+    ...setups.flatMap(([setup, name]) =>
       CLIENTS.flatMap((clients) => [
         figureOf({
           name: `cluster/${name}/${clients}`,
           unit: 'records/s',
           against: `embedded log, ${clients} appends that wait`,
-          values: of(place, clients, 'perSecond'),
+          values: of(setup, clients, 'perSecond'),
           baselines: of('embedded', clients, 'perSecond'),
         }),
         figureOf({
           name: `cluster/${name}/${clients}/latency`,
           unit: 'ms',
           against: 'pwrite + fdatasync in a worker',
-          values: of(place, clients, 'ms'),
+          values: of(setup, clients, 'ms'),
           baselines: bareMs,
           note: 'medians',
         }),
@@ -101,10 +101,10 @@ async function runCluster(settings: Settings): Promise<Figure[]> {
   ]
 }
 
-const keyOf = (place: Place, clients: number): string => `${place}, ${clients} clients`
+const keyOf = (setup: Setup, clients: number): string => `${setup}, ${clients} clients`
 
 export const cluster: Case = {
   name: 'cluster',
-  about: 'PUTs that wait, to one node and to three on this host; the pause when the holder is killed',
+  about: 'closed-loop PUTs to one and to three local nodes; the pause when the leader is killed',
   run: runCluster,
 }

@@ -15,10 +15,10 @@ import type { Case } from './case.js'
 const KINDS = ['none', 'lz4', 'zstd'] as const
 type Kind = (typeof KINDS)[number]
 
-/** Small, so that the newest sealed one, which is never compressed, and the open one are a small part of all. */
+/** Small, so that the two uncompressed segments (the open one and the newest sealed one) are a small part of the log. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
 const CHUNK_BYTES = 1024 * 1024
-const RECORDS_A_BATCH = 500
+const RECORDS_PER_BATCH = 500
 const POLL_MS = 20
 
 const BARE = '1 MiB pread'
@@ -29,9 +29,9 @@ interface Filled {
   files: string[]
   count: number
   payloadBytes: number
-  /** Of the segments, raw. */
+  /** Uncompressed size of all segments. */
   bytes: number
-  /** Of those that are compressed: their length before, and their files'. */
+  /** Size of the compressed segments, before and after compression. */
   rawBytes: number
   storedBytes: number
 }
@@ -62,7 +62,7 @@ async function runCompressed(settings: Settings): Promise<Figure[]> {
   })
 }
 
-/** The flights of `vega-datasets` as lines of JSON, several times over: what repeats lies farther apart than a block. */
+/** The flights of `vega-datasets` as JSON lines, repeated. The repetitions are more than a compression block apart. */
 function flights(settings: Settings): Uint8Array[] {
   const entry = createRequire(import.meta.url).resolve('vega-datasets')
   const file = join(dirname(dirname(entry)), 'data/flights-200k.json')
@@ -76,9 +76,9 @@ async function fill(walrus: Walrus, directory: string, kind: Kind, values: Uint8
   const topic: Topic<Uint8Array> = await walrus.topic(kind, options)
   const producer = topic.producer()
   let acknowledged: Promise<unknown> = Promise.resolve()
-  for (let from = 0; from < values.length; from += RECORDS_A_BATCH) {
+  for (let from = 0; from < values.length; from += RECORDS_PER_BATCH) {
     await acknowledged
-    acknowledged = producer.appendBatch(values.slice(from, from + RECORDS_A_BATCH))
+    acknowledged = producer.appendBatch(values.slice(from, from + RECORDS_PER_BATCH))
   }
   await producer.close()
   const files = filesBelow(join(directory, 'default', kind), ['.log']).map(({ path }) => path)
@@ -120,7 +120,7 @@ function membersOf(settings: Settings, walrus: Walrus, filled: ReadonlyMap<Kind,
   const rate = (kind: Kind, read: { seconds: number; records: number; bytes: number }): number => {
     const { count, payloadBytes, bytes } = filled.get(kind)!
     if (read.records !== count || read.bytes !== payloadBytes) {
-      throw new Error(`compressed: ${read.records} records where ${count} were sent`)
+      throw new Error(`compressed: ${read.records} records were read, but ${count} were sent`)
     }
     return bytes / read.seconds
   }

@@ -44,7 +44,7 @@ async function fill(settings: Settings, directory: string): Promise<number> {
   return count
 }
 
-/** The name of each view, its URL, and what it shows once it has its data. */
+/** Each view's name, URL, and a selector that matches once its data has loaded. */
 const VIEWS = [
   ['overview', '#/', '.box'],
   ['topics', '#/topics', 'tbody tr'],
@@ -56,14 +56,14 @@ const VIEWS = [
   ['key', '#/find?key=c7@example.org', 'progress[max], .timeline li'],
 ]
 
-/** Looks at every frame, and resolves in the frame after. Playwright's own wait looks only twice a second after its first tries. */
+/** Polls on every frame, and resolves one frame later. Playwright's own wait backs off to two polls per second. */
 const untilShown = (selector: string): string => `new Promise((resolve, reject) => {
   const look = () => requestAnimationFrame(document.querySelector(${JSON.stringify(selector)}) ? resolve : look)
   look()
-  setTimeout(reject, 30_000, new Error('the view has not appeared'))
+  setTimeout(reject, 30_000, new Error('the view did not appear'))
 })`
 
-/** Each view is the first that its console and its page have shown. */
+/** Times each view cold, with a new console and a new page. */
 async function firstViews(settings: Settings, directory: string, browser: Browser): Promise<Figure[]> {
   const figures: Figure[] = []
   for (const [name, hash, selector] of VIEWS) {
@@ -87,12 +87,12 @@ const SEARCHES: [string, RecordFilter][] = [
   ['grep', { grep: 'c777777@' }],
   ['where-text', { where: ['customer=c7@example.org'] }],
   ['where-number', { where: ['order=777777'] }],
-  // Every record has that digit, so every value is decoded.
+  // Every record contains that digit, so every value is decoded.
   ['where-digit', { where: ['order=7'] }],
 ]
 
 async function searches(settings: Settings, directory: string, count: number): Promise<Figure[]> {
-  // A log keeps the threads of one module, so each side has a log of its own.
+  // A log keeps scan threads for only one module, so each side opens its own log.
   await using scanning = await Walrus.open(directory, { readOnly: true })
   await using searching = await Walrus.open(directory, { readOnly: true })
   const rateOf = async (run: () => Promise<unknown>): Promise<number> => {
@@ -111,7 +111,7 @@ async function searches(settings: Settings, directory: string, count: number): P
         await rateOf(async () => {
           const { end, searched } = await searchTopic(searching, 'orders', filter)
           if (end !== 'complete' || searched !== count)
-            throw new Error(`the search has ended as ${end}, after ${searched} records`)
+            throw new Error(`the search ended as ${end}, after ${searched} records`)
         }),
       )
     }
@@ -123,7 +123,7 @@ async function searches(settings: Settings, directory: string, count: number): P
   return figures
 }
 
-/** The application sends as fast as it can, in the thread of its console. The browser shares the cores with it. */
+/** The application sends at full speed on the console's thread, and shares the cores with the browser. */
 async function appends(settings: Settings, directory: string, browser: Browser): Promise<Figure> {
   await using walrus = await Walrus.open(directory, { durability: 'os' })
   await using server = await listenConsole(walrus)

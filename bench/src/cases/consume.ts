@@ -10,9 +10,9 @@ import { alternate, type LatencyBlocks, type LatencySamples } from '../workers/l
 import type { Case } from './case.js'
 
 const RECORD_BYTES = 100
-/** What a cursor takes in the log: its batch's header, its record's, and the cursor. */
+/** Size of a cursor in the log, including its batch and record headers. */
 const CURSOR_BYTES = 176
-/** As in the case `latency`. */
+/** Same as in the `latency` case. */
 const BLOCK_RECORDS = 40
 const BLOCKS = 20
 
@@ -54,7 +54,7 @@ async function runConsume(settings: Settings): Promise<Figure[]> {
   return [figure('consume/each-worker', samples.worker, 1.2), figure('consume/each-main-thread', samples.main, 1.35)]
 }
 
-/** The consumer in this thread; the bare side in a worker, where such loops belong. */
+/** Runs the consumer on this thread, and the blocking baseline in a worker. */
 async function ofMain(settings: Settings, input: LatencyBlocks, topic: Topic<Uint8Array>): Promise<LatencySamples> {
   const { recordBytes, blockAppends, file } = input
   const consumer = topic.consumer('main', { checkpoint: 'each' })
@@ -71,6 +71,7 @@ async function ofMain(settings: Settings, input: LatencyBlocks, topic: Topic<Uin
 
 export const consume: Case = {
   name: 'consume',
-  about: "a record of a consumer with checkpoint 'each', against pwrite + fdatasync of a cursor on a growing file",
+  about:
+    "per-record latency of a consumer with checkpoint 'each', against pwrite + fdatasync of a cursor on a growing file",
   run: runConsume,
 }

@@ -12,7 +12,7 @@ const RECORD_BYTES = 100
 const KEYS = 10_000
 const checkpoint = { every: 1000 }
 
-/** Each way consumes the whole topic as a new group, and resolves to the number of records that it was given. */
+/** Each function consumes the whole topic as a new group, and resolves to the number of records received. */
 const WAYS = {
   async read(topic: Topic<Uint8Array>, group: string): Promise<number> {
     const consumer = topic.consumer(group, { checkpoint })
@@ -53,11 +53,11 @@ async function runDeliveries(settings: Settings): Promise<Figure[]> {
     let groups = 0
     const rateOf = async (way: Way): Promise<number> => {
       const startMs = performance.now()
-      const given = await WAYS[way](topic, `g${groups++}`)
-      if (given !== count) throw new Error(`${way} was given ${given} of ${count} records`)
+      const received = await WAYS[way](topic, `g${groups++}`)
+      if (received !== count) throw new Error(`${way} received ${received} of ${count} records`)
       return (1000 * count) / (performance.now() - startMs)
     }
-    // Until the code is compiled.
+    // JIT warm-up.
     for (const way of ways) await rateOf(way)
     for (let round = 0; round < settings.rounds; round++) {
       const { result } = await settings.patience.quietly(async () => {
@@ -66,8 +66,8 @@ async function runDeliveries(settings: Settings): Promise<Figure[]> {
         return measured
       })
       for (const [way, rate] of result) rates[way].push(rate)
-      const told = result.map(([way, rate]) => `${way} ${Math.round(rate)}`).join(', ')
-      settings.progress(`deliveries round ${round + 1}/${settings.rounds}: records/s ${told}`)
+      const summary = result.map(([way, rate]) => `${way} ${Math.round(rate)}`).join(', ')
+      settings.progress(`deliveries round ${round + 1}/${settings.rounds}: records/s ${summary}`)
     }
   })
   await rm(directory, { recursive: true, force: true })

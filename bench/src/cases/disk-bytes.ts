@@ -42,7 +42,7 @@ async function runDiskBytes(settings: Settings): Promise<Figure[]> {
   return figures
 }
 
-/** What the closed log's files hold, divided by its records. */
+/** Total size of the closed log's files, divided by its record count. */
 async function bytesPerRecord(
   settings: Settings,
   directory: string,

@@ -36,7 +36,7 @@ async function measure(settings: Settings, walrus: Walrus): Promise<Figure[]> {
   await settings.profiler?.stop()
   const balances = await Promise.all(keys.map((key) => customers.get(key).ask.with(PATIENT).balance()))
   const cents = balances.reduce((sum, own) => sum + own)
-  if (cents !== paid) throw new Error(`${NAME}: the customers have ${cents} cents, ${paid} were paid`)
+  if (cents !== paid) throw new Error(`${NAME}: the customers have ${cents} cents, but ${paid} were paid`)
   return AIMS.map(({ callers, share }) =>
     figureOf({
       name: `${NAME}/${callers}`,
@@ -52,6 +52,6 @@ async function measure(settings: Settings, walrus: Walrus): Promise<Figure[]> {
 
 export const entitiesCluster: Case = {
   name: NAME,
-  about: 'asks of entities through three nodes, by 1 and 100 callers that wait: against appends',
+  about: 'asks to entities on three nodes, from 1 and 100 closed-loop callers: against appends',
   run: (settings) => withCluster(join(settings.directory, NAME), [], (walrus) => measure(settings, walrus)),
 }

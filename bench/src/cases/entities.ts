@@ -12,11 +12,11 @@ import { type Member, runRounds } from '../rounds.js'
 import { type Settings, scaled } from '../settings.js'
 import type { Case } from './case.js'
 
-/** Each round has a new thread for the entities, whose compiler is at work for the first 200,000 or so. Half as many warm it up. */
+/** Each round runs the entities on a new thread, whose JIT is busy for about the first 200,000. Half this count is the warm-up. */
 const COMMANDS = 600_000
 const AWAKE = 10_000
 const WAKE_UPS = 50_000
-/** Of so many keys, `awakeMax` are awake, and each one is asked when it has slept longest. */
+/** Only `awakeMax` of these keys are awake. Each ask goes to the key that has slept longest. */
 const SLEEPING = 25_000
 const AWAKE_MAX = 5_000
 
@@ -26,7 +26,7 @@ async function runCommands(settings: Settings): Promise<Figure[]> {
   const wakeUps = scaled(settings, WAKE_UPS, 2 * IN_FLIGHT)
   const [awake, sleeping] = [keysOf(Math.min(AWAKE, commands)), keysOf(Math.min(SLEEPING, 2 * wakeUps))]
   const awakeMax = (sleeping.length * AWAKE_MAX) / SLEEPING
-  /** The first calls warm the compiler up, and give each key its first event. */
+  /** The first calls warm up the JIT, and write each key's first event. */
   const measure = async (keys: string[], count: number, first: Call, call = first): Promise<number> => {
     await callsPerSecond(Math.max(keys.length, Math.ceil(count / 2)), (index) => first(keys[index % keys.length]))
     return callsPerSecond(count, (index) => call(keys[index % keys.length]))
@@ -59,7 +59,7 @@ async function runCommands(settings: Settings): Promise<Figure[]> {
           .balance()
           .then((own) => (cents += own)),
       )
-      if (cents !== paid) throw new Error(`${name}: the customers have ${cents} cents, ${paid} were paid`)
+      if (cents !== paid) throw new Error(`${name}: the customers have ${cents} cents, but ${paid} were paid`)
       return rate
     })
   const samples = await runRounds(settings, 'entities', [
@@ -105,21 +105,19 @@ export const entities: Case = {
 }
 
 const KEYS = 1_000_000
-/** `--scale 50` makes them 100 million. */
+/** 100 million with `--scale 50`. */
 const EVENTS = 2_000_000
 const PAYMENTS = 60_000
-/** Enough for the events behind the checkpoint to grow until it moves. */
+/** Enough rounds for events to accumulate after the checkpoint until it advances. */
 const ROUNDS_MAX = 5
 const PROCESS = fileURLToPath(new URL('../entities/restart.process.js', import.meta.url))
 
-/** Has a process open the log, and kills it. */
+/** Opens the log in a child process, then kills the process. */
 async function restart(request: RestartRequest): Promise<Restart> {
   const child = fork(PROCESS, [JSON.stringify(request)], { execArgv: ['--expose-gc'] })
   const exited = once(child, 'exit')
   try {
-    const failed = exited.then(([code]) =>
-      Promise.reject(new Error(`the process with the entities ended with code ${code}`)),
-    )
+    const failed = exited.then(([code]) => Promise.reject(new Error(`the entities process exited with code ${code}`)))
     return (await Promise.race([once(child, 'message'), failed]))[0]
   } finally {
     child.kill('SIGKILL')
@@ -135,7 +133,7 @@ async function runRestart(settings: Settings): Promise<Figure[]> {
   await makeHistory(full, keys, each)
   await makeHistory(empty, 1, 1)
   const count = Math.min(settings.rounds, ROUNDS_MAX)
-  /** Each opening that is measured follows a process that has paid, and has closed the log or not. */
+  /** Each measured open follows a process that made payments and then, if `closes`, closed the log. */
   const rounds = async (closes: boolean): Promise<Restart[][]> => {
     const results: Restart[][] = []
     const request = { directory: full, keys, payments, closes }
@@ -145,7 +143,7 @@ async function runRestart(settings: Settings): Promise<Figure[]> {
         await restart(request),
         await restart({ directory: empty, keys: 1, payments: 0, closes }),
       ])
-      if (result[0].cents < each) throw new Error(`a customer has ${result[0].cents} cents of ${each}`)
+      if (result[0].cents < each) throw new Error(`a customer has ${result[0].cents} cents, but paid at least ${each}`)
       settings.progress(
         `entities-restart: ${result[0].seconds.toFixed(2)} s, ${(result[0].residentBytes / 1e6).toFixed(0)} MB`,
       )

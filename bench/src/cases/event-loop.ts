@@ -11,11 +11,11 @@ import { type Produce, produce } from '../workers/produce.js'
 import type { Case } from './case.js'
 
 const RECORD_BYTES = 727
-/** Finest that the histogram has: a timer that is to fire every millisecond, and how late it is. */
+/** The histogram's finest resolution: it measures the delay of a 1 ms timer. */
 const RESOLUTION_MS = 1
 const WINDOW_MS = 2_000
 const WARM_UP_RECORDS = 300_000
-/** Batches of the producer that is never busy at the same time as its writer: some 64 KiB each. */
+/** Batch size of the lockstep producer: about 64 KiB. */
 const BATCH_RECORDS = 90
 
 const IDLE = 'idle loop'
@@ -26,7 +26,7 @@ const FULL = 'a worker produces at full speed'
 const SPIN_FEW = 'threads compute, fewer than cores'
 const SPIN_FULL = 'two threads compute'
 
-/** The main thread's p99 of event-loop delay while `use` is under way, in milliseconds. */
+/** The main thread's p99 event-loop delay while `use` runs, in milliseconds. */
 async function p99During(use: () => Promise<unknown>): Promise<number> {
   const histogram = monitorEventLoopDelay({ resolution: RESOLUTION_MS })
   histogram.enable()
@@ -56,7 +56,7 @@ function mainMember(settings: Settings, name: string, durability: Durability, co
   }
 }
 
-/** A worker produces. It has been started, and has produced before: the main thread's part in that is not measured. */
+/** Produces from a worker. The worker is started and warmed up first, so the main thread's part in that is not measured. */
 function workerMember(
   settings: Settings,
   name: string,
@@ -88,7 +88,7 @@ function fullMember(settings: Settings, name: string, count: number): Member {
   )
 }
 
-/** A producer that awaits each batch, so that it and the writer are one busy thread between them. */
+/** The producer awaits each batch, so it and the writer together keep only one core busy. */
 function lockstepMember(settings: Settings, name: string, seconds: number): Member {
   return workerMember(settings, name, 0, (thread, handle) =>
     thread.call('produceInLockstep', {
@@ -101,7 +101,7 @@ function lockstepMember(settings: Settings, name: string, seconds: number): Memb
   )
 }
 
-/** Threads that do nothing but compute, without a log: what the system's scheduler alone does to the main thread. */
+/** Spinning threads without a log, to show how much the OS scheduler alone delays the main thread. */
 function spinMember(settings: Settings, name: string, threads: number, milliseconds: number): Member {
   return {
     name,
@@ -126,14 +126,14 @@ async function runEventLoop(settings: Settings): Promise<Figure[]> {
     { name: IDLE, warmBytes: 0, run: () => p99During(() => sleep(windowMs)) },
     mainMember(settings, OS, 'os', count),
     mainMember(settings, DISK, 'disk', count),
-    // With three cores or more, a producer and its writer at full speed leave one to the main thread.
+    // With three or more cores, a producer and its writer at full speed leave one for the main thread.
     cores > 2 ? fullMember(settings, FEW, count) : lockstepMember(settings, FEW, windowMs / 1000),
     fullMember(settings, FULL, count),
     spinMember(settings, SPIN_FEW, Math.min(cores - 1, 2), windowMs),
     spinMember(settings, SPIN_FULL, 2, windowMs),
   ])
   const idle = samples[IDLE]
-  // Below that, a difference is one of the idle loop with itself. One idle window that was disturbed does not widen it.
+  // The noise floor of the idle loop. It is based on the median, so one disturbed window does not raise it.
   const idleSpreadMs = 3 * median(idle.map((p99) => Math.abs(p99 - median(idle))))
   const figure = (name: string, member: string, mostMs: number | undefined, note: string): Figure => ({
     ...figureOf({

@@ -6,13 +6,13 @@ import { type Settings, scaled } from '../settings.js'
 import { inThread } from '../thread.js'
 import type { Case } from './case.js'
 
-/** Record sizes and the most heap bytes a record may cost on average. */
+/** Record sizes, each with its limit on mean heap bytes per record. */
 const SIZES = [
   { recordBytes: 16, most: 1 },
   { recordBytes: 100, most: 1 },
   { recordBytes: 727, most: 4 },
 ]
-/** A multiple of the number of values, so that each window begins with the first. */
+/** A multiple of the number of values, so that each window starts with the first value. */
 const WINDOW_RECORDS = 9_984
 const WINDOWS = 200
 const PAYLOAD_BYTES_MAX = 450 * 1024 * 1024
@@ -48,7 +48,7 @@ async function runHeap(settings: Settings): Promise<Figure[]> {
   return figures
 }
 
-/** Adds one number for each side: the median of its windows. */
+/** Adds one sample each for the producer and the writer: the median of its windows. */
 async function measureOnce(
   settings: Settings,
   round: number,
@@ -71,7 +71,7 @@ async function measureOnce(
     await checkContent(settings, walrus, 'measured', recordBytes, count)
   })
   const pairs = JSON.parse(readFileSync(samplesFile, 'utf8')) as [number, number][]
-  // The first quarter is the compiler's.
+  // Skip the first quarter as JIT warm-up.
   const steady = pairs.slice(Math.floor(pairs.length / 4))
   samples.writer.push(median(steady.map(([bytes, heapBytes]) => heapBytes / (bytes / bytesPerRecord))))
 }

@@ -5,16 +5,16 @@ import type { Settings } from '../settings.js'
 import { inThread } from '../thread.js'
 import { type Produce, produce } from '../workers/produce.js'
 
-// The sides of the ingest cases. All are measured in payload bytes a second, so that any two can be compared.
+// The members of the ingest cases. All report payload bytes per second, so any two can be compared.
 
-/** The compiler's threads are busy for the first few hundred MB, and on a small machine they take a core from the log. */
+/** The JIT's threads are busy for the first few hundred MB, and on a small machine they take a core from the log. */
 const WARM_UP_BYTES = 256 * 1024 * 1024
 
 export interface Ingest {
   durability: Durability
   recordBytes: number
   count: number
-  /** Where the producer runs, and how it waits for room there. */
+  /** The producer's thread, and how it waits under backpressure. */
   from: 'worker, blocking' | 'worker, awaiting' | 'main thread'
 }
 
@@ -46,7 +46,7 @@ export function ingestMember(settings: Settings, name: string, ingest: Ingest): 
   }
 }
 
-/** Large writes of the same bytes. */
+/** Baseline: the same bytes in large writes. */
 export function bareWritesMember(
   settings: Settings,
   name: string,
@@ -58,7 +58,7 @@ export function bareWritesMember(
   return { name, warmBytes: options.bytes, run }
 }
 
-/** A write for each record. */
+/** Baseline: one write per record. */
 export function recordWritesMember(
   settings: Settings,
   name: string,

@@ -5,7 +5,7 @@ import type { Case } from './case.js'
 import { bareWritesMember, ingestMember, megabytes, records, recordWritesMember } from './ingest-members.js'
 
 const MIB = 1024 * 1024
-/** The mean record of Walrus' own benchmark. */
+/** The mean record size in the original Walrus benchmark. */
 const RECORD_BYTES = 727
 const SMALL_RECORD_BYTES = 100
 

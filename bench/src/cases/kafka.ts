@@ -13,7 +13,7 @@ import type { Case } from './case.js'
 const NAME = 'kafka'
 const AGAINST = 'Apache Kafka, one broker'
 const SIDES = ['kafka', 'walrus'] as const
-/** Uncounted, so that both brokers and the client are compiled. */
+/** Unmeasured rounds that warm up the JIT of both brokers and the client. */
 const WARM_UP_ROUNDS = 2
 const PAYLOADS = 1000
 const LATEST = -1
@@ -23,7 +23,7 @@ interface Workload {
   name: string
   bytes: number
   count: number
-  /** Each batch is on the disk before it is acknowledged. Otherwise neither broker syncs, and the topic is also consumed. */
+  /** If true, each batch is synced before it is acknowledged. Otherwise neither broker syncs, and consuming is measured too. */
   isSynced: boolean
 }
 
@@ -37,7 +37,7 @@ const WORKLOADS: Workload[] = [
 
 interface Load {
   perSecond: number
-  /** The broker's processor time, on all its threads. */
+  /** The broker's CPU time, summed over its threads. */
   microsPerRecord: number
 }
 
@@ -55,13 +55,13 @@ async function loadOn({ pid }: Broker, count: number, work: () => Promise<number
   return { perSecond, microsPerRecord: nanos / 1000 / count }
 }
 
-/** -1 while the partition has no leader. */
+/** The partition's end offset, or -1 while it has no leader. */
 async function endOf(broker: Broker, name: string): Promise<number> {
   const request = { replicaId: -1, topics: [{ name, partitions: [{ timestamp: LATEST }] }] }
   return (await ask(broker, 'ListOffsets', request)).topics[0].partitions[0].offset
 }
 
-/** Waits for the partition's leader too, so that no producer begins with a retry. */
+/** Also waits for the partition's leader, so that no producer starts with a retry. */
 async function createTopic(broker: Broker, name: string, isSynced: boolean): Promise<void> {
   const configs = isSynced ? [broker.syncSetting] : []
   const topics = [{ name, numPartitions: 1, replicationFactor: 1, configs }]
@@ -74,7 +74,7 @@ async function createTopic(broker: Broker, name: string, isSynced: boolean): Pro
 
 async function runOnce(settings: Settings, tools: PerformanceTools, broker: Broker, workload: Workload): Promise<Run> {
   const count = scaled(settings, workload.count, 100)
-  // Without a file, the tool spends most of its time on random values.
+  // Without a payload file, the tool spends most of its time generating random values.
   const payloadFile = join(settings.directory, `${NAME}-payloads`)
   const payloads = Array.from({ length: PAYLOADS }, () => randomBytes(workload.bytes / 2).toString('hex'))
   writeFileSync(payloadFile, payloads.join('\n'))
@@ -82,14 +82,14 @@ async function runOnce(settings: Settings, tools: PerformanceTools, broker: Brok
   await createTopic(broker, topic, workload.isSynced)
   const run: Run = { produce: await loadOn(broker, count, () => tools.produce(broker, topic, count, payloadFile)) }
   const stored = await endOf(broker, topic)
-  if (stored !== count) throw new Error(`${stored} records are stored where ${count} were sent`)
+  if (stored !== count) throw new Error(`${stored} records are stored, but ${count} were sent`)
   if (!workload.isSynced) run.consume = await loadOn(broker, count, () => tools.consume(broker, topic, count))
   await ask(broker, 'DeleteTopics', { topics: [{ name: topic }], timeoutMs: READY_MS_MAX })
   return run
 }
 
 async function measureRates(settings: Settings, tools: PerformanceTools, brokers: Brokers): Promise<Figure[]> {
-  /** By the producer's rate in the same run, because warm-ups and disturbed runs do not count. */
+  /** Keyed by the producer's rate, which identifies the runs that `runRounds` kept: it drops warm-ups and disturbed runs. */
   const runs = new Map<number, Run>()
   const members = WORKLOADS.flatMap((workload) =>
     SIDES.map((side) => ({
@@ -160,7 +160,7 @@ export const kafka: Case = {
   about: "Kafka's own performance tools on an embedded listener: against Apache Kafka (needs Linux, Java and Maven)",
   isOptional: true,
   async run(settings) {
-    if (process.platform !== 'linux') throw new Error(`the case ${NAME} reads /proc, and needs Linux`)
+    if (process.platform !== 'linux') throw new Error(`the ${NAME} case requires Linux, because it reads /proc`)
     const start = await measureStart(settings)
     const started: { stop(): Promise<void> }[] = []
     const keep = async <Part extends (typeof started)[number]>(starting: Promise<Part>): Promise<Part> => {

@@ -9,7 +9,7 @@ import { alternate, appender, type LatencyBlocks, type LatencySamples } from '..
 import type { Case } from './case.js'
 
 const RECORD_BYTES = 727
-/** Few enough that the disk is the same for a block and the next, enough that a block's first is no matter. */
+/** Small enough that adjacent blocks see the same disk conditions, and large enough that a block's first append does not matter. */
 const BLOCK_APPENDS = 40
 const BLOCKS = 20
 
@@ -80,7 +80,7 @@ function note(settings: Settings, round: number, name: string, side: Side, { wal
   )
 }
 
-/** The log's side from this thread; the bare side from a worker, where such loops belong. */
+/** Appends to the log from this thread, and runs the blocking baseline in a worker. */
 async function latenciesOfMain(
   settings: Settings,
   input: LatencyBlocks,

@@ -62,7 +62,7 @@ async function measure(settings: Settings, walrus: Walrus, cluster: ServedCluste
 
 export const manyPartitions: Case = {
   name: NAME,
-  about: 'only when named: three nodes with 4,000 partitions (--scale 0.1: 400) take records, and lose a node',
+  about: 'appends and a failover on three nodes with 4,000 partitions (400 with --scale 0.1); runs only with --only',
   isOptional: true,
   run: (settings) =>
     withCluster(join(settings.directory, NAME), [], (walrus, cluster) => measure(settings, walrus, cluster)),

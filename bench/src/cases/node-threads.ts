@@ -11,15 +11,15 @@ const PARTITIONS = 8
 const RECORD_BYTES = 1024
 const WINDOW_MS = 1_000
 const SHARE_MAX = 0.35
-/** The nodes have this long to spread their partitions, or less at a smaller scale. */
+/** Time allowed for the nodes to spread their partitions over their threads, at full scale. */
 const SPREAD_SECONDS_MAX = 15
 const WARM_UP_MS = 4_000
 
 interface Load {
   perSecond: number
-  /** Of all nodes, for one record. */
+  /** CPU time per record, summed over all nodes. */
   cpuMicroseconds: number
-  /** The busiest thread's share of its node's processor time, in the node where that is highest. */
+  /** The busiest thread's share of its node's CPU time; the maximum over all nodes. */
   share: number
 }
 
@@ -27,7 +27,7 @@ type Run = (ms: number) => Promise<Load>
 
 const sum = (values: readonly number[]): number => values.reduce((all, value) => all + value, 0)
 
-/** Returns a function that keeps the lanes of all partitions full for so long. */
+/** Returns a function that keeps the lanes of all partitions full for `ms`. */
 async function loadOf(walrus: Walrus, { processIds }: ServedCluster): Promise<Run> {
   const topic = await walrus.topic<Uint8Array>('busy', { partitions: PARTITIONS })
   const producers = Array.from({ length: PARTITIONS }, (_, partition) => topic.producer({ partition }))
@@ -72,7 +72,7 @@ async function measure(settings: Settings, one: Run, four: Run): Promise<Figure[
     share = note(`after ${seconds.toFixed(0)} s`, await four(WINDOW_MS)).share
     seconds = (performance.now() - startMs) / 1000
   } while (share > SHARE_MAX && seconds + WINDOW_MS / 1000 < SPREAD_SECONDS_MAX * Math.min(settings.scale, 1))
-  // Threads that have just started are still compiling.
+  // Warm up the JIT of the threads that have just started.
   await four(warmUpMs)
   const [ones, fours]: Load[][] = [[], []]
   for (let round = 1; round <= settings.rounds; round++) {
@@ -106,7 +106,7 @@ export const nodeThreads: Case = {
     "eight partitions at full rate on nodes with --threads 4: the busiest thread's share, and processor time against --threads 1",
   async run(settings) {
     if (process.platform !== 'linux') {
-      settings.progress(`${NAME} is left out: it needs /proc`)
+      settings.progress(`${NAME} is skipped: it needs /proc`)
       return []
     }
     const withThreads = (threads: number, use: (run: Run) => Promise<Figure[]>): Promise<Figure[]> =>

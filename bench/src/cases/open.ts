@@ -28,7 +28,7 @@ async function runOpen(settings: Settings): Promise<Figure[]> {
     }
   }
   const members = [await member(SMALL_GB), await member(LARGE_GB)]
-  // Once without a clock: compilers, and what of the directories is not in the cache.
+  // An untimed run warms up the JIT and the directory cache.
   for (const { run } of members) await run()
   const samples = await runRounds(settings, 'open', members)
   for (const { name } of members) await rm(join(settings.directory, `open-${name.split(' ')[0]}`), { recursive: true })
@@ -47,6 +47,6 @@ async function runOpen(settings: Settings): Promise<Figure[]> {
 
 export const open: Case = {
   name: 'open',
-  about: 'from Walrus.open to an open topic that has 20 GB: against one that has 2 GB',
+  about: 'time to open a log and a topic of 20 GB: against one of 2 GB',
   run: runOpen,
 }

@@ -12,9 +12,9 @@ import type { Case } from './case.js'
 
 const RECORD_BYTES = 727
 const RECORDS = 400_000
-/** The same records, in segments that are sealed but for the last, and in one that takes writes. */
+/** Both topics hold the same records: one in sealed segments (except the last), the other in a single open segment. */
 const TOPICS = { sealed: { segmentBytes: 64 * 1024 * 1024 }, open: { segmentBytes: 1024 * 1024 * 1024 } }
-/** What has to be read and checked of a record that is known by its offset: its batch, which is published at this size. */
+/** Reading one record means reading and verifying its whole batch, and batches are closed at this size. */
 const BARE_BYTES = 64 * 1024
 const TIMESTAMP_FROM = Date.UTC(2020, 0, 1)
 const BLOCKS = 10
@@ -24,7 +24,7 @@ async function runRandomRead(settings: Settings): Promise<Figure[]> {
   const count = scaled(settings, RECORDS, 1000)
   const directory = join(settings.directory, 'random-read')
   await withFreshLog(settings, directory, { durability: 'os' }, (walrus) => fill(walrus, count))
-  // Closed and opened again, so that what was full is sealed.
+  // Reopen the log, so that all full segments are sealed.
   const walrus = await Walrus.open(directory, { durability: 'os', writerThreadsMax: 1 })
   const rounds: Record<keyof typeof TOPICS, RandomReadSamples[]> = { sealed: [], open: [] }
   try {
@@ -70,7 +70,7 @@ async function runRandomRead(settings: Settings): Promise<Figure[]> {
   ]
 }
 
-/** Each record a millisecond after the one before. */
+/** Appends records with timestamps one millisecond apart. */
 async function fill(walrus: Walrus, count: number): Promise<void> {
   const values = makeValues(RECORD_BYTES)
   for (const [name, options] of Object.entries(TOPICS)) {
@@ -87,6 +87,6 @@ async function fill(walrus: Walrus, count: number): Promise<void> {
 export const randomRead: Case = {
   name: 'random-read',
   about:
-    'one record at a random place, found by its offset or by its time, in sealed segments and in one that takes writes, in a worker: against a bare pread of its batch',
+    'random single-record reads in a worker, by offset and by time, from sealed and open segments: against a bare pread of the batch',
   run: runRandomRead,
 }

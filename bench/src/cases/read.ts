@@ -36,15 +36,15 @@ async function runRead(settings: Settings): Promise<Figure[]> {
   ]
 }
 
-/** All in bytes of the segment files a second; their pages are in the page cache. */
+/** All members report segment bytes per second, read from the page cache. */
 function membersOf(settings: Settings, walrus: Walrus, directory: string, count: number): Member[] {
   const files = filesBelow(directory, ['.log']).map(({ path }) => path)
-  // The open segment's file is longer than what was written: its baseline reads what the log reads.
+  // The open segment's file is longer than its data, so limit the baseline to the bytes that the log reads.
   const bytes = walrus.stats().bytes
   const rate = (read: { seconds: number; records: number; bytes: number }): number => {
     if (read.records !== count || read.bytes !== count * RECORD_BYTES) {
       throw new Error(
-        `read: ${read.records} records of ${read.bytes} bytes where ${count} of ${RECORD_BYTES} bytes were sent`,
+        `read: ${read.records} records of ${read.bytes} bytes were read, but ${count} of ${RECORD_BYTES} bytes were sent`,
       )
     }
     return bytes / read.seconds

@@ -12,7 +12,7 @@ import type { Case } from './case.js'
 const TOPIC = 'measured'
 const RECORD_BYTES = 727
 const CHUNK_BYTES = 1024 * 1024
-/** Segments of the size of a call of the function, so that it does not matter which are sealed by now. */
+/** One segment per call of the map function, so it does not matter which segments are sealed yet. */
 const SEGMENT_BYTES = 32 * 1024 * 1024
 const MAP = new URL('../workers/scan-map.js', import.meta.url)
 
@@ -35,7 +35,7 @@ async function runScan(settings: Settings): Promise<Figure[]> {
   })
 }
 
-/** All in bytes of the segment files a second; their pages are in the page cache. Threads are started in the first round only. */
+/** All members report segment bytes per second, read from the page cache. Only the first round starts threads. */
 function membersOf(settings: Settings, walrus: Walrus, directory: string, count: number): Member[] {
   const files = filesBelow(directory, ['.log']).map(({ path }) => path)
   const bytes = walrus.stats().bytes
@@ -43,7 +43,8 @@ function membersOf(settings: Settings, walrus: Walrus, directory: string, count:
     const startMs = performance.now()
     const reduce = (left: number, right: number): number => left + right
     const found = await walrus.scan<number>(TOPIC, MAP, { reduce, threads })
-    if (found !== count * RECORD_BYTES) throw new Error(`scan: ${found} bytes where ${count * RECORD_BYTES} were sent`)
+    if (found !== count * RECORD_BYTES)
+      throw new Error(`scan: ${found} bytes were read, but ${count * RECORD_BYTES} were sent`)
     return bytes / ((performance.now() - startMs) / 1000)
   }
   return [
@@ -58,7 +59,6 @@ function membersOf(settings: Settings, walrus: Walrus, directory: string, count:
 
 export const scan: Case = {
   name: 'scan',
-  about:
-    'a whole topic through a function of views, in 1, 2 and 4 threads at once: against bare preads of the same files',
+  about: 'a scan of a whole topic on 1, 2 and 4 threads: against bare preads of the same files',
   run: runScan,
 }

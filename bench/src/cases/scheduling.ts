@@ -12,21 +12,21 @@ import type { Case } from './case.js'
 
 const PENDING = 1_000_000
 const VALUE_BYTES = 100
-/** They fall due at random, a thousand a second. */
+/** Records that fall due at random times, a thousand per second. */
 const TIMED = 2000
-/** Time enough to schedule them all before the first is due. */
+/** Enough time to schedule all records before the first is due. */
 const LEAD_MS = 500
 const BACKLOG = 50_000
 const ROUNDS_MAX = 3
 const PROCESS = fileURLToPath(new URL('../scheduling/restart.process.js', import.meta.url))
 
-/** Has a process open the log, and kills it. */
+/** Opens the log in a child process, then kills the process. */
 async function restart(directory: string, count = 0): Promise<Restart> {
   const request: RestartRequest = { directory, count, valueBytes: VALUE_BYTES }
   const child = fork(PROCESS, [JSON.stringify(request)], { execArgv: ['--expose-gc'] })
   const exited = once(child, 'exit')
   try {
-    const failed = exited.then(([code]) => Promise.reject(new Error(`the process ended with code ${code}`)))
+    const failed = exited.then(([code]) => Promise.reject(new Error(`the process exited with code ${code}`)))
     return (await Promise.race([once(child, 'message'), failed]))[0]
   } finally {
     child.kill('SIGKILL')
@@ -34,7 +34,7 @@ async function restart(directory: string, count = 0): Promise<Restart> {
   }
 }
 
-/** Schedules records whose values are their due times. Resolves to how late a follower got each, in ascending order. */
+/** Schedules records whose values are their due times. Resolves to their delays at a tailing reader, in ascending order. */
 async function lateness(walrus: Walrus, name: string, dueTimes: number[]): Promise<number[]> {
   const topic = await walrus.topic<number>(name, { codec: 'json' })
   const scheduled = Promise.all(dueTimes.map((at) => topic.schedule(at, { at })))
@@ -58,7 +58,7 @@ async function run(settings: Settings): Promise<Figure[]> {
   const restarts: [many: Restart, none: Restart][] = []
   for (let round = 0; round < Math.min(settings.rounds, ROUNDS_MAX); round++) {
     const { result } = await settings.patience.quietly(async () => [await restart(full), await restart(empty)])
-    if (result[0].pending !== pending) throw new Error(`${result[0].pending} records of ${pending} are pending`)
+    if (result[0].pending !== pending) throw new Error(`${result[0].pending} of ${pending} records are pending`)
     restarts.push([result[0], result[1]])
   }
   const [lateMs, backlogMs] = await withFreshLog(settings, full, {}, async (walrus) => {

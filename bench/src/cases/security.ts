@@ -13,11 +13,11 @@ import type { Case } from './case.js'
 const NAME = 'security'
 const WAITING_BYTES = 200
 const PIPELINE_BYTES = 1024
-/** What the reader reads again and again, from the page cache. */
+/** Records that the reader reads repeatedly, from the page cache. */
 const STORED_RECORDS = 100_000
 const WARM_UP_MS = 2_000
 
-/** The share of the plain cluster's rate that each workload is to keep. */
+/** The fraction of the unsecured cluster's rate that each workload should reach. */
 const AIMS = { 'waiting-1': 0.8, 'waiting-200': 0.8, pipeline: 0.5, reader: 0.5 }
 
 interface Load {
@@ -25,7 +25,6 @@ interface Load {
   perSecond: number
 }
 
-/** Each runs for so long. */
 type Workloads = Record<keyof typeof AIMS, (ms: number) => Promise<Load>>
 
 async function workloadsOf(settings: Settings, walrus: Walrus): Promise<Workloads> {
@@ -34,9 +33,9 @@ async function workloadsOf(settings: Settings, walrus: Walrus): Promise<Workload
   )
   const [small, large] = [makeValues(WAITING_BYTES), makeValues(PIPELINE_BYTES)]
   const [waiter, sender, filler] = [waiting.producer(), pipeline.producer(), stored.producer()]
-  const send = async (producer: typeof sender, goesOn: (count: number) => boolean): Promise<number> => {
+  const send = async (producer: typeof sender, shouldContinue: (count: number) => boolean): Promise<number> => {
     let count = 0
-    while (goesOn(count)) {
+    while (shouldContinue(count)) {
       while (producer.send(large[count % large.length])) count++
       await producer.ready()
     }
@@ -49,7 +48,7 @@ async function workloadsOf(settings: Settings, walrus: Walrus): Promise<Workload
     while (isInTime()) {
       let count = 0
       for await (const batch of stored.read()) count += batch.count
-      if (count !== storedCount) throw new Error(`${count} records were read where ${storedCount} were acknowledged`)
+      if (count !== storedCount) throw new Error(`${count} records were read, but ${storedCount} were acknowledged`)
       total += count
     }
     return total
@@ -73,7 +72,7 @@ async function loadOf(ms: number, work: (isInTime: () => boolean) => Promise<num
   return { count, perSecond: (1000 * count) / (performance.now() - startMs) }
 }
 
-/** Returns a function that says how many microseconds of processor time the nodes and this process have used since. Needs /proc. */
+/** Returns a function that reports the CPU microseconds used by the nodes and this process since this call. Requires /proc. */
 function startCpuClock({ processIds }: ServedCluster): () => number {
   const times = (): Map<string, number> => new Map([process.pid, ...processIds].flatMap((id) => [...threadTimes(id)]))
   const before = times()
@@ -90,7 +89,7 @@ async function measure(settings: Settings, sides: Record<'plain' | 'secured', Si
   }
   const hasCpu = process.platform === 'linux'
   const runs: Record<string, (ms: number) => Promise<number>> = {}
-  /** By the rate of the same run, because warm-ups and disturbed runs do not count. */
+  /** Keyed by the run's rate, which identifies the runs that `runRounds` kept: it drops warm-ups and disturbed runs. */
   const cpuOf = new Map<number, number>()
   for (const name of names) {
     for (const side of ['plain', 'secured'] as const) {
@@ -131,7 +130,7 @@ export const security: Case = {
     const path = (name: string): string => join(settings.directory, `${NAME}-${name}`)
     const secret = ['--secret-file', path('secret')]
     await command('secret', 'create', path('secret'))
-    // Unlike the secret, a token has its rights checked at each call.
+    // Unlike the secret, a token has its permissions checked on every call.
     const rights = ['--produce', 'bench-*', '--consume', 'bench-*']
     const credentials = async ([address]: string[]) => ({
       token: await command('token', 'create', 'bench', ...rights, ...secret, '--cluster', address),

@@ -48,7 +48,6 @@ function memberOf(settings: Settings, writes: Writes, file: 'sized' | 'recycled'
 
 export const segmentFiles: Case = {
   name: 'segment-files',
-  about:
-    'bare writes to a segment file that is recycled or preallocated with blocks, against a new one as the log makes it',
+  about: 'bare writes to a recycled or preallocated segment file, against a new file as the log creates it',
   run: runSegmentFiles,
 }

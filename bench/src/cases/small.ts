@@ -5,7 +5,7 @@ import type { Case } from './case.js'
 
 const TASK_MS = 150
 
-/** Runs all pieces in each round, in a thread of its own, so that no other case's types reach their compiled code. */
+/** Each round runs all microbenchmarks on a new thread, so that type feedback from other cases cannot affect them. */
 async function runSmall(settings: Settings): Promise<Figure[]> {
   const rounds: Record<string, number>[] = []
   let pairs: { name: string; against: string | null }[] = []
@@ -28,6 +28,6 @@ async function runSmall(settings: Settings): Promise<Figure[]> {
 
 export const small: Case = {
   name: 'small',
-  about: 'the small pieces: checksums, copies, batches, records, codecs, lanes, hashing; nanoseconds each',
+  about: 'microbenchmarks: checksums, copies, batches, records, codecs, lanes, hashing; nanoseconds each',
   run: runSmall,
 }

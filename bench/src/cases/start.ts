@@ -3,13 +3,13 @@ import { EMPTY, measureStarts, WALRUS_PROGRAM } from '../process-start.js'
 import { type Settings, scaled } from '../settings.js'
 import type { Case } from './case.js'
 
-/** A start is short, so each round has several. */
-const STARTS_A_ROUND = 5
+/** Starts are short, so each round measures several. */
+const STARTS_PER_ROUND = 5
 
 const inMebibytes = (bytes: number): number => bytes / 2 ** 20
 
 async function runStart(settings: Settings): Promise<Figure[]> {
-  const count = settings.rounds * scaled(settings, STARTS_A_ROUND, 1)
+  const count = settings.rounds * scaled(settings, STARTS_PER_ROUND, 1)
   const { result } = await settings.patience.quietly(() =>
     measureStarts({ walrus: WALRUS_PROGRAM }, settings.directory, count),
   )

@@ -17,12 +17,12 @@ import type { Case } from './case.js'
 
 const NAME = 'store'
 const TRANSFER = fileURLToPath(new URL('../store/transfer.process.js', import.meta.url))
-/** 1 GB, which is well above the memory that the process may use. */
+/** 1 GB, well above the process's memory target. */
 const RECORDS = 1_000_000
 /** Each round leaves twice the log's size on the server. */
 const TRANSFER_ROUNDS_MAX = 3
 const APPEND_BYTES = 200
-/** About what a small PUT takes at Amazon. */
+/** Roughly the latency of a small PUT to Amazon S3. */
 const DELAY_MS = 30
 const WARM_UP_MS = 500
 
@@ -89,15 +89,15 @@ async function measureAppends(settings: Settings, { newPlace, proxy }: Server): 
     (await closedLoop({ clients: 1, ms }, append)).perSecond
   const timeOf = (append: () => Promise<unknown>) => async (ms: number) =>
     (await closedLoop({ clients: 1, ms }, append)).ms
-  const distant = (): Place => ({ ...newPlace(), endpoint: proxy.endpoint })
+  const delayed = (): Place => ({ ...newPlace(), endpoint: proxy.endpoint })
   try {
     const runs = {
       unmirrored: rateOf(await appender('unmirrored', undefined, 'disk')),
       mirrored: rateOf(await appender('mirrored', newPlace(), 'disk')),
       put: timeOf(putter(newPlace())),
       append: timeOf(await appender('near', newPlace(), 'store')),
-      'delayed put': timeOf(putter(distant())),
-      'delayed append': timeOf(await appender('distant', distant(), 'store')),
+      'delayed put': timeOf(putter(delayed())),
+      'delayed append': timeOf(await appender('distant', delayed(), 'store')),
     }
     proxy.delayMs = DELAY_MS
     const samples = await runWarmRounds(settings, NAME, runs, WARM_UP_MS)
@@ -127,7 +127,7 @@ async function measureAppends(settings: Settings, { newPlace, proxy }: Server): 
   }
 }
 
-/** Counts, so one pass is enough. */
+/** Counts requests, so one pass is enough. */
 async function measureOpenings(settings: Settings, { newPlace, proxy }: Server): Promise<Figure[]> {
   const count = async (segments: number) => {
     const [place, directory] = [newPlace(), join(settings.directory, `${NAME}-segments-${segments}`)]
@@ -144,13 +144,13 @@ async function measureOpenings(settings: Settings, { newPlace, proxy }: Server):
   }
   const segments = scaled(settings, 1000)
   const [few, many] = [await count(segments), await count(10 * segments)]
-  return (['read-only', 'new-host'] as const).map((who) =>
+  return (['read-only', 'new-host'] as const).map((mode) =>
     figureOf({
-      name: `${NAME}/open-${who}`,
+      name: `${NAME}/open-${mode}`,
       unit: 'requests',
       against: `${segments} segments in place of ${10 * segments}`,
-      values: [many[who]],
-      baselines: [few[who]],
+      values: [many[mode]],
+      baselines: [few[mode]],
       target: atMost(2),
     }),
   )
@@ -158,7 +158,7 @@ async function measureOpenings(settings: Settings, { newPlace, proxy }: Server):
 
 export const store: Case = {
   name: NAME,
-  about: 'uploads, cold scans, appends and openings of a log in SeaweedFS: against a plain client',
+  about: 'uploads, cold scans, appends and opens of a log in SeaweedFS: against a plain client',
   isOptional: true,
   run: (settings) =>
     withServer(settings.directory, async (server) => [

@@ -7,7 +7,7 @@ import type { Case } from './case.js'
 
 const RECORD_BYTES = 727
 const RECORDS = 1_200_000
-/** Of these, each topic has some before the clock starts, so that its first segment is there. */
+/** Spread over all topics before timing starts, so that each has its first segment. */
 const WARM_UP_RECORDS = 200_000
 const TOPICS = [1, 10, 100, 1000]
 
@@ -33,7 +33,7 @@ async function runTopics(settings: Settings): Promise<Figure[]> {
   )
 }
 
-/** One producer thread that sends to the topics in turn, in records a second over all. */
+/** One producer thread sends to the topics round-robin. Reports total records per second. */
 function memberOf(settings: Settings, topics: number, count: number): Member {
   const warmUpCount = scaled(settings, WARM_UP_RECORDS, topics)
   return {
@@ -51,7 +51,7 @@ function memberOf(settings: Settings, topics: number, count: number): Member {
         })
         const { records } = walrus.stats()
         if (records !== count + warmUpCount)
-          throw new Error(`${nameOf(topics)}: ${records} records where ${count + warmUpCount} were sent`)
+          throw new Error(`${nameOf(topics)}: ${records} records are stored, but ${count + warmUpCount} were sent`)
         return count / seconds
       }),
   }

@@ -14,7 +14,7 @@ const RECORD_BYTES = 200
 const TOPICS = [1, 8, 48, 200]
 const WARM_UP_MS = 2_000
 
-/** `aims` are by the number of topics. The clients of a topic share its producer. */
+/** `aims` is keyed by the number of topics. The clients of a topic share one producer. */
 async function measure(
   settings: Settings,
   name: string,

@@ -3,7 +3,7 @@ import type { Customer } from './customer.actor.js'
 
 export const TOPIC = 'customers'
 export const IN_FLIGHT = 1_000
-/** A busy machine is to slow the run down, and not to end it. */
+/** A long timeout, so that a busy machine slows the run down without failing it. */
 export const PATIENT = { timeout: 600_000 }
 
 export const keyOf = (number: number): string => `customer-${number}`
@@ -17,7 +17,7 @@ export function openCustomers(
   return walrus.entities<typeof import('./customer.actor.js')>(url, { topic: TOPIC, ...options })
 }
 
-/** Makes `count` calls, `IN_FLIGHT` at a time. Resolves to calls a second. */
+/** Makes `count` calls, `IN_FLIGHT` at a time. Resolves to calls per second. */
 export async function callsPerSecond(count: number, call: (index: number) => Promise<unknown>): Promise<number> {
   let next = 0
   const callOn = async (): Promise<void> => {

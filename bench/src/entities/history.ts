@@ -2,8 +2,8 @@ import { partitionOfKey, Walrus } from '@walrus-log/actors'
 import { callsPerSecond, keyOf, openCustomers, PATIENT, TOPIC } from './customers.js'
 
 /**
- * Makes a log in which each of `keys` customers has paid one cent `each` times, and sleeps. Each one makes its last payment as an entity,
- * so the states lie as keepers and compaction leave them.
+ * Creates a log in which each of `keys` customers has paid one cent `each` times, and is asleep. The last payment goes through the entity,
+ * so the stored states have the layout that real use and compaction produce.
  */
 export async function makeHistory(directory: string, keys: number, each: number, reminds = false): Promise<void> {
   await using walrus = await Walrus.open(directory)
@@ -12,7 +12,7 @@ export async function makeHistory(directory: string, keys: number, each: number,
   await callsPerSecond(keys, (number) => customers.get(keyOf(number)).ask.with(PATIENT).pay(1))
 }
 
-/** By plain producers, as laid out in docs/internals/format.md; entities would take many times as long. */
+/** Writes the format of docs/internals/format.md with plain producers, which is many times faster than going through entities. */
 async function writePayments(walrus: Walrus, keys: number, each: number): Promise<void> {
   await openCustomers(walrus, { threads: 0 })
   const [events, states] = [await walrus.topic(TOPIC), await walrus.topic(`${TOPIC}.states`)]

@@ -2,32 +2,32 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Walrus } from '@walrus-log/actors'
 import { callsPerSecond, keyOf, openCustomers, PATIENT } from './customers.js'
 
-/** A process that opens the customers of a log, says how that went, and waits to be killed, with the log open or closed. It is started with `--expose-gc`. */
+/** The argument of this process, which opens a log's customers, reports the cost, and waits to be killed. Requires `--expose-gc`. */
 export interface RestartRequest {
   directory: string
   keys: number
-  /** So many payments follow the opening, to keys all over the log, so that the kill leaves events behind the checkpoint. */
+  /** Payments made after opening, spread over all keys, so that the kill leaves events after the checkpoint. */
   payments: number
-  /** Whether it closes the log after them. */
+  /** Whether to close the log after the payments. */
   closes: boolean
   /** Whether each payment sets a reminder. */
   reminds?: boolean
 }
 
 export interface Restart {
-  /** From `Walrus.open` until customers of all partitions have answered. */
+  /** From `Walrus.open` until customers in all partitions have replied. */
   seconds: number
-  /** Of all threads in that time. */
+  /** CPU time of all threads during that time. */
   cpuSeconds: number
-  /** Of the process, after that. */
+  /** The process's RSS afterwards. */
   residentBytes: number
-  /** The lowest that was answered. */
+  /** The lowest balance returned. */
   cents: number
 }
 
-/** Enough keys to meet each partition. */
+/** Enough keys to reach every partition. */
 const ASKED = 64
-/** Has no factor in common with a number of keys. */
+/** A prime, so that stepping by it visits every key. */
 const STRIDE = 7_919
 
 const { directory, keys, payments, closes, reminds } = JSON.parse(process.argv[2]) as RestartRequest

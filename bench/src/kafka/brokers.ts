@@ -18,12 +18,12 @@ export const HOST = '127.0.0.1'
 export interface Broker {
   readonly port: number
   readonly pid: number
-  /** The topic setting that makes it sync each batch before acknowledging it. */
+  /** The topic setting that makes the broker sync each batch before acknowledging it. */
   readonly syncSetting: { name: string; value: string }
   stop(): Promise<void>
 }
 
-/** What `kafka-server-start.sh` passes by default, without JMX and the collector's log. */
+/** The defaults of `kafka-server-start.sh`, without JMX and GC logging. */
 const BROKER_JVM = [
   '-Xms1g',
   '-Xmx1g',
@@ -34,7 +34,7 @@ const BROKER_JVM = [
   '-XX:MaxInlineLevel=15',
 ]
 
-/** The scripts are outside what the compiler builds, so the caller states their type. */
+/** The scripts are not part of the TypeScript build, so the caller supplies their type. */
 export const importScript = <Exports>(name: string): Promise<Exports> =>
   import(new URL(`../../../scripts/tools/${name}`, import.meta.url).href)
 
@@ -42,7 +42,7 @@ export async function startKafka(parent: string): Promise<Broker> {
   const { startKafkaBroker } = await importScript<{
     startKafkaBroker(options: object): Promise<Omit<Broker, 'syncSetting'>>
   }>('kafka-broker.mjs')
-  // The files of a deleted topic go at once, so that writing them back cannot disturb the next run.
+  // Delete a removed topic's files at once, so that their writeback cannot disturb the next run.
   const broker = await startKafkaBroker({ parent, jvm: BROKER_JVM, settings: { 'log.segment.delete.delay.ms': 0 } })
   return { ...broker, syncSetting: { name: 'flush.messages', value: '1' } }
 }
@@ -58,10 +58,10 @@ export async function startListener(directory: string): Promise<Broker> {
     }
     return { port: Number(line), pid: child.pid!, syncSetting: { name: 'walrus.durability', value: 'disk' }, stop }
   }
-  throw new Error('the listener has not started')
+  throw new Error('the listener did not start')
 }
 
-/** Sends one request on a connection of its own, in our latest version. */
+/** Sends one request on a new connection, in the latest version that we support. */
 export async function ask<Name extends ApiName>(
   { port }: Broker,
   name: Name,
@@ -77,5 +77,5 @@ export async function ask<Name extends ApiName>(
       return decodeResponse(name, version, received.subarray(LENGTH_BYTES)).body
     }
   }
-  throw new Error(`the broker has not answered ${name}`)
+  throw new Error(`the broker did not answer ${name}`)
 }

@@ -8,7 +8,7 @@ interface Clients {
   java(mainClass: string, args: string[], options: { jvm: string[] }): { file: string; args: string[] }
 }
 
-/** The heap that Kafka's scripts give these tools, and the collector that takes the least from the broker's cores. */
+/** The heap size from Kafka's scripts, and the garbage collector that takes the least CPU from the broker. */
 const CLIENT_JVM = ['-Xms512m', '-Xmx512m', '-XX:+UseSerialGC', '-Duser.language=en', '-Duser.country=US']
 
 /** Kafka's `ProducerPerformance` and `ConsumerPerformance`, with their default settings, in one JVM for all runs. */
@@ -28,23 +28,23 @@ export class PerformanceTools {
     this.#ended = once(this.#child, 'exit')
   }
 
-  /** Returns the records per second. `payloadFile` has one value in each line. */
+  /** Returns records per second. `payloadFile` has one value per line. */
   async produce(broker: Broker, topic: string, count: number, payloadFile: string): Promise<number> {
     const flags = ['--throughput', '-1', '--payload-file', payloadFile]
     const lines = await this.#run('ProducerPerformance', broker, topic, count, flags)
     const [, sent, perSecond] = /^(\d+) records sent, ([\d.]+) records\/sec.*99\.9th/.exec(lines.at(-1) ?? '') ?? []
     if (Number(sent) !== count)
-      throw new Error(`ProducerPerformance has not sent ${count} records:\n${lines.join('\n')}`)
+      throw new Error(`ProducerPerformance did not send ${count} records:\n${lines.join('\n')}`)
     return Number(perSecond)
   }
 
-  /** Returns the records per second, from when the consumer has joined its group. */
+  /** Returns records per second, timed from when the consumer joined its group. */
   async consume(broker: Broker, topic: string, count: number): Promise<number> {
     const lines = await this.#run('ConsumerPerformance', broker, topic, count, ['--group', topic, '--timeout', '60000'])
     const [names = [], values = []] = lines.slice(-2).map((line) => line.split(', '))
     const column = (name: string): number => Number(values[names.indexOf(name)])
     if (column('data.consumed.in.nMsg') !== count) {
-      throw new Error(`ConsumerPerformance has not read ${count} records:\n${lines.join('\n')}`)
+      throw new Error(`ConsumerPerformance did not read ${count} records:\n${lines.join('\n')}`)
     }
     return column('fetch.nMsg.sec')
   }
@@ -62,6 +62,6 @@ export class PerformanceTools {
       if (line.value === 'finished') return lines
       lines.push(line.value)
     }
-    throw new Error(`${tool} has failed:\n${lines.join('\n')}`)
+    throw new Error(`${tool} failed:\n${lines.join('\n')}`)
   }
 }

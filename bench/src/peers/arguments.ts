@@ -6,10 +6,10 @@ export interface Arguments {
   only: string[]
   workloads: string[]
   rounds: number
-  /** Undefined: as in the results that are gone on with, or the usual. */
+  /** If undefined, the value from the resumed results or the default applies. */
   seconds: number | undefined
   bytesMax: number | undefined
-  /** Infinity without a limit. */
+  /** Infinity if there is no limit. */
   minutes: number
   steadyMinutes: number
   resume: string | undefined
@@ -25,30 +25,30 @@ export interface Arguments {
 }
 
 export const HELP = `Usage: npm run bench:peers -- [options]
-       npm run bench:peers -- clusters [options]   clusters of three processes; see its --help
-       npm run bench:peers -- start [options]      from the start of a process to its first durable write; see its --help
+       npm run bench:peers -- clusters [options]   compare three-node clusters; see its --help
+       npm run bench:peers -- start [options]      compare the time from launch to the first durable write; see its --help
 
-Measures the log and its peers on the same work, in interleaved rounds, one at a time. What a peer needs is set up first,
-by public package clients, and kept in the user's cache directory. Each result is read back and compared.
+Measures the log and its peers on the same workloads, one at a time, in interleaved rounds. Peers are first installed from
+public package registries into the user's cache directory. The written records are read back and verified.
 
   --only NAME...       only these peers, and the log itself (see --list)
   --workload NAME...   only these workloads (see --list)
   --rounds N           rounds (7)
-  --minutes N          end within that, set-up included: whole rounds, first of what has an aim
-  --steady-minutes N   how long the workload 'steady' lasts, for each peer that can do it (60)
-  --plan               set up what is missing, say how long the rounds will take, and measure nothing
-  --resume FILE        go on with these results until each workload has --rounds; its settings are taken over
-  --anew               with --resume and --workload: these workloads' earlier rounds are forgotten, as behind a change
-                       of the log that makes them another's
+  --minutes N          time limit, including setup; runs whole rounds, starting with the workloads that have an aim
+  --steady-minutes N   length of the 'steady' workload for each peer that supports it (60)
+  --plan               install missing peers and print the estimated duration, without measuring
+  --resume FILE        continue these results, with their settings, until each workload has --rounds
+  --anew               with --resume and --workload: discard these workloads' earlier rounds, for example after
+                       a change to the log
   --seconds N          how long each run writes (5)
-  --mebibytes-max N    a run writes no more payload than that, whatever the time (4096)
-  --dir PATH           measure on this directory's file system; a new directory is made in it and deleted afterwards
+  --mebibytes-max N    limit on the payload written per run (4096)
+  --dir PATH           measure on this directory's file system; uses a temporary subdirectory
   --out DIR            write benchmarks.md, benchmarks.json and plots there (docs/internals, for the repository's own page).
-                       Until all is there, whole rounds are kept in benchmarks.partial.json, for --resume
-  --render FILE        measure nothing: write the page of these results anew
-  --count-syncs        one more run each under strace: how many calls sync how many acknowledged records
+                       Until the run ends, completed rounds are saved in benchmarks.partial.json, for --resume
+  --render FILE        regenerate the page from these results, without measuring
+  --count-syncs        add a run under strace for each peer, to count sync calls per acknowledged record
   --json               print the results on standard output and nothing else
-  --list               names of peers and workloads
+  --list               list the peers and workloads
   --help               this text
 `
 
@@ -62,7 +62,7 @@ export function parseArguments(words: readonly string[], names: { peers: string[
   requireKnown('peer', only, names.peers)
   requireKnown('workload', workloads, names.workloads)
   if (values.anew && (values.resume === undefined || workloads.length === 0))
-    throw new UsageError('--anew needs --resume, and --workload with what to measure anew')
+    throw new UsageError('--anew requires --resume and --workload')
   return {
     only,
     workloads,
@@ -104,7 +104,7 @@ const OPTIONS = {
   help: { type: 'boolean', default: false },
 } as const
 
-/** `--only a b` is two names: what follows without dashes belongs to the option before it. */
+/** Expands `--only a b` to `--only a --only b`, and likewise `--workload`. */
 export function repeatOptions(words: readonly string[]): string[] {
   const repeated: string[] = []
   let option: string | undefined
@@ -135,14 +135,14 @@ const listed = (values: readonly string[] | undefined): string[] => (values ?? [
 
 function requireKnown(what: string, given: readonly string[], known: readonly string[]): void {
   for (const name of given)
-    if (!known.includes(name)) throw new UsageError(`no ${what} is called '${name}'; there are: ${known.join(', ')}`)
+    if (!known.includes(name)) throw new UsageError(`unknown ${what} '${name}'; choose from: ${known.join(', ')}`)
 }
 
 const inBytes = (mebibytes: number | undefined): number | undefined => mebibytes && mebibytes * MEBIBYTE
 
-function positive(name: string, text: string | undefined, isWhole = false): number | undefined {
+function positive(name: string, text: string | undefined, isInteger = false): number | undefined {
   if (text === undefined) return undefined
   const value = Number(text)
-  if (value > 0 && Number.isFinite(value) && (!isWhole || Number.isInteger(value))) return value
-  throw new UsageError(`--${name} is a ${isWhole ? 'whole ' : ''}number above zero, '${text}' was given`)
+  if (value > 0 && Number.isFinite(value) && (!isInteger || Number.isInteger(value))) return value
+  throw new UsageError(`--${name} must be a positive ${isInteger ? 'integer' : 'number'}; got "${text}"`)
 }

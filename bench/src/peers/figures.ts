@@ -1,4 +1,4 @@
-/** What is told of workloads that are about something else than a rate: a number for each name. Pure. */
+/** Named results of the workloads that measure something other than a rate. */
 import { median } from '../figure.js'
 import { percentileMs } from './latencies.js'
 import type { Tail, Written } from './protocol.js'
@@ -8,7 +8,7 @@ import { type Kind, STEADY_LOAD, TAIL_LOADS } from './workload.js'
 export type Figures = Record<string, number>
 
 export interface FigureColumn {
-  /** In `Measurement.figures`. */
+  /** The key in `Measurement.figures`. */
   name: string
   title: string
   digits: number
@@ -21,7 +21,7 @@ export const tailName = (load: number, share: number): string => `p${share * 100
 const rateName = (load: number): string => `records/s at ${load}`
 const percent = (share: number): string => `${Number((share * 100).toFixed(2))} %`
 
-/** What the tables show, the figure that ratios and bars are of first. Less is better, unless it is said. */
+/** The table columns. Ratios and bar charts use the first one. Lower is better unless `isMoreBetter` is set. */
 export const COLUMNS: Record<Exclude<Kind, 'rate'>, readonly FigureColumn[]> = {
   tail: [...TAIL_LOADS].reverse().flatMap((load) => [
     ...[0.99, 0.5, 0.999].map((share) => ({
@@ -74,7 +74,7 @@ function figuresOfTail({ load, recordsPerSecond, buckets }: Tail): Figures {
   return figures
 }
 
-/** Medians of the first tenth and of the last: whether something grows all the time. */
+/** Medians of the first and last tenth of the run, to reveal leaks. */
 function figuresOfCourse(course: readonly Moment[]): Figures {
   if (course.length === 0) return {}
   const tenth = Math.ceil(course.length / 10)

@@ -1,6 +1,6 @@
 /**
- * Latencies as counts in buckets that grow with them: bucket `b` is of 10^(b / 100) to 10^((b + 1) / 100) microseconds, 2.3 %
- * wide. A second of records then costs the drivers no memory, and in any language no more than a logarithm. Pure.
+ * A logarithmic latency histogram: bucket `b` covers 10^(b / 100) to 10^((b + 1) / 100) microseconds, a width of 2.3 %. It takes constant
+ * memory, and is easy to implement in every driver's language.
  */
 
 const BUCKETS_PER_DECADE = 100
@@ -12,7 +12,7 @@ export function bucketOf(ms: number): number {
   return Math.min(bucket, BUCKETS - 1)
 }
 
-/** In milliseconds, the upper end of the bucket that has it; `share` of the records were no slower. Null without records. */
+/** The upper bound, in milliseconds, of the bucket that contains the quantile `share`. Null if there are no records. */
 export function percentileMs(buckets: readonly number[], share: number): number | null {
   const count = buckets.reduce((sum, records) => sum + records, 0)
   if (count === 0) return null

@@ -24,11 +24,9 @@ async function main(): Promise<void> {
   const isMeasured = chosen.render === undefined
   const partial = chosen.out === undefined || !isMeasured ? undefined : join(chosen.out, PARTIAL)
   if (partial !== undefined && chosen.resume === undefined && existsSync(partial))
-    throw new UsageError(
-      `${partial} has rounds of a run that was broken off; go on with --resume ${partial}, or remove it`,
-    )
+    throw new UsageError(`${partial} contains an interrupted run; continue with --resume ${partial}, or remove it`)
   const tools = new SetUpTools(progress)
-  // Before anything is measured: whoever has waited for hours wants no error about a plot.
+  // Set up the renderer first, so that it cannot fail after hours of measuring.
   const page = chosen.out === undefined || chosen.plan ? undefined : await openPage(chosen.out, tools)
   const results =
     chosen.render === undefined

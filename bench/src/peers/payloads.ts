@@ -1,14 +1,13 @@
 /**
- * The values that all peers write, in whatever language they are written: made once from a seed, handed over as a file.
- * Pure but for the file that the caller writes.
+ * The values that all peers write. They are generated from a seed, and passed to the drivers in a file:
  *
- *   file = count: u32 LE, lengths: count * u32 LE, the values one behind the other
+ *   file = count: u32 LE, lengths: count * u32 LE, the concatenated values
  *
- * Record `index` of producer `producer` carries value `(index + producer * PRODUCER_STEP) mod count`. The count is a prime
- * and all values differ, so that a record lost, doubled or moved makes all that follow it differ from what is expected.
+ * Record `index` of producer `producer` carries value `(index + producer * PRODUCER_STEP) mod count`. The count is prime and all values
+ * differ, so a lost, duplicated or reordered record causes a mismatch.
  */
 
-/** A prime; a producer's values then stay in its core's own cache, as they would where it had just made them. */
+/** A prime that is small enough for the values to stay in the core's cache, as freshly produced values would. */
 export const VALUES = 251
 export const PRODUCER_STEP = 17
 
@@ -38,12 +37,12 @@ export function decodePayloads(file: Uint8Array): Uint8Array[] {
   })
 }
 
-/** Which value a producer's first record carries. */
+/** The index of the value in a producer's first record. */
 export function firstValue(producer: number, count: number): number {
   return (producer * PRODUCER_STEP) % count
 }
 
-/** Numbers from 0 up to 1 that look random and are the same for a seed (mulberry32). */
+/** A seeded generator of numbers in [0, 1) (mulberry32). */
 function randomOf(seed: number): () => number {
   let state = seed >>> 0
   return () => {

@@ -1,35 +1,32 @@
 import type { SetUpTools } from './set-up/tools.js'
 import type { Kind, Workload } from './workload.js'
 
-/** Something that keeps records and is measured beside the log: one file each in `peer/`. */
+/** A system that is benchmarked against the log. Peers are defined in `peer/`. */
 export interface Peer {
-  /** As `--only` takes it. */
+  /** The name for `--only`. */
   name: string
   title: string
-  /** What is special about how it is used here; for the page. */
+  /** Text for the page: how the peer is configured. */
   about: string
-  /** Makes everything that a run needs, once; throws `SetUpError` with the reason where that cannot be. */
+  /** Installs and builds the peer, once. Throws `SetUpError` on failure. */
   setUp(tools: SetUpTools): Promise<InstalledPeer>
 }
 
 export interface InstalledPeer {
   version: string
-  /** Why it cannot keep this workload's promise; undefined where it can. */
+  /** Why the peer cannot meet this workload's requirements, or undefined if it can. */
   unable?(workload: Workload): string | undefined
-  /**
-   * Why it takes no part in a kind of workload at all; who cannot do `tail` cannot do `steady`. `topics`: in those whose producers
-   * write to several.
-   */
+  /** Why the peer skips a whole kind of workload. `tail` implies `steady`. `topics` covers workloads with several topics per producer. */
   cannot?: Partial<Record<Kind | 'topics', string>>
-  /** How the workload's durability and depth are set, in the peer's own words. */
+  /** The workload's durability and depth, in terms of the peer's own options. */
   settings(workload: Workload): string
   /** Folder with the peer's Node packages. */
   packages?: string
-  /** Longer than the others' warm-up, where a compiler needs it. */
+  /** Overrides the default warm-up time, for a JIT that needs longer. */
   warmUpSeconds?: number
-  /** The driver's command; the assignment's path is added to it. */
+  /** The driver's command. The assignment's path is appended to it. */
   driver: Command | ((workload: Workload) => Command)
-  /** What must run before the driver starts, with its files below `directory`. */
+  /** The server to start before the driver, with its files under `directory`. */
   server?(workload: Workload, directory: string, port: number): ServerPlan
 }
 
@@ -41,8 +38,8 @@ export interface Command {
 
 export interface ServerPlan {
   command: Command
-  /** Before the server starts. */
+  /** Runs before the server starts. */
   before?(): Promise<void>
-  /** Whether it answers at `port`, or whatever else being ready means; asked again and again. Default: it takes connections. */
+  /** Polled until it returns true. By default, a server is ready once it accepts connections on `port`. */
   isReady?(port: number): Promise<boolean>
 }

@@ -1,100 +1,97 @@
 /**
- * What the harness and a peer's driver say to each other. The driver is a process in any language, started with the path
- * of an `Assignment` in JSON as its last argument. Lines of JSON on its standard output, single words on its standard input:
+ * The protocol between the harness and a peer's driver. The driver is a process in any language, whose last argument is the path of
+ * an `Assignment` in JSON. It writes JSON lines to standard output, and reads single words from standard input:
  *
  *   driver                                            harness
- *   opens, sends for warmUpSeconds elsewhere
- *   { event: 'ready' }                    ─────────►  looks at clocks and counters of the processes
+ *   opens, and writes to warm-up topics for `warmUpSeconds`
+ *   { event: 'ready' }                    ─────────►  samples the processes' counters
  *                                         ◄─────────  write
- *   all producers begin at once, stop after `seconds` or `recordsMax`, and wait until all is acknowledged
- *   { event: 'written', … }               ─────────►  looks again
+ *   all producers start together, stop after `seconds` or `recordsMax`, and wait for all acknowledgements
+ *   { event: 'written', … }               ─────────►  samples them again
  *                                         ◄─────────  replay
- *   reads all of it back, one topic after the other, and compares each record with what was sent;
- *   so do `readers` at once, each for itself
+ *   each of the `readers` reads all topics in order, and compares every record with what was sent
  *   { event: 'replayed', … }              ─────────►
  *                                         ◄─────────  end
- *   closes and ends with 0
+ *   closes, and exits with 0
  *
- * For `steady`, `end` comes where `replay` would.
+ * `kind` selects what happens between `write` and `written` (see `workload.ts`). `steady` skips `replay`. For `kill`, the peer's
+ * processes are killed before `replay`, and restarted with `written` set in the assignment. The driver then reopens its data, sends
+ * `ready` once it could accept writes, and waits for `replay`.
  *
- * `kind` says what is done between `write` and `written` (`workload.ts`). For `kill`, all processes of the peer are killed where
- * `replay` would come, and started again with `written` in the assignment: the driver opens what it finds, says `ready` when
- * it could go on, and goes on with `replay`.
- *
- * A driver that finds other content, or fails otherwise, says why on its standard error and ends with something else.
+ * On a mismatch or any other failure, the driver prints the reason to standard error and exits with a nonzero code.
  */
 import type { Durability, Kind } from './workload.js'
 
 export interface Assignment {
   kind: Kind
-  /** Of `tail` and `steady`: shares of the most that is kept up, each for `seconds`. */
+  /** For `tail` and `steady`: fractions of the maximum sustained rate, each run for `seconds`. */
   loads: readonly number[]
-  /** How long they look for that. */
+  /** Time spent measuring that maximum. */
   mostSeconds: number
-  /** A topic may forget what it has beyond that; 0: nothing. */
+  /** Retention limit per topic; 0 keeps everything. */
   retainBytes: number
-  /** Of `loop`. */
+  /** For `loop`. */
   recordsPerSecond: number
-  /** Records of each producer that are there from before a kill; empty where all begins anew. */
+  /** Each producer's record count before the kill. Empty on a first start. */
   written: readonly number[]
-  /** Exists and is empty: the driver's own. */
+  /** An empty directory for the driver's files. */
   directory: string
-  /** One a producer. */
+  /** One per producer. */
   topics: readonly string[]
   /**
-   * Above one, each producer writes to so many topics, a record to each in turn: `topic-0-0`, `topic-0-1` and so on in place of
-   * `topic-0`, or whatever the peer has for them. What a topic's first record costs is paid before `ready`: see `earlier`.
+   * Topics per producer, written round-robin. If above one, `topic-0` becomes `topic-0-0`, `topic-0-1` and so on, or the peer's equivalent.
+   * Each topic gets its first record before `ready`: see `Written.earlier`.
    */
   topicsEach: number
-  /** How many read everything back at once. */
+  /** The number of concurrent readers in the replay. */
   readers: number
   durability: Durability
-  /** Records in flight a producer, at most, or records a batch. */
+  /** Maximum records in flight per producer, or records per batch. */
   depth: number
   seconds: number
   warmUpSeconds: number
-  /** For one producer. */
+  /** Per producer. */
   recordsMax: number
-  /** Path of the values, as `payloads.ts` describes it. */
+  /** Path of the payload file (see `payloads.ts`). */
   payloads: string
   sampleMs: number
   /** Where the peer's server listens, if it has one. */
   address: string
-  /** Folder with the peer's packages, if they are Node's. */
+  /** Folder with the peer's Node packages, if it has any. */
   packages: string
 }
 
 export interface Written {
   event: 'written'
-  /** Acknowledged, of each producer. */
+  /** Acknowledged records, per producer. */
   records: number[]
-  /** How many of them were there before the first that the clock saw: one a topic, where a producer has several. */
+  /** How many of those were written before timing started: one per topic, if producers have several topics. */
   earlier?: number
-  /** Of their payloads. */
+  /** Payload bytes. */
   bytes: number
   /** From the first send to the last acknowledgement. */
   seconds: number
-  /** Records handed over by all producers, each `sampleMs` since the first send, counted from the start. */
+  /** Cumulative count of records submitted by all producers, sampled every `sampleMs` from the first send. */
   samples: number[]
-  /** The most that was resident of a process which the driver ran for it, and which has ended. */
+  /** Peak RSS of a child process of the driver that has already exited. */
   endedBytesMax?: number
-  /** Of `tail` and `steady`, for each load. */
+  /** For `tail` and `steady`: one per load. */
   tails?: Tail[]
-  /** Of `loop`: by name, milliseconds. */
+  /** For `loop`: event-loop delay statistics in milliseconds. */
   delays?: Record<string, number>
 }
 
 export interface Tail {
   load: number
-  /** What was sent; at the load of 1 it would be the most that was kept up. */
+  /** The actual send rate. A load of 1 would be the maximum sustained rate. */
   recordsPerSecond: number
-  /** Counts of records by what lay between the moment at which they were due and their receipt: `latencies.ts`. */
+  /** Histogram of the time from when a record was due until it was received (see `latencies.ts`). */
   buckets: number[]
 }
 
 export interface Replayed {
   event: 'replayed'
-  /** Of all readers together. */
+  /** Summed over all readers. */
   records: number
   /** From the first read to the last comparison. */
   seconds: number

@@ -2,17 +2,17 @@ import type { Starts } from '../process-start.js'
 import type { Measurement } from './run/measure.js'
 import type { Workload } from './workload.js'
 
-/** Of the shape below, and of how it is measured: rounds of another version do not mix with these. */
+/** Version of the format and the method. Rounds of different versions cannot be combined. */
 export const RESULTS_VERSION = 3
 
-/** What a run of the program found, as its JSON holds it; everything on the page comes from here. */
+/** The content of `benchmarks.json`, from which the whole page is generated. */
 export interface Results {
   version: typeof RESULTS_VERSION
   machine: Machine
-  /** By workload: the machine on which it was measured, where that was another one. */
+  /** The machine of each workload that was not measured on `machine`. */
   machines?: Record<string, Machine>
   settings: {
-    /** Wanted of each workload; one may have fewer, where time was short. */
+    /** Requested rounds per workload. A workload has fewer if time ran out. */
     rounds: number
     seconds: number
     warmUpSeconds: number
@@ -21,7 +21,7 @@ export interface Results {
     workloads: Workload[]
   }
   peers: PeerResults[]
-  /** Measured by a run of its own. */
+  /** Measured in a separate run. */
   start?: StartResults | undefined
 }
 
@@ -47,9 +47,9 @@ export interface PeerResults {
   name: string
   title: string
   about: string
-  /** Null where it could not be set up. */
+  /** Null if setup failed. */
   version: string | null
-  /** Why it could not be set up. */
+  /** Why setup failed. */
   missing?: string
   workloads: WorkloadResults[]
 }
@@ -57,11 +57,11 @@ export interface PeerResults {
 export interface WorkloadResults {
   workload: string
   settings: string
-  /** Why it was not run, or not to its end. */
+  /** Why the workload was skipped or abandoned. */
   unable?: string
-  /** Calls that sync, counted in a run of its own: `--count-syncs`. */
+  /** Sync calls, counted in a separate run with `--count-syncs`. */
   syncs?: SyncCount
-  /** One a round; null where that round failed. Round n of all peers was run in one go. */
+  /** One per round; null if it failed. Rounds with the same index ran back to back for all peers. */
   rounds: (Measurement | null)[]
 }
 

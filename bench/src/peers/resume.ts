@@ -1,4 +1,3 @@
-/** Results that are gone on with in a later run. Pure but for the two functions that touch the file. */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { UsageError } from '../arguments.js'
 import { type Machine, type PeerResults, RESULTS_VERSION, type Results } from './results.js'
@@ -8,18 +7,18 @@ import { WORKLOADS, type Workload } from './workload.js'
 export function readResults(path: string): Results {
   const results: Results = JSON.parse(readFileSync(path, 'utf8'))
   if (results.version !== RESULTS_VERSION)
-    throw new UsageError(`${path} was written by another version of this program; measure anew`)
+    throw new UsageError(`${path} was written by another version of this program; start a new run`)
   return results
 }
 
-/** Whoever ends in the middle of it leaves the file as it was. */
+/** Replaces the file atomically. */
 export function writeResults(path: string, results: Results): void {
-  const beginning = `${path}.beginning`
-  writeFileSync(beginning, `${JSON.stringify(results)}\n`)
-  renameSync(beginning, path)
+  const temporary = `${path}.beginning`
+  writeFileSync(temporary, `${JSON.stringify(results)}\n`)
+  renameSync(temporary, path)
 }
 
-/** Without what was measured of these workloads. */
+/** Returns the results without the measurements of these workloads. */
 export function without(results: Results, workloads: readonly string[]): Results {
   const peers = results.peers.map((peer) => ({
     ...peer,
@@ -29,16 +28,16 @@ export function without(results: Results, workloads: readonly string[]): Results
 }
 
 /**
- * `fresh`, which has no round yet, with all that `earlier` has. Rounds are compared by their number, so all of a workload must have
- * been measured alike: throws `UsageError` where its machine, the settings or a peer's version differ.
+ * Merges `earlier` into `fresh`, which has no rounds yet. Rounds are compared by index, so all rounds of a workload must be measured alike.
+ * Throws `UsageError` if the machine, the settings or a peer's version differ.
  */
-export function goOn(fresh: Results, earlier: Results): Results {
+export function resumeResults(fresh: Results, earlier: Results): Results {
   const machines = machinesOf(fresh, earlier)
   requireSame('the settings', settingsOf(fresh), settingsOf(earlier))
   const earlierOnly = earlier.peers.filter(({ name }) => !fresh.peers.some((peer) => peer.name === name))
   const known = new Set(fresh.settings.workloads.map(({ name }) => name))
   const others = earlier.settings.workloads.filter(({ name }) => !known.has(name))
-  const workloads = [...fresh.settings.workloads, ...others].sort((left, right) => placeOf(left) - placeOf(right))
+  const workloads = [...fresh.settings.workloads, ...others].sort((left, right) => orderOf(left) - orderOf(right))
   const peers = fresh.peers.map((peer) => {
     const before = earlier.peers.find(({ name }) => name === peer.name)
     return before === undefined ? peer : withEarlier(peer, before)
@@ -47,28 +46,28 @@ export function goOn(fresh: Results, earlier: Results): Results {
   return Object.keys(machines).length === 0 ? all : { ...all, machines }
 }
 
-/** As in a run of all: the page has them in this order, whatever was measured last. */
-const placeOf = ({ name }: Workload): number => WORKLOADS.findIndex((workload) => workload.name === name)
+/** Keeps the page in the order of a full run, regardless of what was measured last. */
+const orderOf = ({ name }: Workload): number => WORKLOADS.findIndex((workload) => workload.name === name)
 
-/** Of what was measured earlier, and is not gone on with: the machine, where it is another one now. */
+/** The machine of each earlier workload that ran on different hardware. Throws if such a workload is being resumed. */
 function machinesOf(fresh: Results, earlier: Results): Record<string, Machine> {
-  const now = wordsOf(fresh.machine)
+  const now = describeHardware(fresh.machine)
   const measured = earlier.settings.workloads
     .map(({ name }) => name)
     .filter((name) => earlier.peers.some((peer) => (workloadOf(peer, name)?.rounds.length ?? 0) > 0))
   const machines: Record<string, Machine> = {}
   for (const name of measured) {
     const machine = earlier.machines?.[name] ?? earlier.machine
-    if (wordsOf(machine) === now) continue
+    if (describeHardware(machine) === now) continue
     if (fresh.settings.workloads.some((workload) => workload.name === name))
-      requireSame('the machine', now, wordsOf(machine))
+      requireSame('the machine', now, describeHardware(machine))
     machines[name] = machine
   }
   return machines
 }
 
 function withEarlier(peer: PeerResults, before: PeerResults): PeerResults {
-  // What is not there any more keeps what it reached while it was; so does who was not there before.
+  // A peer that can no longer be set up keeps its earlier results.
   if (peer.version === null) return before
   if (before.version !== null) requireSame(peer.name, peer.version, before.version)
   const workloads = peer.workloads.map((found) => {
@@ -83,11 +82,11 @@ function withEarlier(peer: PeerResults, before: PeerResults): PeerResults {
 
 function requireSame(what: string, now: string, before: string): void {
   if (now !== before)
-    throw new UsageError(`${what}: ${before} in the results to go on with, ${now} here; these do not mix, measure anew`)
+    throw new UsageError(`${what}: ${before} in the resumed results, but ${now} here; start a new run`)
 }
 
-const wordsOf = ({ processor, cores, system, fileSystem, node }: Machine): string =>
+const describeHardware = ({ processor, cores, system, fileSystem, node }: Machine): string =>
   [processor, `${cores} cores`, system, fileSystem, `Node ${node}`].join(', ')
 
 const settingsOf = ({ settings: { seconds, warmUpSeconds, bytesMax, seed } }: Results): string =>
-  `${seconds} s behind ${warmUpSeconds} s, ${bytesMax / 2 ** 20} MiB at most, seed ${seed}`
+  `${seconds} s after a warm-up of ${warmUpSeconds} s, ${bytesMax / 2 ** 20} MiB at most, seed ${seed}`

@@ -8,7 +8,7 @@ import { hasAim } from './page/goals.js'
 import { encodePayloads, makePayloads } from './payloads.js'
 import { PEERS } from './peer/peers.js'
 import { RESULTS_VERSION, type Results } from './results.js'
-import { goOn, readResults, without, writeResults } from './resume.js'
+import { readResults, resumeResults, without, writeResults } from './resume.js'
 import { type Contender, type Progress, setUpAll } from './run/contenders.js'
 import { estimateSeconds } from './run/estimate.js'
 import { describePlan, planOf, type Step, stepsWithin } from './run/plan.js'
@@ -23,7 +23,7 @@ const SECONDS = 5
 const BYTES_MAX = 4 * 2 ** 30
 const EXIT_INTERRUPTED = 130
 
-/** Sets up, measures, and keeps whole rounds in the file `kept`. Undefined where only the plan was asked for. */
+/** Sets up and measures the peers, saving each completed round to the file `kept`. Returns undefined for `--plan`. */
 export async function runAll(
   chosen: Arguments,
   kept: string | undefined,
@@ -38,7 +38,7 @@ export async function runAll(
   const workloads = chosenOf(WORKLOADS, chosen.workloads, earlier?.settings.workloads).map((workload) =>
     workload.kind === 'steady' ? steadyWorkload(chosen.steadyMinutes) : workload,
   )
-  // The log itself is always there: it is what all are compared with.
+  // The log always runs, because it is the reference.
   const peers = [PEERS[0], ...chosenOf(PEERS.slice(1), chosen.only, earlier?.peers)]
   const { contenders, results: found } = await setUpAll(peers, workloads, tools, progress)
   const seconds = chosen.seconds ?? earlier?.settings.seconds ?? SECONDS
@@ -50,7 +50,7 @@ export async function runAll(
     peers: found,
   }
   const results =
-    earlier === undefined ? fresh : goOn(fresh, chosen.anew ? without(earlier, chosen.workloads) : earlier)
+    earlier === undefined ? fresh : resumeResults(fresh, chosen.anew ? without(earlier, chosen.workloads) : earlier)
   for (const contender of contenders)
     contender.results = results.peers.find(({ name }) => name === contender.peer.name) ?? contender.results
 
@@ -65,7 +65,7 @@ export async function runAll(
   return results
 }
 
-/** Those of these names; without any, those of earlier results; without these, all. */
+/** Selects by `names`. If that is empty, selects those in the earlier results, or else all. */
 function chosenOf<Named extends { name: string }>(
   all: readonly Named[],
   names: readonly string[],
@@ -117,14 +117,14 @@ function planWithin(
       secondsOf,
     ),
   )
-  if (plan.length === 0 && wanted.length > 0) throw new UsageError('not one round fits into --minutes')
+  if (plan.length === 0 && wanted.length > 0) throw new UsageError('--minutes is too short for a single round')
   return plan
 }
 
 function endAtSignals(kept: string | undefined, progress: Progress): void {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.on(signal, () => {
-      if (kept !== undefined && existsSync(kept)) progress(`whole rounds are kept; go on with them: --resume ${kept}`)
+      if (kept !== undefined && existsSync(kept)) progress(`completed rounds are saved; continue with --resume ${kept}`)
       process.exit(EXIT_INTERRUPTED)
     })
 }

@@ -1,7 +1,6 @@
 /**
- * When which record is due, where records are sent at a given rate: in bursts, as whoever sleeps in between can keep it. A
- * record's latency counts from here, not from when it was really sent: what holds the sender up is seen in all that was due
- * meanwhile (no coordinated omission). The drivers in other languages have the same few lines. Pure.
+ * Paces records in bursts, one per tick, so that the sender can sleep in between. Latency is measured from when a record was due, not from
+ * when it was sent, which avoids coordinated omission. The drivers in other languages duplicate this logic.
  */
 
 const TICK_MS = 1
@@ -11,17 +10,17 @@ export class Schedule {
   readonly tickMs: number
 
   constructor(recordsPerSecond: number) {
-    // Whole records a burst, so that no rounding can make the sender and the reader disagree.
+    // An integer burst size, so that rounding cannot make the sender and the reader disagree.
     this.recordsPerTick = Math.max(1, Math.round((recordsPerSecond * TICK_MS) / 1000))
     this.tickMs = (this.recordsPerTick / recordsPerSecond) * 1000
   }
 
-  /** How many records are due so long after the start. */
+  /** The number of records due within `ms` of the start. */
   dueAt(ms: number): number {
     return (Math.floor(ms / this.tickMs) + 1) * this.recordsPerTick
   }
 
-  /** When the record of this number is due, after the start. */
+  /** When record `index` is due, in milliseconds from the start. */
   msOf(index: number): number {
     return Math.floor(index / this.recordsPerTick) * this.tickMs
   }

@@ -14,7 +14,7 @@ import { SetUpTools } from './set-up/tools.js'
 
 const HELP = `Usage: npm run bench:peers -- start [options]
 
-Times new processes from their start to their first durable write, with the log, better-sqlite3 and lmdb.
+Times new processes from launch to their first durable write, with the log, better-sqlite3 and lmdb.
 
   --rounds N   rounds (21)
   --dir PATH   measure on this directory's file system
@@ -22,7 +22,7 @@ Times new processes from their start to their first durable write, with the log,
 
 const OPTIONS = /^--(rounds|dir|out|help)(=|$)/
 
-/** Each creates a database and makes one record durable. */
+/** Each program creates a database and makes one record durable. */
 function programsOf(packages: string): Record<string, string> {
   const load = `const require = process.getBuiltinModule('node:module').createRequire(${JSON.stringify(join(packages, 'package.json'))})`
   return {
@@ -40,10 +40,10 @@ await database.flushed`,
   }
 }
 
-/** `npm run bench:peers -- start`. Resolves to what is to be printed. */
+/** Implements `npm run bench:peers -- start`. Resolves to the text to print. */
 export async function compareStarts(words: readonly string[], progress: (line: string) => void): Promise<string> {
   const other = words.find((word) => word.startsWith('--') && !OPTIONS.test(word))
-  if (other !== undefined) throw new UsageError(`the start is measured without ${other}; see start --help`)
+  if (other !== undefined) throw new UsageError(`start does not accept ${other}; see start --help`)
   const { help, rounds, dir, out } = parseArguments(['--rounds', '21', ...words], { peers: [], workloads: [] })
   if (help) return HELP
   const others = out === undefined ? undefined : readResults(join(out, 'benchmarks.json'))

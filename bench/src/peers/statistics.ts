@@ -1,10 +1,9 @@
-/** What is told of many rounds. Pure. */
 import { median } from '../figure.js'
 import type { PeerResults, Results, WorkloadResults } from './results.js'
 import type { Measurement } from './run/measure.js'
 
 export interface Summary {
-  /** Rounds that count. */
+  /** The number of rounds that have a value. */
   rounds: number
   median: number
   average: number
@@ -13,7 +12,7 @@ export interface Summary {
 }
 
 export interface Comparison extends Summary {
-  /** Median over the rounds that both have of peer / ours, since what a round's neighbours do to one they do to both. */
+  /** Median of peer / ours over the rounds that both completed. Noise during a round affects both alike. */
   ratio: number | null
   ratioSpread: [number, number] | null
 }
@@ -31,7 +30,7 @@ export function summarize(values: readonly number[]): Summary | undefined {
 
 type Rounds = readonly (Measurement | null)[]
 
-/** Of one number of each round, against the same of ours. Undefined where no round has one. */
+/** Summarizes one metric over the rounds, and compares it with ours. Returns undefined if no round has the metric. */
 export function compare(
   rounds: Rounds,
   ours: Rounds,

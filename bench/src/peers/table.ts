@@ -4,7 +4,7 @@ import type { PeerResults, Results } from './results.js'
 import { compare, roundsOf, workloadOf } from './statistics.js'
 import type { Kind, Workload } from './workload.js'
 
-/** The results for people at a terminal. */
+/** Formats the results for a terminal. */
 export function formatResults(results: Results): string {
   return results.settings.workloads.map((workload) => formatWorkload(results, workload)).join('\n\n')
 }
@@ -16,7 +16,7 @@ function formatWorkload(results: Results, { name, title, kind }: Workload): stri
 }
 
 function formatPeer(peer: PeerResults, workload: string, kind: Kind, ours: ReturnType<typeof roundsOf>): string {
-  if (peer.missing !== undefined) return `not there: ${peer.missing}`
+  if (peer.missing !== undefined) return `not installed: ${peer.missing}`
   const found = workloadOf(peer, workload)
   if (found === undefined || found.unable !== undefined) return `not run: ${found?.unable ?? ''}`
   if (kind !== 'rate') {

@@ -1,26 +1,21 @@
-/**
- * What every peer does alike: so many producers with a topic each, and what must be true of a record before it counts.
- * Pure.
- */
+/** The workloads that all peers run: a number of producers with their own topics, and the durability that a record needs to count. */
 
 /**
- * - `none`: in the operating system's hands; nobody syncs.
- * - `each`: on the disk before it is acknowledged.
- * - `second`: in the operating system's hands, and on the disk a second later.
+ * - `none`: written to the operating system, and never synced.
+ * - `each`: synced before it is acknowledged.
+ * - `second`: written to the operating system, and synced within a second.
  */
 export type Durability = 'none' | 'each' | 'second'
 
 /**
- * What is done behind the warm-up. All of it is read back and compared in the end.
+ * What happens after the warm-up. Except for `steady`, all records are then read back and verified.
  *
- * - `rate`: as many records as can be.
- * - `tail`: a reader follows the producer: first as fast as both can for as long as each run lasts, then as long at each of `loads`,
- *   shares of what was kept up.
- * - `steady`: as `tail`, for long, and the topic keeps no more than `retainBytes`. What it keeps is not read back: the reader has counted
- *   all of it.
- * - `loop`: `recordsPerSecond` from one event loop, which is watched.
- * - `kill`: so many bytes, then all processes of the peer are killed, and started again.
- * - `readers`: so many bytes, then several readers of all of them at once, each for itself.
+ * - `rate`: write as fast as possible.
+ * - `tail`: a reader tails the producer, first at the maximum rate, then at each fraction of it in `loads`.
+ * - `steady`: a long `tail` with retention at `retainBytes`. The reader only counts the records.
+ * - `loop`: write `recordsPerSecond` from one event loop, and measure its delay.
+ * - `kill`: write `bytes`, then kill and restart all of the peer's processes.
+ * - `readers`: write `bytes`, then read them all with several concurrent readers.
  */
 export type Kind = 'rate' | 'tail' | 'steady' | 'loop' | 'kill' | 'readers'
 
@@ -30,33 +25,33 @@ export interface Workload {
   kind: Kind
   producers: number
   durability: Durability
-  /** Records that a producer may have in flight, unacknowledged, where the peer pipelines or batches. */
+  /** Maximum unacknowledged records per producer, if the peer pipelines or batches. */
   depth: number
-  /** Bytes; uniform between the two, both included. */
+  /** Size in bytes, uniformly distributed over this inclusive range. */
   payload: { least: number; most: number }
-  /** Of `tail` and `steady`: shares of the most that the peer keeps up. */
+  /** For `tail` and `steady`: fractions of the peer's maximum sustained rate. */
   loads?: readonly number[]
-  /** Of `steady`. */
+  /** For `steady`. */
   retainBytes?: number
-  /** Of `loop`. */
+  /** For `loop`. */
   recordsPerSecond?: number
-  /** Of `kill` and `readers`: what is written, all producers together, unless it takes longer than `seconds`. */
+  /** For `kill` and `readers`: total bytes to write, unless `seconds` elapse first. */
   bytes?: number
-  /** Of `readers`. */
+  /** For `readers`. */
   readers?: number
-  /** Topics that each producer writes to, a record to each in turn. One where it is not said. */
+  /** Topics per producer, written round-robin. Default: 1. */
   topicsEach?: number
-  /** Where it is not as long as all others'. */
+  /** Overrides the default run length. */
   seconds?: number
-  /** Where fewer rounds than all others' are enough. */
+  /** Caps the number of rounds. */
   roundsMax?: number
 }
 
-/** As in the original's benchmark. */
+/** As in the original Walrus benchmark. */
 export const SEED_PAYLOAD = { least: 500, most: 1024 }
-/** What pipelines goes far enough ahead to fill its batches, and no further: deeper queues only move the waiting. */
+/** Deep enough to fill a pipeline's batches. Deeper queues only add waiting time. */
 const DEPTH = 1000
-/** One in flight is another workload: whoever waits for each. */
+/** Above 1, because a depth of 1 means waiting for each record, which is a different workload. */
 const DEPTH_LEAST = 4
 
 const seed = (name: string, title: string, producers: number, durability: Durability, depth = DEPTH): Workload => ({
@@ -79,12 +74,12 @@ export const SEED_WORKLOADS: readonly Workload[] = [
   seed('second-1', 'fsync each second, 1 producer', 1, 'second'),
 ]
 
-/** Of what is told by its course over many workloads, or is the same each time. */
+/** For workloads that are one point of a curve, or hardly vary. */
 const ROUNDS_FEW = 3
 const PRODUCER_COUNTS = [1, 2, 4, 8, 16]
 const PAYLOAD_BYTES = [16, 100, 1024, 10_240, 102_400, 1_048_576]
 
-/** Whether a thousand in flight hold anybody back. */
+/** Checks whether the default depth limits any peer. */
 export const DEEP_WORKLOADS: readonly Workload[] = [
   {
     ...seed(
@@ -98,13 +93,13 @@ export const DEEP_WORKLOADS: readonly Workload[] = [
   },
 ]
 
-/** The seed workload without fsync, by producers. */
+/** The base workload without fsync, for several producer counts. */
 export const SCALING_WORKLOADS: readonly Workload[] = PRODUCER_COUNTS.map((producers) => ({
   ...seed(`producers-${producers}`, `no fsync, ${producers} producer${producers === 1 ? '' : 's'}`, producers, 'none'),
   roundsMax: ROUNDS_FEW,
 }))
 
-/** One size of payload, two producers, without fsync. */
+/** Two producers without fsync, for several fixed payload sizes. */
 export const PAYLOAD_WORKLOADS: readonly Workload[] = PAYLOAD_BYTES.map((bytes) => ({
   ...seed(`payload-${bytes}`, `no fsync, 2 producers, payloads of ${bytes} bytes`, 2, 'none', depthOf(bytes)),
   payload: { least: bytes, most: bytes },
@@ -113,7 +108,7 @@ export const PAYLOAD_WORKLOADS: readonly Workload[] = PAYLOAD_BYTES.map((bytes) 
 
 const TOPIC_COUNTS = [100, 10_000]
 
-/** The seed workload without fsync, by topics; that of one topic is the first of `SCALING_WORKLOADS`. */
+/** The base workload without fsync, for several topic counts. The single-topic case is the first of `SCALING_WORKLOADS`. */
 export const TOPIC_WORKLOADS: readonly Workload[] = TOPIC_COUNTS.map((topicsEach) => ({
   ...seed(
     `topics-${topicsEach}`,
@@ -164,7 +159,7 @@ export const KILL_WORKLOADS: readonly Workload[] = [
   },
 ]
 
-/** What each of the packages keeps up, and a busy service has. */
+/** Typical of a busy service, and low enough for every package to sustain. */
 const LOOP_RECORDS_PER_SECOND = 10_000
 
 const loop = (durability: Durability, title: string): Workload => ({
@@ -179,7 +174,7 @@ export const STEADY_LOAD = 0.5
 const RETAIN_BYTES = 4 * 2 ** 30
 export const STEADY_MINUTES = 60
 
-/** One run each: it is long enough to show what it has to. */
+/** Runs only once, because a single run is long enough. */
 export const steadyWorkload = (minutes: number): Workload => ({
   ...seed('steady', `no fsync, 1 producer at half of the most for ${minutes} minutes, 4 GiB kept`, 1, 'none'),
   kind: 'steady',
@@ -202,7 +197,7 @@ export const WORKLOADS: readonly Workload[] = [
   steadyWorkload(STEADY_MINUTES),
 ]
 
-/** As many bytes in flight as with the seed's payloads, and at most twenty times its records. */
+/** Keeps as many bytes in flight as the base workload, with at most twenty times as many records. */
 function depthOf(bytes: number): number {
   const seedBytes = DEPTH * ((SEED_PAYLOAD.least + SEED_PAYLOAD.most) / 2)
   return Math.max(DEPTH_LEAST, Math.min(Math.floor(seedBytes / bytes), DEPTH * 20))
@@ -212,7 +207,7 @@ export function topicNames(producers: number): string[] {
   return Array.from({ length: producers }, (_, index) => `topic-${index}`)
 }
 
-/** The topics of the producer that has this one: itself where it is the only one. */
+/** The names of the topics that the producer of `topic` writes to. */
 export function topicsInTurn(topic: string, topicsEach: number): string[] {
   return topicsEach === 1 ? [topic] : Array.from({ length: topicsEach }, (_, index) => `${topic}-${index}`)
 }

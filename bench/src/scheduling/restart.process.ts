@@ -1,10 +1,10 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { Walrus } from '@walrus-log/actors'
 
-/** A process that opens a log with pending records, says how that went, and waits to be killed. It is started with `--expose-gc`. */
+/** The argument of this process, which opens a log with pending records, reports the cost, and waits to be killed. Requires `--expose-gc`. */
 export interface RestartRequest {
   directory: string
-  /** So many records are scheduled after the measurement. */
+  /** Records to schedule after the measurement. */
   count: number
   valueBytes: number
 }
@@ -12,7 +12,7 @@ export interface RestartRequest {
 export interface Restart {
   /** From `Walrus.open` until the scheduler has read its log. */
   seconds: number
-  /** Of the process, after that. */
+  /** The process's RSS afterwards. */
   residentBytes: number
   pending: number
   scheduledPerSecond: number

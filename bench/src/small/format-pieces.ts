@@ -23,7 +23,7 @@ const region = Region.allocate(REGION_BYTES)
 const source = new Uint8Array(KIB_64).map((_, index) => index * 31)
 region.u8.set(source)
 
-/** The checksum of so many bytes, against copying them. */
+/** Compares checksumming with copying, at several sizes. */
 function checksumPieces(): Piece[] {
   const pieces: Piece[] = []
   for (const [label, bytes] of [
@@ -73,7 +73,7 @@ function checksumPieces(): Piece[] {
   return pieces
 }
 
-/** A byte loop against the call: where one overtakes the other is `Region.put`'s limit. */
+/** Compares a byte loop with `set`. The crossover determines the threshold in `Region.put`. */
 function copyPieces(): Piece[] {
   return [8, 16, 32, 64, 128].flatMap((bytes) => {
     const view = source.subarray(0, bytes)
@@ -101,7 +101,7 @@ function copyPieces(): Piece[] {
   })
 }
 
-/** Of a value that lies elsewhere to a word, as most parts of a larger buffer do, into a lane's memory. */
+/** Copies an unaligned value, as most slices of a larger buffer are, into a lane's memory. */
 function putPieces(): Piece[] {
   const lane = Region.allocateHashed(REGION_BYTES)
   return [128, 760, 4096].flatMap((bytes) => {
@@ -187,11 +187,11 @@ function recordPieces(): Piece[] {
       against: 'encode a record of 100 B',
       run(times) {
         let sum = 0
-        // What is decoded is there, whichever piece ran before.
+        // Write the records here, so that the result does not depend on which piece ran before.
         for (let at = BATCH_HEADER_BYTES; at < end; at += bytes) writeRecordHeader(region, at, VALUE_BYTES, -1, -1, 0)
         for (let turn = 0; turn < times; turn++) {
           if (!readRecord(region, BATCH_HEADER_BYTES + (turn & 511) * bytes, end, parts))
-            throw new Error('no record there')
+            throw new Error('the record could not be decoded')
           sum += parts.valueLength
         }
         return sum

@@ -2,7 +2,7 @@ import { BATCH_HEADER_BYTES, BATCH_LENGTH_AT, BATCH_MAGIC, BATCH_MAGIC_AT, Regio
 import { murmur2 } from '../../../packages/actors/dist/log/append/partitioner.js'
 import { RECORD_FRAMING } from '../../../packages/actors/dist/log/lanes/record-lane.js'
 import { CODECS, putPrepared } from '../../../packages/actors/dist/log/values/codec.js'
-// Pieces that no package exports: the built files are taken by path.
+// No package exports these modules, so the built files are imported by path.
 import { LaneReader } from '../../../packages/actors/dist/runtime/lanes/lane-reader.js'
 import { LaneWriter } from '../../../packages/actors/dist/runtime/lanes/lane-writer.js'
 import { AtomicWords } from '../../../packages/actors/dist/runtime/lanes/layout.js'
@@ -43,7 +43,7 @@ function lanePieces(): Piece[] {
           region.u32[(at + BATCH_MAGIC_AT) >>> 2] = BATCH_MAGIC
           writer.publish(at + ENTRY_BYTES)
           reader.look()
-          if (reader.next() !== at) throw new Error('the lane gave another entry')
+          if (reader.next() !== at) throw new Error('the lane returned the wrong entry')
           reader.release()
           sum ^= at
         }

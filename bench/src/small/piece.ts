@@ -1,8 +1,8 @@
-/** A small piece of code to be timed. */
+/** A microbenchmark. */
 export interface Piece {
   name: string
-  /** Name of the piece that it is compared with, if any. */
+  /** Name of the baseline piece, if any. */
   against?: string
-  /** Does it `times` over, and returns something that depends on each of them, so that nothing is compiled away. */
+  /** Runs `times` iterations. The result depends on all of them, so that none is optimized away. */
   run: (times: number) => number
 }

@@ -2,7 +2,7 @@ import { Bench } from 'tinybench'
 import { formatPieces } from './format-pieces.js'
 import { threadPieces } from './lane-pieces.js'
 
-/** A sample is this many turns: one alone is shorter than the clock can tell. */
+/** Iterations per sample. A single one is below the clock's resolution. */
 const TURNS = 1000
 
 export interface SmallPieces {
@@ -11,7 +11,7 @@ export interface SmallPieces {
   pairs: { name: string; against: string | null }[]
 }
 
-/** Times all small pieces in this thread, for `taskMs` each after a warm-up of as long. */
+/** Times all pieces on this thread, each for `taskMs` after an equally long warm-up. */
 export async function measureSmallPieces({ taskMs }: { taskMs: number }): Promise<SmallPieces> {
   const pieces = [...formatPieces(), ...threadPieces()]
   const bench = new Bench({ time: taskMs, warmupTime: taskMs, iterations: 5, warmupIterations: 2 })
@@ -26,7 +26,7 @@ export async function measureSmallPieces({ taskMs }: { taskMs: number }): Promis
     if (task.result.state !== 'completed') throw new Error(`${task.name} did not complete: ${task.result.state}`)
     nanoseconds[task.name] = (task.result.latency.p50 * 1e6) / TURNS
   }
-  // Says to the compiler that the results are wanted.
-  if (Number.isNaN(sink)) throw new Error('a sum of numbers is a number')
+  // Use the results, so that they are not optimized away.
+  if (Number.isNaN(sink)) throw new Error('the combined result is NaN')
   return { nanoseconds, pairs: pieces.map(({ name, against = null }) => ({ name, against })) }
 }

@@ -5,7 +5,7 @@ import type { FaultProxy, Place } from './server.js'
 
 const TOPIC = 'segments'
 
-/** The log is only made to be uploaded, and its syncs would take minutes. */
+/** The log exists only to be uploaded, and syncing it would take minutes. */
 class UnsyncedFileSystem extends NodeFileSystem {
   override open(file: string, mode: 'read' | 'write' | 'create'): OpenFile {
     return Object.assign(super.open(file, mode), { sync() {} })
@@ -14,7 +14,7 @@ class UnsyncedFileSystem extends NodeFileSystem {
   override syncDirectory(): void {}
 }
 
-/** Stores a log with so many sealed segments, of one record each. */
+/** Uploads a log with `segments` sealed segments of one record each. */
 export async function storeSegments(directory: string, place: Place, segments: number): Promise<void> {
   const local = await Walrus.open(directory)
   await local.topic(TOPIC, { segmentBytes: SEGMENT_BYTES_MIN })
@@ -38,7 +38,7 @@ export async function storeSegments(directory: string, place: Place, segments: n
   await walrus.stored()
 }
 
-/** The requests from `Walrus.open` until the last record is read: read-only, or by a new host in an empty `directory`. */
+/** Counts the requests from `Walrus.open` until the last record is read. Opens read-only, or as a new host if `directory` is given. */
 export async function requestsToOpen(
   proxy: FaultProxy,
   place: Place,
@@ -55,6 +55,6 @@ export async function requestsToOpen(
   const topic = await walrus.topic(TOPIC)
   let found = 0
   for await (const batch of topic.read({ from: segments - 1 })) found += batch.count
-  if (found !== 1) throw new Error(`${found} records from the last of ${segments} offsets on`)
+  if (found !== 1) throw new Error(`read ${found} records instead of 1 from offset ${segments - 1}`)
   return requests
 }

@@ -21,14 +21,14 @@ export interface FaultProxy {
 }
 
 export interface Server {
-  /** An unused prefix. */
+  /** Returns an unused prefix. */
   newPlace(): Place
   proxy: FaultProxy
 }
 
 const load = (path: string) => import(new URL(`../../../${path}`, import.meta.url).href)
 
-/** The server keeps its files below `parent`. */
+/** The server keeps its files under `parent`. */
 export async function withServer<Result>(parent: string, use: (server: Server) => Promise<Result>): Promise<Result> {
   const { startS3Server } = await load('scripts/tools/s3-server.mjs')
   const { startFaultProxy } = await load('packages/store/test/support/fault-proxy.js')

@@ -1,4 +1,4 @@
-// Runs one transfer, and prints its `Transferred`. Each has a process of its own, so that the peak memory is that transfer's.
+// Runs one transfer, and prints its `Transferred`. Each transfer has its own process, to isolate its peak memory.
 
 import { open } from 'node:fs/promises'
 import { Walrus } from '@walrus-log/actors'
@@ -9,7 +9,7 @@ import { type Place, plainClient } from './server.js'
 export interface Transfer {
   kind: keyof typeof TRANSFERS
   directory: string
-  /** Of the log, or of the plain client's objects. */
+  /** Location of the log, or of the plain client's objects. */
   place: Place
   records: number
 }
@@ -34,7 +34,7 @@ async function timed(work: () => Promise<unknown>): Promise<Omit<Transferred, 'p
   return { seconds: (performance.now() - startMs) / 1000, cpuSeconds: (user + system) / 1e6 }
 }
 
-/** The log's segment files, cut into the plain client's objects. Each request under way has one buffer. */
+/** Splits the segment files into objects, and calls `move` for each. Each concurrent request reuses one buffer. */
 async function eachObject(
   directory: string,
   move: (key: string, buffer: Buffer, path: string, position: number) => Promise<unknown>,
@@ -55,7 +55,7 @@ async function eachObject(
 }
 
 const TRANSFERS = {
-  /** Writes the local log that the others move. */
+  /** Writes the local log that the other transfers use. */
   async fill({ directory, records }: Transfer) {
     await using walrus = await Walrus.open(directory, { durability: 'os' })
     await walrus.topic(TOPIC, { segmentBytes: SEGMENT_BYTES })
@@ -80,12 +80,12 @@ const TRANSFERS = {
     return timed(() =>
       eachObject(directory, async (key, into) => {
         const bytes = await store.get(key, { into, bytesMax: into.length })
-        if (bytes?.length !== into.length) throw new Error(`object ${key} has not its ${into.length} bytes`)
+        if (bytes?.length !== into.length) throw new Error(`object ${key} is not ${into.length} bytes long`)
       }),
     )
   },
 
-  /** The opening checks the store and writes the fence. Segments are uploaded only after it. */
+  /** Opening checks the store and writes the fence. The upload starts only after that. */
   async upload({ directory, place }: Transfer) {
     await using walrus = await Walrus.open(directory, { store: place })
     return await timed(() => walrus.stored())
@@ -95,7 +95,8 @@ const TRANSFERS = {
     await using walrus = await Walrus.open(place.url, { readOnly: true, store: place })
     return await timed(async () => {
       const found = await walrus.scan<number>(TOPIC, MAP, { reduce: (left, right) => left + right })
-      if (found !== records * RECORD_BYTES) throw new Error(`${found} bytes where ${records * RECORD_BYTES} were sent`)
+      if (found !== records * RECORD_BYTES)
+        throw new Error(`${found} bytes were read, but ${records * RECORD_BYTES} were sent`)
     })
   },
 }

@@ -2,9 +2,9 @@ import { closeSync, constants, fdatasyncSync, fstatSync, mkdirSync, openSync, re
 import { dirname, join } from 'node:path'
 import { makeChunk, makeValues } from '../values.js'
 
-// The baselines: what a thread can do with the same bytes and nothing but system calls. All return seconds.
+// The baselines: the same I/O with plain system calls. The throughput baselines return seconds.
 
-/** A new file is begun at this size, as the log begins a new segment. */
+/** Start a new file at this size, as the log starts a new segment. */
 const FILE_BYTES = 512 * 1024 * 1024
 const WARM_UP_CALLS = 2_000
 
@@ -17,7 +17,7 @@ export interface BareWrites {
   sync: boolean
 }
 
-/** Writes `bytes` with writes of `chunkBytes` into new files. */
+/** Writes `bytes` to new files, `chunkBytes` at a time. */
 export function bareWrites({ directory, recordBytes, bytes, chunkBytes, sync }: BareWrites): number {
   mkdirSync(directory, { recursive: true })
   const chunk = makeChunk(recordBytes, chunkBytes)
@@ -44,7 +44,7 @@ export interface BareRecordWrites {
   sync: boolean
 }
 
-/** Writes `count` records with a write each into a new file. */
+/** Writes `count` records to a new file, with one write each. */
 export function bareRecordWrites({ directory, recordBytes, count, sync }: BareRecordWrites): number {
   mkdirSync(directory, { recursive: true })
   const values = makeValues(recordBytes)
@@ -76,7 +76,7 @@ export interface BareAppends {
   count: number
 }
 
-/** Appends `count` records to a file that grows, with write and `fdatasync` each; milliseconds of each. */
+/** Appends `count` records to a growing file, with a write and an `fdatasync` each. Returns the latencies in milliseconds. */
 export function bareAppendLatencies({ file, recordBytes, count }: BareAppends): number[] {
   mkdirSync(dirname(file), { recursive: true })
   const values = makeValues(recordBytes)
@@ -96,12 +96,12 @@ export function bareAppendLatencies({ file, recordBytes, count }: BareAppends): 
 
 export interface BarePreads {
   files: string[]
-  /** What there is to read of them: the last one may be longer than its data. */
+  /** Total bytes to read. The last file may be longer than its data. */
   bytes: number
   chunkBytes: number
 }
 
-/** Reads files from end to end with reads of `chunkBytes`. */
+/** Reads the files sequentially, `chunkBytes` at a time. */
 export function barePreads({ files, bytes, chunkBytes }: BarePreads): number {
   const chunk = new Uint8Array(chunkBytes)
   const startMs = performance.now()
@@ -119,7 +119,7 @@ export function barePreads({ files, bytes, chunkBytes }: BarePreads): number {
   return (performance.now() - startMs) / 1000
 }
 
-/** Keeps a core busy for so long. */
+/** Keeps a core busy. */
 export function spin({ milliseconds }: { milliseconds: number }): number {
   const endMs = performance.now() + milliseconds
   let turns = 0

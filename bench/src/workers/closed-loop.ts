@@ -5,7 +5,7 @@ import { median } from '../figure.js'
 import { makeValues } from '../values.js'
 
 export interface LoopOptions {
-  /** Each sends its next record when the one before is acknowledged. */
+  /** Each client sends its next record once the previous one is acknowledged. */
   clients: number
   ms: number
   recordBytes: number
@@ -13,12 +13,12 @@ export interface LoopOptions {
 
 export interface LoopRate {
   perSecond: number
-  /** Median time from a record to its acknowledgement. */
+  /** Median acknowledgement latency. */
   ms: number
   longestMs: number
 }
 
-/** The first fifth of the time is not counted. */
+/** Measures for `ms`, after a warm-up of a fifth of that. */
 export async function closedLoop(
   { clients, ms }: Omit<LoopOptions, 'recordBytes'>,
   append: (client: number) => Promise<unknown>,
@@ -40,7 +40,7 @@ export async function closedLoop(
   return { perSecond: latencies.length / seconds, ms: median(latencies), longestMs }
 }
 
-/** To a log in this process. */
+/** Runs a closed loop against a log in this process. */
 export async function appendInLoop(input: LoopOptions & { handle: WalrusHandle }): Promise<LoopRate> {
   const walrus = await Walrus.attach(input.handle)
   const topic: Topic<Uint8Array> = await walrus.topic('embedded')
@@ -54,10 +54,10 @@ export async function appendInLoop(input: LoopOptions & { handle: WalrusHandle }
   return rate
 }
 
-/** What a node answers to a `PUT` that is acknowledged. */
+/** A node's reply to a successful `PUT`. */
 const OK = Buffer.from('\u0002\0\0\0OK')
 
-/** To a node, over a connection for each client. */
+/** Runs a closed loop against a node, with one connection per client. */
 export async function putInLoop(input: LoopOptions & { port: number; topic: string }): Promise<LoopRate> {
   const { port, topic, clients, recordBytes } = input
   const body = Buffer.from(`PUT ${topic} ${'x'.repeat(recordBytes)}`)

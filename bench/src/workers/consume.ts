@@ -14,8 +14,8 @@ export async function fillTopic(topic: Topic<Uint8Array>, recordBytes: number, c
 }
 
 /**
- * Makes a function that takes a block of records one by one, each with the cursor before it made durable, and returns the
- * milliseconds of each.
+ * Returns a function that consumes one block of records and returns their latencies in milliseconds. Each latency includes making the
+ * previous record's cursor durable.
  */
 export function taker(records: AsyncIterator<unknown>, blockAppends: number): () => Promise<number[]> {
   return async () => {
@@ -30,7 +30,7 @@ export function taker(records: AsyncIterator<unknown>, blockAppends: number): ()
   }
 }
 
-/** Both sides from this one thread. `recordBytes` is what the bare side writes for a cursor. */
+/** Runs the consumer and the baseline on this thread. `recordBytes` is the size of the baseline's write per cursor. */
 export async function consumeLatenciesAgainstBare(
   input: LatencyBlocks & { handle: WalrusHandle },
 ): Promise<LatencySamples> {

@@ -3,14 +3,13 @@ import { getHeapStatistics } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
 import { type FileSystem, NodeFileSystem, type OpenFile } from '@walrus-log/core'
 import { ForwardingFile } from '../forwarding-file.js'
-import { bytesOfALook } from './heap.js'
+import { bytesPerSample } from './heap.js'
 
-// A file system for a log whose writer thread is to be measured: it is the host's, and looks at its thread's heap now and
-// then as bytes come by. So the thread that is measured is the log's own, with nothing in it but this. Started as
-// `heap-probe.js?samples=FILE`; when a segment is closed, FILE gets pairs of bytes written and heap bytes allocated.
+// A file system that samples the heap of the log's real writer thread as it writes. Load it as `heap-probe.js?samples=FILE`. When a segment
+// is closed, pairs of bytes written and heap bytes allocated are saved to FILE.
 
 const SAMPLES_MAX = 4096
-/** A window between two looks: long enough that a look's own objects are a small part. */
+/** Bytes written between samples. Large enough that sampling's own allocations are negligible. */
 const WINDOW_BYTES = 2 * 1024 * 1024
 
 const samplesFile = new URL(import.meta.url).searchParams.get('samples')
@@ -24,16 +23,16 @@ class ProbedFile extends ForwardingFile {
   override write(source: Uint8Array, offset: number, length: number, position: number): void {
     super.write(source, offset, length, position)
     this.#windowBytes += length
-    if (this.#windowBytes >= WINDOW_BYTES) this.#look()
+    if (this.#windowBytes >= WINDOW_BYTES) this.#sample()
   }
 
   override writeMany(views: Uint8Array[], position: number): void {
     super.writeMany(views, position)
     for (const view of views) this.#windowBytes += view.length
-    if (this.#windowBytes >= WINDOW_BYTES) this.#look()
+    if (this.#windowBytes >= WINDOW_BYTES) this.#sample()
   }
 
-  #look(): void {
+  #sample(): void {
     const used = getHeapStatistics().used_heap_size
     if (this.#count < SAMPLES_MAX && this.#used > 0 && used >= this.#used) {
       this.#samples[2 * this.#count] = this.#windowBytes
@@ -47,7 +46,7 @@ class ProbedFile extends ForwardingFile {
   override close(): void {
     super.close()
     if (this.#count === 0 || samplesFile === null) return
-    const ownBytes = bytesOfALook()
+    const ownBytes = bytesPerSample()
     const pairs: [number, number][] = []
     for (let index = 0; index < this.#count; index++) {
       pairs.push([this.#samples[2 * index], Math.max(this.#samples[2 * index + 1] - ownBytes, 0)])
@@ -60,7 +59,7 @@ class ProbedFile extends ForwardingFile {
 class ProbedFileSystem extends NodeFileSystem {
   override open(file: string, mode: 'read' | 'write' | 'create'): OpenFile {
     const opened = super.open(file, mode)
-    // Only the writer makes segments; the measured topic's is the one that counts.
+    // Probe only the segments that the writer creates for the measured topic.
     const isMeasured = mode === 'create' && file.endsWith('.log') && file.includes('measured')
     return isMeasured ? new ProbedFile(opened) : opened
   }

@@ -10,13 +10,12 @@ export interface HeapOfSends {
   windowRecords: number
 }
 
-/** Windows before these are the compiler's. */
+/** Fraction of the windows that is discarded as JIT warm-up. */
 const WARM_UP_SHARE = 0.25
 
 /**
- * Heap bytes that this thread allocates for a record, one number a window of `windowRecords` sends, waits for room
- * included. `used_heap_size` grows by every object that is made until a collection makes it smaller: windows that hold a
- * collection are left out.
+ * Returns this thread's heap allocation per record, for each window of `windowRecords` sends, including waits under backpressure.
+ * `used_heap_size` only grows between collections, so windows in which it shrank are discarded.
  */
 export async function heapOfSends({
   handle,
@@ -37,7 +36,7 @@ export async function heapOfSends({
       while (!producer.send(values[index & mask])) producer.readySync()
     used[window] = getHeapStatistics().used_heap_size
   }
-  const ownBytes = bytesOfALook()
+  const ownBytes = bytesPerSample()
   const perRecord: number[] = []
   for (let window = Math.ceil(windows * WARM_UP_SHARE); window <= windows; window++) {
     const bytes = used[window] - used[window - 1] - ownBytes
@@ -48,14 +47,14 @@ export async function heapOfSends({
   return perRecord
 }
 
-/** What looking at the heap allocates itself. */
-export function bytesOfALook(): number {
-  const looks: number[] = []
+/** The heap bytes that taking one sample allocates. */
+export function bytesPerSample(): number {
+  const samples: number[] = []
   let before = getHeapStatistics().used_heap_size
-  for (let look = 0; look < 50; look++) {
+  for (let sample = 0; sample < 50; sample++) {
     const after = getHeapStatistics().used_heap_size
-    if (after >= before) looks.push(after - before)
+    if (after >= before) samples.push(after - before)
     before = after
   }
-  return looks.sort((left, right) => left - right)[looks.length >>> 1]
+  return samples.sort((left, right) => left - right)[samples.length >>> 1]
 }

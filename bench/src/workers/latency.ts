@@ -2,10 +2,7 @@ import { type Producer, type Topic, Walrus, type WalrusHandle } from '@walrus-lo
 import { makeValues } from '../values.js'
 import { bareAppendLatencies } from './bare.js'
 
-/**
- * Makes a function that appends a block of records, each when the one before is acknowledged, and returns the milliseconds
- * of each.
- */
+/** Returns a function that appends one block of records, awaiting each, and returns their latencies in milliseconds. */
 export function appender(
   producer: Producer<Uint8Array>,
   { recordBytes, blockAppends }: LatencyBlocks,
@@ -28,7 +25,7 @@ export interface LatencyBlocks {
   recordBytes: number
   blocks: number
   blockAppends: number
-  /** File of the bare appends. */
+  /** The baseline's file. */
   file: string
 }
 
@@ -37,7 +34,7 @@ export interface LatencySamples {
   bare: number[]
 }
 
-/** Blocks of the one and of the other in turn, so that both see the same disk. */
+/** Alternates blocks of the log and the baseline, so that both see the same disk conditions. */
 export async function alternate(
   input: LatencyBlocks,
   walrusBlock: () => Promise<number[]>,
@@ -53,7 +50,7 @@ export async function alternate(
   return samples
 }
 
-/** Both sides from this one thread. */
+/** Runs the producer and the baseline on this thread. */
 export async function latenciesAgainstBare(input: LatencyBlocks & { handle: WalrusHandle }): Promise<LatencySamples> {
   const { handle, topic, recordBytes, blockAppends, file } = input
   const walrus = await Walrus.attach(handle)

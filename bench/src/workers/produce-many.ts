@@ -3,16 +3,15 @@ import { makeValues } from '../values.js'
 
 export interface ProduceToMany {
   handle: WalrusHandle
-  /** Names of the topics. */
   topics: string[]
   recordBytes: number
-  /** Records over all, sent to the topics in turn, one each. */
+  /** Total records, sent to the topics round-robin. */
   count: number
-  /** The same before the clock starts: compilers, the topics' first segments. */
+  /** Records sent before timing starts, to warm up the JIT and create each topic's first segment. */
   warmUpCount: number
 }
 
-/** Sends records to many topics in turn. Returns the seconds from the first send to the last acknowledgement. */
+/** Sends records to many topics round-robin. Returns the seconds from the first send to the last acknowledgement. */
 export async function produceToMany(input: ProduceToMany): Promise<number> {
   const walrus = await Walrus.attach(input.handle)
   const producers: Producer<Uint8Array>[] = []

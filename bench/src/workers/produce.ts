@@ -5,14 +5,11 @@ export interface Produce {
   topic: string
   recordBytes: number
   count: number
-  /** How a full lane is waited for: by blocking the thread, or by awaiting in its event loop. */
+  /** Whether to block the thread or to await when the lane is full. */
   wait: 'block' | 'await'
 }
 
-/**
- * Sends `count` records as fast as the lane takes them. Returns the seconds from the first send to the acknowledgement
- * of the last.
- */
+/** Sends `count` records as fast as the lane accepts them. Returns the seconds from the first send to the last acknowledgement. */
 export async function produce(walrus: Walrus, { topic, recordBytes, count, wait }: Produce): Promise<number> {
   const log: Topic<Uint8Array> = await walrus.topic(topic)
   const producer = log.producer()
@@ -32,11 +29,11 @@ export async function produce(walrus: Walrus, { topic, recordBytes, count, wait 
 
 export interface ProduceInThread extends Produce {
   handle: WalrusHandle
-  /** Sent to a topic of its own beforehand, so that no compiler is measured, here or in the writer. */
+  /** Sent first, to a separate topic, to warm up the JIT of this thread and the writer. */
   warmUp: Produce
 }
 
-/** The same from a thread that attaches itself. */
+/** Attaches to the log from a worker, and runs `produce`. */
 export async function produceInThread({ handle, warmUp, ...measured }: ProduceInThread): Promise<number> {
   const walrus = await Walrus.attach(handle)
   await produce(walrus, warmUp)
@@ -54,9 +51,8 @@ export interface ProduceInLockstep {
 }
 
 /**
- * Sends some records, waits until they are acknowledged, and so on: this thread and the writer's are busy in turn. Not with
- * `appendBatch`, which makes memory for each batch: the collector's helper threads would be busy too. Returns how many
- * records that were.
+ * Repeatedly sends a batch and awaits its acknowledgement, so that this thread and the writer alternate. Avoids `appendBatch`, whose
+ * allocations would keep the GC's helper threads busy. Returns the number of records sent.
  */
 export async function produceInLockstep(input: ProduceInLockstep): Promise<number> {
   const { handle, topic, recordBytes, batchRecords, seconds } = input

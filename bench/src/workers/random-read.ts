@@ -4,25 +4,25 @@ import { type Topic, Walrus, type WalrusHandle } from '@walrus-log/actors'
 export interface RandomReads {
   handle: WalrusHandle
   topic: string
-  /** Records of the topic; each has the time `timestampFrom` plus its offset, in milliseconds. */
+  /** Records in the topic. Each has the timestamp `timestampFrom` plus its offset, in milliseconds. */
   count: number
   timestampFrom: number
-  /** Reads of each side in each of the blocks, which alternate. */
+  /** The kinds of read alternate, with `blocks` blocks of `blockReads` reads each. */
   blocks: number
   blockReads: number
-  /** Files that the bare side reads from, `bareBytes` at a time. */
+  /** Files that the baseline reads, `bareBytes` at a time. */
   files: { path: string; bytes: number }[]
   bareBytes: number
 }
 
-/** Milliseconds of each read, by side. */
+/** Latencies in milliseconds, by kind of read. */
 export interface RandomReadSamples {
   offset: number[]
   time: number[]
   bare: number[]
 }
 
-/** Reads one record by its offset, one by its time, and as many bytes with a bare pread, block by block in turn. */
+/** Times single-record reads by offset and by timestamp, and bare preads, in alternating blocks. */
 export async function randomReads(input: RandomReads): Promise<RandomReadSamples> {
   const { handle, count, timestampFrom, blocks, blockReads } = input
   const walrus = await Walrus.attach(handle)
@@ -30,7 +30,7 @@ export async function randomReads(input: RandomReads): Promise<RandomReadSamples
   const random = randomNumbers(count)
   const bare = new BarePreads(input)
   const samples: RandomReadSamples = { offset: [], time: [], bare: [] }
-  // The first block is the compilers'.
+  // The first block is JIT warm-up.
   for (let block = 0; block <= blocks; block++) {
     const into = block === 0 ? { offset: [], time: [], bare: [] } : samples
     for (let read = 0; read < blockReads; read++) {
@@ -42,8 +42,8 @@ export async function randomReads(input: RandomReads): Promise<RandomReadSamples
       await timed(into.time, () => readOne(topic, new Date(timestampFrom + offset), offset))
     }
     for (let read = 0; read < blockReads; read++) {
-      const place = random() / count
-      await timed(into.bare, async () => bare.read(place))
+      const fraction = random() / count
+      await timed(into.bare, async () => bare.read(fraction))
     }
   }
   bare.close()
@@ -60,7 +60,7 @@ async function timed(into: number[], action: () => Promise<void>): Promise<void>
 async function readOne(topic: Topic<Uint8Array>, from: number | Date, expected: number): Promise<void> {
   for await (const batch of topic.read({ from, partition: 0 })) {
     for (const record of batch) {
-      if (record.offset !== expected) throw new Error(`record ${record.offset} where ${expected} was asked for`)
+      if (record.offset !== expected) throw new Error(`read record ${record.offset} instead of ${expected}`)
       if (record.bytes!.length === 0) throw new Error(`record ${record.offset} is empty`)
       return
     }
@@ -77,10 +77,10 @@ class BarePreads {
     this.#chunk = new Uint8Array(bareBytes)
   }
 
-  /** Reads at `place` of all bytes, from 0 to 1. */
-  read(place: number): void {
+  /** Reads at `fraction` (0 to 1) of the files' total size. */
+  read(fraction: number): void {
     const total = this.#files.reduce((sum, { bytes }) => sum + bytes, 0)
-    let position = Math.floor(place * total)
+    let position = Math.floor(fraction * total)
     for (const { descriptor, bytes } of this.#files) {
       if (position < bytes) {
         readSync(descriptor, this.#chunk, 0, this.#chunk.length, position)
@@ -95,7 +95,7 @@ class BarePreads {
   }
 }
 
-/** Whole numbers below `limit`, the same in each run. */
+/** A deterministic generator of integers below `limit`. */
 function randomNumbers(limit: number): () => number {
   let state = 1
   return () => {

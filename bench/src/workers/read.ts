@@ -2,14 +2,14 @@ import { type Topic, Walrus, type WalrusHandle } from '@walrus-log/actors'
 
 export interface Read {
   topic: string
-  /** Read and check on another core, ahead of this thread; left out: as this thread does by itself. */
+  /** Whether another thread reads and verifies ahead. If omitted, this thread's default applies. */
   readAhead?: boolean
 }
 
-/** Batches that are read before the clock starts: the compiler's share. */
+/** Batches read before timing starts, to warm up the JIT. */
 const WARM_UP_BATCHES = 20_000
 
-/** Reads a whole topic with views and touches each record. Returns seconds and what was there. */
+/** Reads a whole topic as views, and touches each record. */
 export async function readAll(
   walrus: Walrus,
   { topic, readAhead }: Read,

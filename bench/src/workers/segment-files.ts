@@ -4,7 +4,7 @@ import { makeChunk } from '../values.js'
 
 export interface SegmentFileWrites {
   directory: string
-  /** As the log does it: a new file that is given its size by `ftruncate`. Or one whose bytes were all written before. */
+  /** `sized` is a new file extended by `ftruncate`, as the log creates it. `recycled` has been fully written before. */
   file: 'sized' | 'recycled'
   bytes: number
   chunkBytes: number
@@ -12,14 +12,14 @@ export interface SegmentFileWrites {
   sync: boolean
 }
 
-/** Fills a segment's file with writes of one size. Returns bytes a second; making the file is not counted. */
+/** Fills a segment file with equal-sized writes. Returns bytes per second, excluding the file's creation. */
 export function segmentFileWrites({ directory, file, bytes, chunkBytes, sync }: SegmentFileWrites): number {
   mkdirSync(directory, { recursive: true })
   const chunk = makeChunk(727, chunkBytes)
   const descriptor = openSync(join(directory, 'segment'), 'wx')
   ftruncateSync(descriptor, bytes)
   if (file === 'recycled') fill(descriptor, chunk, bytes, false)
-  // Both begin with a file that is durable, and with compiled code.
+  // Both variants start from a synced file.
   fdatasyncSync(descriptor)
   const startMs = performance.now()
   fill(descriptor, chunk, bytes, sync)

@@ -1,7 +1,7 @@
 import { parentPort } from 'node:worker_threads'
 import { TASKS, type TaskReply, type TaskRequest } from './tasks.js'
 
-// The entry of every thread that the bench starts for itself.
+// The entry point of the benchmark's task threads.
 const port = parentPort!
 port.on('message', async ({ name, input }: TaskRequest) => {
   let reply: TaskReply

@@ -15,7 +15,7 @@ import { randomReads } from './random-read.js'
 import { readInThread } from './read.js'
 import { segmentFileWrites } from './segment-files.js'
 
-/** What a bench thread can be asked to do. */
+/** The tasks that a benchmark thread can run. */
 export const TASKS = {
   appendInLoop,
   bareAppendLatencies,

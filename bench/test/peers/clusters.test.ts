@@ -5,11 +5,11 @@ import { type ClusterResults, pageOf } from '../../dist/peers/clusters/page.js'
 const docs = (name: string): string => readFileSync(new URL(`../../../docs/internals/${name}`, import.meta.url), 'utf8')
 const measured: ClusterResults = JSON.parse(docs('benchmarks-clusters.json'))
 
-test('the page of clusters is what its results make', () => {
+test('the cluster page matches its stored results', () => {
   expect(docs('benchmarks-clusters.md')).toBe(`${pageOf(measured)}\n`)
 })
 
-test('an aim is judged by the ratios of the rounds, a pause by the longest one, and what is missing is named', () => {
+test('aims use the per-round ratios or the longest pause, and missing results are reported', () => {
   const rounds = {
     bare: [1000, 2000, 100].map((rate) => ({ 1: rate, 16: rate })),
     'bare-node': [400, 800, 40].map((rate) => ({ 1: rate, 16: rate })),
@@ -27,7 +27,7 @@ test('an aim is judged by the ratios of the rounds, a pause by the longest one, 
   expect(page).toMatch(/\*\*etcd .*\*\* is not measured: go build ended with 1/)
 })
 
-test('200 topics are judged against the better peer of each round, and not without both peers', () => {
+test('the 200-topic aim uses the faster peer of each round, and requires both peers', () => {
   const rates = (...all: number[]) => all.map((topics) => ({ topics }))
   const rounds = { walrus: rates(900, 1000, 800), kafka: rates(100, 500, 100), nats: rates(450, 100, 200) }
   const pageWith = (some: ClusterResults['rounds'], failures = {}) =>

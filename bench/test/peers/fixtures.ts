@@ -19,7 +19,7 @@ export function measurement(recordsPerSecond: number, parts: Partial<Measurement
   }
 }
 
-/** Ours, one that is slower, one that is faster, one that failed, and one that is not there. */
+/** Results for the log and four peers: one slower, one faster, one unable to run, and one not installed. */
 export function someResults(): Results {
   const workload = SEED_WORKLOADS[0]
   const peer = (name: string, title: string, rounds: (Measurement | null)[], unable?: string) => ({

@@ -36,7 +36,7 @@ const assignmentOf = (parts: Partial<Assignment>): Assignment => ({
   readers: 1,
   durability: 'none',
   depth: 10,
-  // Over long before: `recordsMax` ends it.
+  // `recordsMax` ends the run long before this.
   seconds: 60,
   warmUpSeconds: 0.01,
   recordsMax: 500,
@@ -47,15 +47,15 @@ const assignmentOf = (parts: Partial<Assignment>): Assignment => ({
   ...parts,
 })
 
-/** All that a driver's process says of one run. */
+/** Runs a driver process once, and returns its messages. */
 async function run(engine: string, parts: Partial<Assignment>) {
   const driver = new Driver(engine, nodeDriver(engine), assignmentOf(parts), (words) => words)
   try {
-    await driver.hear('ready')
+    await driver.receive('ready')
     driver.order('write')
-    const written = await driver.hear('written')
+    const written = await driver.receive('written')
     driver.order('replay')
-    const replayed = await driver.hear('replayed')
+    const replayed = await driver.receive('replayed')
     await driver.end()
     return { written, replayed }
   } finally {
@@ -66,18 +66,15 @@ async function run(engine: string, parts: Partial<Assignment>) {
 const sourceOf = (records: number): Source =>
   new Source(VALUES, 0, records, { words: new Int32Array(2), stopAt: 0, countAt: 1 })
 
-describe('the driver of what lives in Node', () => {
-  it.each(['walrus', 'write-stream'])(
-    'has several readers of one topic, each of which reads all: %s',
-    async (engine) => {
-      const { written, replayed } = await run(engine, { kind: 'readers', readers: 3 })
-      expect(written.records).toEqual([500])
-      expect(replayed.records).toBe(1500)
-    },
-  )
+describe('the Node driver', () => {
+  it.each(['walrus', 'write-stream'])('replays the whole topic in each of several readers: %s', async (engine) => {
+    const { written, replayed } = await run(engine, { kind: 'readers', readers: 3 })
+    expect(written.records).toEqual([500])
+    expect(replayed.records).toBe(1500)
+  })
 
   it.each(['none', 'each', 'second'] as const)(
-    'writes the same values again and again where only the disk is asked, and reads them back: %s',
+    'repeats the values in bare writes, and reads them all back: %s',
     async (durability) => {
       const { written, replayed } = await run('bare-writes', { durability, depth: 1000, recordsMax: 5000 })
       expect(written.records[0]).toBeGreaterThanOrEqual(5000)
@@ -85,14 +82,14 @@ describe('the driver of what lives in Node', () => {
     },
   )
 
-  it('writes to many topics in turn, to each once before the clock', async () => {
+  it('writes to many topics round-robin, with one untimed record for each', async () => {
     const { written, replayed } = await run('walrus', { topicsEach: 7 })
     expect(written).toMatchObject({ records: [507], earlier: 7 })
     expect(replayed.records).toBe(507)
   })
 })
 
-/** Counts what the producers of this thread have sent, and what of it is acknowledged. */
+/** Returns a function that reports the peak number of records in flight from this thread's producers. */
 async function watchProducers(shared: WalrusHandle): Promise<() => number> {
   const other = await (await Walrus.attach(shared)).topic<Uint8Array>('other')
   const producers = Object.getPrototypeOf(other.producer()) as Producer<Uint8Array>
@@ -109,10 +106,10 @@ async function watchProducers(shared: WalrusHandle): Promise<() => number> {
   return () => most
 }
 
-describe('the log as the benchmark uses it', () => {
+describe('the Walrus engine', () => {
   afterEach(() => void vi.restoreAllMocks())
 
-  it('has no more in flight than others where each record is synced, and loses none by that', async () => {
+  it('respects the in-flight limit for synced writes, and loses no records', async () => {
     const assignment = assignmentOf({ durability: 'each' })
     const { shared, close } = await walrus.prepare!(assignment)
     const store = await walrus.open({ assignment, topic: 'topic-0', shared })
@@ -128,8 +125,8 @@ describe('the log as the benchmark uses it', () => {
   })
 })
 
-describe('what is expected of many topics', () => {
-  it("is each one's part of what was sent in turn", () => {
+describe('payloads for many topics', () => {
+  it('are verified per topic in round-robin order', () => {
     const sent = sourceOf(600).takeMany(600)
     const expectation = new Expectation(VALUES, 0, 'topic-0')
     for (let topic = 0; topic < 300; topic++) {
@@ -139,17 +136,17 @@ describe('what is expected of many topics', () => {
     }
     expectation.end(600)
     expectation.turnTo(1, 300)
-    expect(() => expectation.take(sent[0])).toThrow('holds something else')
+    expect(() => expectation.take(sent[0])).toThrow('differs from what was sent')
   })
 
-  it('goes on behind what was sent before', () => {
+  it('continue the sequence after the records sent earlier', () => {
     const sent = sourceOf(600).takeMany(600)
     const later = new Source(VALUES, 0, 300, { words: new Int32Array(2), stopAt: 0, countAt: 1 }, 300)
     expect(later.takeMany(300)).toEqual(sent.slice(300))
   })
 })
 
-/** As sonic-boom 5 is: writes at `minLength`, or when it is flushed; a flush with a callback also syncs. Tells what it did in `calls`. */
+/** A fake of sonic-boom 5 that records its actions in `calls`. It writes at `minLength` or on flush, and a flush with a callback also syncs. */
 const SONIC_BOOM = `
 const { appendFileSync } = require('node:fs')
 const EventEmitter = require('node:events')
@@ -193,7 +190,7 @@ exports.SonicBoom = class extends EventEmitter {
 }
 `
 
-describe('sonic-boom as the benchmark uses it', () => {
+describe('the sonic-boom engine', () => {
   async function callsFor(parts: Partial<Assignment>): Promise<string[]> {
     const folder = join(home, 'node_modules/sonic-boom')
     mkdirSync(folder, { recursive: true })
@@ -208,20 +205,20 @@ describe('sonic-boom as the benchmark uses it', () => {
     return createRequire(join(home, 'package.json'))('sonic-boom').calls
   }
 
-  it('syncs nothing where nobody syncs', async () => {
+  it('never syncs when the durability is none', async () => {
     expect(await callsFor({ durability: 'none' })).toEqual(['write'])
   })
 
-  it('syncs all that is in flight at once', async () => {
+  it('syncs once for all records in flight', async () => {
     expect(await callsFor({ durability: 'each', depth: 10 })).toEqual(['write, sync', 'write, sync', 'write, sync'])
   })
 })
 
-describe('syncing each second', () => {
-  it('ends with a last sync at once, also where the file is gone by then, as that of SQLite is', async () => {
+describe('syncEachSecond', () => {
+  it('stops promptly with a final sync, even if the file was deleted', async () => {
     const path = join(home, 'some')
     writeFileSync(path, 'bytes')
-    // An end that waited for the pause would come too late for any test, however slow the disk is.
+    // An interval so long that the test would time out if stopping waited for it.
     const end = await syncEachSecond([path], 3_600_000)
     rmSync(path)
     await expect(end()).resolves.toBeUndefined()

@@ -15,8 +15,8 @@ import { measurement, someResults } from './fixtures.js'
 const page = (results = someResults()) => pageOf(results, chartsOf(results, 'light'), 'plots')
 const tables = (results = someResults()) => tablesOf(results, chartsOf(results, 'light'))
 
-describe('the page of the benchmarks', () => {
-  it('names machine, settings and versions', () => {
+describe('the benchmark page', () => {
+  it('lists the machine, settings and versions', () => {
     expect(page()).toContain('2026-01-02. A processor, 2 cores, 24 GiB of memory, Linux 6, ext4, Node v20.20.2.')
     expect(page()).toContain('Each run writes for 2 s, or 1,024 MiB of payload')
     expect(page()).toContain('Medians over 3 rounds.')
@@ -31,24 +31,24 @@ describe('the page of the benchmarks', () => {
     expect(row).toContain('| 100 | 83 | 100 | 50..100 | 0.50 |')
   })
 
-  it('names a peer that did not run, with the reason', () => {
+  it('lists each peer that did not run, with the reason', () => {
     expect(tables()).toContain('- Redis: not set up: there is no apt-get')
     expect(tables()).toContain('- lmdb: it cannot')
   })
 
-  it('names a peer that succeeded in some rounds only', () => {
+  it('lists a peer that completed only some rounds', () => {
     expect(tables()).toContain('- sonic-boom: 2 of 3 rounds; the others failed, or it was not there')
     expect(tables()).not.toContain('- Kafka: 3 of 3')
   })
 
-  it('says how busy the machine was with something else', () => {
+  it('reports the background load', () => {
     const results = someResults()
     results.peers[1].workloads[0].rounds[0] = measurement(50, { disturbance: { others: 0.25, stolen: 0.01 } })
     expect(page(results)).toContain("kernel's own threads took 0 % (at most 25 %) of the processors' time,")
     expect(page(results)).toContain('other guests of the host 0 % (at most 1 %).')
   })
 
-  it('says what disturbed a run that has no other round beside it', () => {
+  it('reports the background load of the single steady run', () => {
     const results = someResults()
     const rounds = [measurement(50, { disturbance: { others: 0.16, stolen: 0.1 } })]
     results.settings.workloads.push(steadyWorkload(60))
@@ -56,12 +56,12 @@ describe('the page of the benchmarks', () => {
     expect(tables(results)).toContain("took 16 % of the processors' time, other guests of the host 10 %")
   })
 
-  it('has a paragraph for each peer that is faster, even where nobody knows why', () => {
+  it('has a paragraph for each faster peer', () => {
     expect(page()).toContain('**sonic-boom is faster here** (2.50 of our rate). ')
     expect(page()).not.toContain('**Kafka is faster here**')
   })
 
-  it('names what there was no time for, without a section', () => {
+  it('lists unmeasured workloads, without a section for each', () => {
     const results = someResults()
     results.settings.workloads.push({ ...results.settings.workloads[0], name: 'later', title: 'something else' })
     expect(tables(results)).toContain('## Not measured yet')
@@ -70,11 +70,11 @@ describe('the page of the benchmarks', () => {
     expect(tables()).not.toContain('Not measured yet')
   })
 
-  it('says which aims are reached', () => {
+  it('shows whether each aim is reached', () => {
     expect(page()).toContain('| Kafka as in the original (Kafka) | 3 | 2.00 (2.00..4.00) |  | **no** |')
   })
 
-  it('says where not even bare writes reach an aim', () => {
+  it('marks an aim that even bare writes do not reach', () => {
     const results = someResults()
     results.peers[2].name = 'bare-writes'
     const { workloads } = results.peers[2]
@@ -88,14 +88,14 @@ describe('the page of the benchmarks', () => {
     expect(rowWith(150)).toContain('| 2.00 (2.00..4.00) | 3.00 | **no** |')
   })
 
-  it('says what was measured on another machine', () => {
+  it('notes a workload that was measured on another machine', () => {
     const results = someResults()
     expect(page(results)).not.toContain('another machine')
     results.machines = { 'none-10': { ...results.machine, system: 'Linux 5' } }
     expect(page(results)).toContain('Measured on another machine: 2026-01-02. A processor, 2 cores')
   })
 
-  it('has one row for each aim: of several peers, that of the hardest', () => {
+  it('has one row per aim, for the strongest peer', () => {
     const results = someResults()
     results.settings.workloads[0] = { ...results.settings.workloads[0], name: 'none-1' }
     for (const { workloads } of results.peers) for (const found of workloads) found.workload = 'none-1'
@@ -107,13 +107,13 @@ describe('the page of the benchmarks', () => {
     expect(rows[0]).toContain('every npm package (sonic-boom)')
   })
 
-  it('shows each plot light and dark', () => {
+  it('links a light and a dark version of each plot', () => {
     expect(page()).toContain('srcset="plots/rate-none-10-dark.svg"')
     expect(page()).toContain('src="plots/rate-none-10-light.svg"')
     expect(tables()).toContain('src="./time-none-10-light.svg"')
   })
 
-  it('tells how many calls synced how many records, where that was counted', () => {
+  it('shows sync calls and records per sync, if they were counted', () => {
     const results = someResults()
     expect(tables(results)).not.toContain('Whether the same is promised')
     results.peers[1].workloads[0].syncs = { calls: { fsync: 2, fdatasync: 8 }, records: 100 }
@@ -121,7 +121,7 @@ describe('the page of the benchmarks', () => {
   })
 })
 
-describe('a workload that is not about a rate', () => {
+describe('a latency workload', () => {
   const tail = () => {
     const results = someResults()
     const [workload] = TAIL_WORKLOADS
@@ -136,26 +136,26 @@ describe('a workload that is not about a rate', () => {
     return results
   }
 
-  it('has a table of its figures, with the ratio of the first', () => {
+  it('has a table of its figures, with a ratio for the first', () => {
     expect(tables(tail())).toContain('| Kafka | 6.00 | 6.00..6.00 | 3.00 | 3.00 |  | 70,000 |')
   })
 
-  it('is won by who has less', () => {
+  it('is won by the peer with the lower latency', () => {
     expect(page(tail())).toContain('**sonic-boom is better here**')
     expect(page(tail())).not.toContain('**Kafka is better here**')
   })
 
-  it('has an aim that is theirs over ours', () => {
+  it("is judged by the ratio of the peer's latency to ours", () => {
     expect(page(tail())).toContain("| Kafka's p99 at 70 % load (Kafka) | 2 | 3.00 (3.00..3.00) |  | yes |")
   })
 
-  it('has a plot of percentiles for each load that was measured', () => {
+  it('has a percentile plot for each measured load', () => {
     expect(chartsOf(tail(), 'light').map(({ name }) => name)).toEqual(['figure-tail-70'])
     expect(page(tail())).toContain('src="plots/figure-tail-70-light.svg"')
   })
 })
 
-describe('a workload of readers', () => {
+describe('a reader workload', () => {
   const readers = () => {
     const results = someResults()
     const [workload] = READER_WORKLOADS
@@ -170,13 +170,13 @@ describe('a workload of readers', () => {
     return results
   }
 
-  it('is won by who has more', () => {
+  it('is won by the peer with the higher read rate', () => {
     expect(tables(readers())).toContain('| Kafka | 100 | 50..100 | 0.50 |')
     expect(tables(readers())).toContain('**sonic-boom is better here** (2.50 of our records/s, all readers together). ')
     expect(tables(readers())).not.toContain('**Kafka is better here**')
   })
 
-  it('has a plot with the fastest first', () => {
+  it('is plotted with the fastest peer first', () => {
     const [chart] = chartsOf(readers(), 'light')
     expect(chart.name).toBe('figure-readers-1')
     expect(chart.alternative).toContain('sonic-boom 700.00, Walrus for Node 200.00, Kafka 100.00')
@@ -184,7 +184,7 @@ describe('a workload of readers', () => {
 })
 
 describe('the plots', () => {
-  it('have one of topics, from one on, for those that write to many', () => {
+  it('include a topic-count chart, starting at one topic, for peers that wrote to many', () => {
     const results = someResults()
     const [one, many] = [SCALING_WORKLOADS[0], TOPIC_WORKLOADS[0]]
     results.settings.workloads = [one, many]
@@ -201,7 +201,7 @@ describe('the plots', () => {
     ])
   })
 
-  it('name each line that is the best somewhere, and those of the peers in colour', () => {
+  it('name the highlighted peers, and any peer that leads at some point', () => {
     const results = someResults()
     const [one, two] = SCALING_WORKLOADS
     results.settings.workloads = [one, two]
@@ -218,7 +218,7 @@ describe('the plots', () => {
     expect(new Set(color.scale.range).size).toBe(3)
   })
 
-  it('show the fastest first', () => {
+  it('show the fastest peer first', () => {
     expect(ratesByPeer(someResults(), 'none-10').map(({ peer }) => peer)).toEqual([
       'sonic-boom',
       'Walrus for Node',
@@ -226,7 +226,7 @@ describe('the plots', () => {
     ])
   })
 
-  it('are one for bars and one for time here, of other colours in the dark', () => {
+  it('include a bar chart and a time chart for none-10, in both themes', () => {
     const light = chartsOf(someResults(), 'light')
     const dark = chartsOf(someResults(), 'dark')
     expect(light.map(({ name }) => name)).toEqual(['rate-none-10', 'time-none-10'])
@@ -236,7 +236,7 @@ describe('the plots', () => {
 })
 
 describe('an aim', () => {
-  it('about memory is theirs over ours', () => {
+  it("for memory uses the ratio of the peer's memory to ours", () => {
     const [memory] = verdictsOf(someResults()).filter(({ goal }) => goal.of === 'memory')
     expect(memory).toMatchObject({ peer: 'kafka', ratio: 1, isReached: false })
   })

@@ -4,18 +4,18 @@ import { SEED_PAYLOAD, SEED_WORKLOADS, topicNames, WORKLOADS } from '../../dist/
 
 const bytesOf = (seed: number): Buffer => Buffer.concat(makePayloads(seed, SEED_PAYLOAD))
 
-describe('the payloads of the peers', () => {
-  it('are the same for a seed, and others for another', () => {
+describe('the benchmark payloads', () => {
+  it('are identical for the same seed, and differ between seeds', () => {
     expect(bytesOf(1).equals(bytesOf(1))).toBe(true)
     expect(bytesOf(1).equals(bytesOf(2))).toBe(false)
   })
 
-  it('all differ, so that a record that is lost or moved is seen', () => {
+  it('are all distinct, so that a lost or reordered record is detected', () => {
     const values = makePayloads(1, SEED_PAYLOAD).map((value) => Buffer.from(value).toString('base64'))
     expect(new Set(values).size).toBe(VALUES)
   })
 
-  it('are as long as the workload says, spread over its whole range', () => {
+  it("have lengths that span the workload's range", () => {
     const lengths = makePayloads(1, SEED_PAYLOAD).map(({ length }) => length)
     const average = lengths.reduce((sum, length) => sum + length, 0) / lengths.length
     expect(Math.min(...lengths)).toBeGreaterThanOrEqual(500)
@@ -27,14 +27,14 @@ describe('the payloads of the peers', () => {
     expect(makePayloads(1, { least: 16, most: 16 }).every(({ length }) => length === 16)).toBe(true)
   })
 
-  it('come out of their file as they went in', () => {
+  it('survive a round trip through the payload file format', () => {
     const values = makePayloads(3, SEED_PAYLOAD)
     const decoded = decodePayloads(encodePayloads(values))
     expect(decoded.map(({ length }) => length)).toEqual(values.map(({ length }) => length))
     expect(Buffer.concat(decoded).equals(Buffer.concat(values))).toBe(true)
   })
 
-  it('begin elsewhere for each producer', () => {
+  it('start at a different value for each producer', () => {
     const begins = Array.from({ length: 16 }, (_, producer) => firstValue(producer, VALUES))
     expect(new Set(begins).size).toBe(16)
     expect(begins[0]).toBe(0)
@@ -42,7 +42,7 @@ describe('the payloads of the peers', () => {
 })
 
 describe('the workloads', () => {
-  it('have names of their own', () => {
+  it('have unique names', () => {
     const names = WORKLOADS.map(({ name }) => name)
     expect(new Set(names).size).toBe(names.length)
   })
@@ -51,7 +51,7 @@ describe('the workloads', () => {
     expect(topicNames(3)).toEqual(['topic-0', 'topic-1', 'topic-2'])
   })
 
-  it('wait for each acknowledgement in one of the seed only', () => {
+  it('include only one base workload that awaits each acknowledgement', () => {
     expect(SEED_WORKLOADS.filter(({ depth }) => depth === 1).map(({ name }) => name)).toEqual(['each-1-wait'])
   })
 })

@@ -8,28 +8,28 @@ const hasAim = ({ name }: Workload) => name === 'aimed'
 const named = (steps: readonly Step[]) => steps.map((step) => `${step.workload.name} ${step.round}`)
 const secondsOf = ({ name }: Workload) => (name === 'aimed' ? 60 : 120)
 
-describe('the plan of the rounds', () => {
-  it('has all rounds of what has an aim first, and a single long one last', () => {
+describe('the run plan', () => {
+  it('puts workloads with an aim first, and single long runs last', () => {
     const steps = planOf([plain, aimed, rare], 2, hasAim, () => 0)
     expect(named(steps)).toEqual(['aimed 0', 'aimed 1', 'plain 0', 'plain 1', 'rare 0'])
   })
 
-  it('goes on where earlier results end', () => {
+  it('continues after the rounds of earlier results', () => {
     const steps = planOf([plain, aimed, rare], 3, hasAim, ({ name }) => (name === 'aimed' ? 2 : 1))
     expect(named(steps)).toEqual(['aimed 2', 'plain 1', 'plain 2'])
     expect(planOf([plain], 3, hasAim, () => 5)).toEqual([])
   })
 
-  it('takes whole rounds only, as many as end in time', () => {
+  it('includes only the whole rounds that fit into the time limit', () => {
     const steps = planOf([plain, aimed], 2, hasAim, () => 0)
     expect(named(stepsWithin(steps, 250, secondsOf))).toEqual(['aimed 0', 'aimed 1', 'plain 0'])
     expect(stepsWithin(steps, 59, secondsOf)).toEqual([])
-    // What is too long is left out, and not all that would come behind it.
+    // A step that is too long is skipped, but later steps may still fit.
     expect(named(stepsWithin([...steps].reverse(), 119, secondsOf))).toEqual(['aimed 1'])
     expect(stepsWithin(steps, Number.POSITIVE_INFINITY, secondsOf)).toEqual(steps)
   })
 
-  it('says how long each workload takes, and what there is no time for', () => {
+  it("shows each workload's duration, and the rounds that do not fit", () => {
     const steps = planOf([plain, aimed], 2, hasAim, () => 0)
     expect(describePlan(steps.slice(0, 3), steps.slice(3), secondsOf).split('\n')).toEqual([
       '3 rounds, about 4 min in all:',

@@ -7,8 +7,8 @@ import { someResults } from './fixtures.js'
 
 const partOf = (results: Results) => readmePartOf(results, chartsOf(results, 'light'), 'docs/internals', 'benchmarks')
 
-describe("the README's part of the benchmarks", () => {
-  it('has one plot, and each figure beside that of the best of the others', () => {
+describe("the README's benchmark excerpt", () => {
+  it('has one plot, and compares each figure with the strongest peer', () => {
     const part = partOf(someResults())
     expect(part.match(/<img/g)).toHaveLength(1)
     expect(part).toContain('src="docs/internals/benchmarks/rate-none-10-light.svg"')
@@ -17,7 +17,7 @@ describe("the README's part of the benchmarks", () => {
     expect(part).not.toContain('| Kafka |')
   })
 
-  it('takes the place of what was there, and of nothing else', () => {
+  it('replaces only the text between its markers', () => {
     const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8')
     const once = withReadmePart(readme, 'first')
     const twice = withReadmePart(once, 'second')
@@ -27,7 +27,7 @@ describe("the README's part of the benchmarks", () => {
     expect(twice.endsWith(readme.slice(-1000))).toBe(true)
   })
 
-  it('leaves a README alone that has no place for it, or of which nothing was measured', () => {
+  it('leaves the README unchanged if it has no markers or nothing was measured', () => {
     expect(withReadmePart('# Something else\n', 'part')).toBe('# Something else\n')
     const results = someResults()
     results.peers = results.peers.slice(0, 1)

@@ -17,8 +17,8 @@ import {
 
 const NAMES = { peers: ['kafka', 'redis'], workloads: ['none-10', 'each-1'] }
 
-describe('the arguments of bench:peers', () => {
-  it('take several names behind one option', () => {
+describe('the argument parser of bench:peers', () => {
+  it('accepts several names after one option', () => {
     expect(repeatOptions(['--only', 'a', 'b', '--json', '--workload', 'c'])).toEqual([
       ...['--only', 'a', '--only', 'b', '--json', '--workload', 'c'],
     ])
@@ -26,18 +26,16 @@ describe('the arguments of bench:peers', () => {
     expect(chosen).toMatchObject({ only: ['kafka', 'redis'], workloads: ['each-1'], seconds: 0.5, rounds: 7 })
   })
 
-  it('leave open what earlier results may decide', () => {
+  it('leaves settings unset that resumed results can supply', () => {
     const chosen = parseArguments(['--resume', 'some.json', '--minutes', '60'], NAMES)
     expect(chosen).toMatchObject({ resume: 'some.json', minutes: 60, only: [], workloads: [], rounds: 7 })
     expect(chosen.seconds).toBeUndefined()
     expect(parseArguments([], NAMES).minutes).toBe(Number.POSITIVE_INFINITY)
   })
 
-  it('refuse what is not known, with what is', () => {
-    expect(() => parseArguments(['--only', 'mysql'], NAMES)).toThrow(
-      "no peer is called 'mysql'; there are: kafka, redis",
-    )
-    expect(() => parseArguments(['--rounds', '1.5'], NAMES)).toThrow('--rounds is a whole number above zero')
+  it('rejects unknown names and invalid numbers, and states what is valid', () => {
+    expect(() => parseArguments(['--only', 'mysql'], NAMES)).toThrow("unknown peer 'mysql'; choose from: kafka, redis")
+    expect(() => parseArguments(['--rounds', '1.5'], NAMES)).toThrow('--rounds must be a positive integer')
   })
 })
 
@@ -49,7 +47,7 @@ describe('a peer', () => {
     ...parts,
   })
 
-  it('says why it takes no part in a workload', () => {
+  it('reports why it skips a workload', () => {
     const cannot = { tail: 'nobody follows', topics: 'one topic', readers: 'one reader' }
     const reasons = [SEED_WORKLOADS[0], steadyWorkload(1), TOPIC_WORKLOADS[0], READER_WORKLOADS[0]].map((workload) =>
       whyUnable(peer({ cannot }), workload),
@@ -58,11 +56,11 @@ describe('a peer', () => {
     expect(whyUnable(peer({ unable: ({ durability }) => durability }), SEED_WORKLOADS[0])).toBe('none')
   })
 
-  it('comes behind another one in every second round', () => {
+  it('runs in reverse order in every second round', () => {
     expect([0, 1, 2].map((round) => inOrderOf(round, ['a', 'b', 'c']).join(''))).toEqual(['abc', 'cba', 'abc'])
   })
 
-  it('has no more memory for its client than it needs, where that counts as its own', () => {
+  it('has a client heap sized for the workload (Kafka)', () => {
     const [seed] = SEED_WORKLOADS
     expect(clientMebibytes('original', seed)).toBe(512)
     expect(clientMebibytes('tuned', seed)).toBe(512 + 10 * 64)
@@ -71,8 +69,8 @@ describe('a peer', () => {
   })
 })
 
-describe('what a process has used', () => {
-  it('is read from the tables of the system, with those that it ran, whatever it is called', () => {
+describe('process resource usage', () => {
+  it('is parsed from /proc, including children, even if the command name has parentheses', () => {
     const stat = '12 (a (strange) name) S 1 12 12 0 -1 4194304 100 0 0 0 250 50 70 30 20 0 3 0 100 1000 10 1 1'
     const io = 'rchar: 5\nwchar: 700\nsyscr: 1\nsyscw: 1\nread_bytes: 0\nwrite_bytes: 4096\ncancelled_write_bytes: 1\n'
     const status = 'Name:\tx\nVmHWM:\t    2048 kB\nVmRSS:\t 1000 kB\n'
@@ -85,23 +83,23 @@ describe('what a process has used', () => {
   })
 })
 
-describe("the report of RocksDB's own benchmark", () => {
+describe('the db_bench report parser', () => {
   const output = [
     'DB path: [/some/path]',
     'fillseq      :     187.528 micros/op 50294 ops/sec 3.977 seconds 200000 operations;   37.3 MB/s',
   ].join('\n')
 
-  it('says how many records took how long', () => {
+  it('extracts the operation count and the duration', () => {
     expect(parseReport('fillseq', output)).toEqual({ operations: 200_000, seconds: 3.977 })
   })
 
-  it('is not there where it has not come to its end', () => {
+  it('returns undefined for a benchmark that has no summary', () => {
     expect(parseReport('readseq', output)).toBeUndefined()
   })
 })
 
-describe('the count of calls that sync', () => {
-  it('takes a call that another interrupted for one', () => {
+describe('the sync call counter', () => {
+  it('counts an interrupted and resumed call once', () => {
     const text = [
       '10    fdatasync(5)                      = 0',
       '11    fsync(7 <unfinished ...>',

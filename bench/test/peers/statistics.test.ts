@@ -4,20 +4,20 @@ import { measurement } from './fixtures.js'
 
 const rate = ({ recordsPerSecond }: { recordsPerSecond: number }) => recordsPerSecond
 
-describe('the statistics of the peers', () => {
-  it('tell median, average and extremes', () => {
+describe('the peer statistics', () => {
+  it('report the median, mean, minimum and maximum', () => {
     expect(summarize([3, 1, 8])).toEqual({ rounds: 3, median: 3, average: 4, least: 1, most: 8 })
     expect(summarize([])).toBeUndefined()
   })
 
-  it('compare within a round, not medians with medians', () => {
-    // Both are three times slower in the second round, as on a machine that others use; the ratio is not.
+  it('compare peers within each round, not by their medians', () => {
+    // Both are three times slower in the second round, as on a busy machine, but the ratio is unchanged.
     const ours = [measurement(300), measurement(100), measurement(300)]
     const theirs = [measurement(600), measurement(200), measurement(1200)]
     expect(compare(theirs, ours, rate)).toMatchObject({ median: 600, ratio: 2, ratioSpread: [2, 4] })
   })
 
-  it('leave out a round that either of them has not', () => {
+  it('exclude a round from the ratio if either side lacks it', () => {
     const ours = [measurement(100), null, measurement(100)]
     const theirs = [measurement(100), measurement(700), null]
     expect(compare(theirs, ours, rate)).toMatchObject({ rounds: 2, ratio: 1, ratioSpread: [1, 1] })
@@ -25,7 +25,7 @@ describe('the statistics of the peers', () => {
     expect(compare(theirs, [], rate)).toMatchObject({ ratio: null, ratioSpread: null })
   })
 
-  it('make rates of counts', () => {
+  it('convert cumulative counts to rates', () => {
     expect(ratesOf({ samples: [10, 30, 30], sampleMs: 100 })).toEqual([100, 200, 0])
   })
 })

@@ -10,15 +10,15 @@ const bucketsOf = (latenciesMs: readonly number[]): number[] => {
   return buckets
 }
 
-describe('the schedule of what is sent at a rate', () => {
-  it('has bursts each millisecond', () => {
+describe('the send schedule', () => {
+  it('has one burst per millisecond', () => {
     const schedule = new Schedule(5000)
     expect(schedule).toMatchObject({ recordsPerTick: 5, tickMs: 1 })
     expect([0, 0.9, 1, 10].map((ms) => schedule.dueAt(ms))).toEqual([5, 5, 10, 55])
     expect([0, 4, 5, 54].map((index) => schedule.msOf(index))).toEqual([0, 0, 1, 10])
   })
 
-  it('keeps the rate where it is no whole number of records a burst, or less than one', () => {
+  it('keeps the rate when the records per millisecond are fractional or below one', () => {
     for (const rate of [3, 700, 1499, 1_234_567]) {
       const { recordsPerTick, tickMs } = new Schedule(rate)
       expect(Number.isInteger(recordsPerTick)).toBe(true)
@@ -27,8 +27,8 @@ describe('the schedule of what is sent at a rate', () => {
   })
 })
 
-describe('latencies in buckets', () => {
-  it('have percentiles within a bucket of what was there', () => {
+describe('latency histograms', () => {
+  it('report percentiles accurate to one bucket', () => {
     const latenciesMs = Array.from({ length: 1000 }, (_, index) => (index + 1) / 10)
     for (const share of [0.01, 0.5, 0.99, 0.999, 1]) {
       const ms = percentileMs(bucketsOf(latenciesMs), share)!
@@ -37,19 +37,19 @@ describe('latencies in buckets', () => {
     }
   })
 
-  it('hold what is below a microsecond, or takes for ever', () => {
+  it('clamp out-of-range latencies, and have no percentile when empty', () => {
     expect(bucketOf(-1)).toBe(0)
     expect(bucketOf(1e12)).toBe(BUCKETS - 1)
     expect(percentileMs(bucketsOf([]), 0.5)).toBeNull()
   })
 })
 
-describe('a reader that follows', () => {
-  it('counts from when a record was due, so that one pause is seen in all that waited for it', () => {
+describe('the tail workload', () => {
+  it("measures latency from each record's due time, so a stall affects every delayed record", () => {
     const memory = new TailMemory()
     memory.receive(7, 1000)
     memory.begin(new Schedule(10_000), 2000, 7)
-    // 100 ms in which nobody sent or received: a thousand records were due meanwhile, ten each millisecond.
+    // A 100 ms stall, during which 1,000 records fell due at ten per millisecond.
     memory.receive(1000, 2100)
     expect(memory.received).toBe(1007)
     expect(memory.buckets.reduce((sum, records) => sum + records)).toBe(1000)
@@ -57,7 +57,7 @@ describe('a reader that follows', () => {
     expect(percentileMs(memory.buckets, 1)).toBeCloseTo(100, -1)
   })
 
-  it('says of a long run what was held in its first and its last tenth', () => {
+  it('reports memory and descriptors for the first and last tenth of a long run', () => {
     const course = Array.from({ length: 20 }, (_, index) => ({
       seconds: index,
       residentBytes: (index + 1) * 2 ** 20,
@@ -67,7 +67,7 @@ describe('a reader that follows', () => {
     expect(figures).toEqual({ mebibytesBefore: 1.5, mebibytesAfter: 19.5, descriptorsBefore: 7, descriptorsAfter: 7 })
   })
 
-  it('is told by load and percentile', () => {
+  it('reports figures by load and percentile', () => {
     const tails = [{ load: 0.7, recordsPerSecond: 700, buckets: bucketsOf([1, 1, 1, 100]) }]
     const figures = figuresOf({ event: 'written', records: [4], bytes: 4, seconds: 1, samples: [], tails })
     expect(figures?.['records/s at 0.7']).toBe(700)

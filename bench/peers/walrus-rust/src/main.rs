@@ -1,4 +1,4 @@
-//! The driver of the peer `walrus-rust`: what `bench/src/peers/protocol.ts` tells, with the crate's own calls.
+//! The `walrus-rust` driver: implements `bench/src/peers/protocol.ts` with the crate's API.
 //! Arguments: `append` or `batch`, `fd` or `mmap`, the path of the assignment.
 
 use serde::Deserialize;
@@ -24,13 +24,13 @@ struct Assignment {
     written: Vec<u64>,
 }
 
-/// The crate takes no more in a batch.
+/// The crate's limit on batch size.
 const BATCH_RECORDS_MAX: usize = 2000;
 const PRODUCER_STEP: usize = 17;
-/// More than one of its blocks: where a batch read of this version ends in the middle of the last sealed block, it goes on
-/// with the open one, and what lies between is never read. With so many bytes the batch is full of entries before that.
+/// Larger than one block. In this version, a batch read that ends inside the last sealed block continues with the open
+/// block, and skips the records in between. With this many bytes, the batch reaches its entry limit first.
 const READ_BYTES: usize = 12 * 1024 * 1024;
-/// Cursors of the replay are kept in memory: no peer persists any.
+/// Replay cursors stay in memory, since no other peer persists them.
 const PERSIST_EVERY: u32 = u32::MAX;
 
 type Values = Arc<Vec<Vec<u8>>>;
@@ -45,7 +45,7 @@ fn main() {
     }
     let text = std::fs::read(&words[3]).expect("the assignment can be read");
     let assignment: Assignment = serde_json::from_slice(&text).expect("the assignment is JSON");
-    // SAFETY: no other thread is there yet.
+    // SAFETY: no other thread has started yet.
     unsafe {
         std::env::set_var("WALRUS_DATA_DIR", &assignment.directory);
         std::env::set_var("WALRUS_QUIET", "1");
@@ -60,7 +60,7 @@ fn main() {
         Walrus::with_consistency_and_schedule(consistency, schedule).expect("the log can be opened"),
     );
     let values: Values = Arc::new(read_values(&assignment.payloads));
-    // What a killed process has left is there as soon as the log is open.
+    // After a kill, recovery is complete once the log is open.
     let records = if assignment.written.is_empty() {
         write(&assignment, &walrus, &values, is_batch)
     } else {
@@ -81,7 +81,7 @@ fn main() {
     ordered("end");
 }
 
-/// All producers at once; returns the records of each.
+/// Runs all producers concurrently, and returns their record counts.
 fn write(assignment: &Assignment, walrus: &Arc<Walrus>, values: &Values, is_batch: bool) -> Vec<u64> {
     let counts: Arc<Vec<AtomicU64>> =
         Arc::new(assignment.topics.iter().map(|_| AtomicU64::new(0)).collect());
@@ -136,7 +136,7 @@ fn write(assignment: &Assignment, walrus: &Arc<Walrus>, values: &Values, is_batc
     records
 }
 
-/// Of one producer, which writes to them in turn.
+/// The topics that one producer writes to, round-robin.
 fn topics_of(assignment: &Assignment, index: usize) -> Vec<String> {
     let topic = &assignment.topics[index];
     match assignment.topics_each {
@@ -145,7 +145,7 @@ fn topics_of(assignment: &Assignment, index: usize) -> Vec<String> {
     }
 }
 
-/// Where a producer has many topics, each has its first record before the clock.
+/// If a producer has several topics, each gets its first record before timing starts.
 fn earlier_of(assignment: &Assignment) -> u64 {
     if assignment.topics_each == 1 { 0 } else { assignment.topics_each as u64 }
 }
@@ -159,7 +159,7 @@ struct Producer {
 }
 
 impl Producer {
-    /// Behind `earlier` records, which went to the same topics: one to each, or none.
+    /// Continues after `earlier` records, which is either zero or one per topic.
     fn produce(
         &self,
         topics: &[String],
@@ -181,11 +181,11 @@ impl Producer {
                     bytes += self.values[next].len() as u64;
                     next = (next + 1) % self.values.len();
                 }
-                self.walrus.batch_append_for_topic(&topics[0], &batch).expect("a batch is taken");
+                self.walrus.batch_append_for_topic(&topics[0], &batch).expect("a batch is accepted");
                 records += depth as u64;
             } else {
                 let value = &self.values[next];
-                self.walrus.append_for_topic(&topics[turn], value).expect("a record is taken");
+                self.walrus.append_for_topic(&topics[turn], value).expect("a record is accepted");
                 turn = if turn + 1 == topics.len() { 0 } else { turn + 1 };
                 bytes += value.len() as u64;
                 next = (next + 1) % self.values.len();
@@ -207,13 +207,13 @@ fn replay(walrus: &Walrus, topics: &[String], values: &[Vec<u8>], index: usize, 
                 break;
             }
             for entry in &entries {
-                assert!(entry.data == values[next], "{topic}: record {count} holds something else than what was sent");
+                assert!(entry.data == values[next], "{topic}: record {count} differs from what was sent");
                 next = (next + topics.len()) % values.len();
                 count += 1;
             }
         }
     }
-    assert!(count == records, "{}: {count} records were read, {records} were acknowledged", topics[0]);
+    assert!(count == records, "{}: {count} records were read, but {records} were acknowledged", topics[0]);
 }
 
 fn sample_until_over<Result>(
@@ -255,11 +255,11 @@ fn read_values(path: &str) -> Vec<Vec<u8>> {
 
 fn say(line: &str) {
     let mut out = std::io::stdout().lock();
-    writeln!(out, "{line}").and_then(|()| out.flush()).expect("somebody listens");
+    writeln!(out, "{line}").and_then(|()| out.flush()).expect("standard output is open");
 }
 
 fn ordered(order: &str) {
     let mut line = String::new();
-    std::io::stdin().lock().read_line(&mut line).expect("somebody speaks");
-    assert!(line.trim_end() == order, "the driver was told '{}' where '{order}' comes", line.trim_end());
+    std::io::stdin().lock().read_line(&mut line).expect("standard input is open");
+    assert!(line.trim_end() == order, "the driver received '{}' instead of '{order}'", line.trim_end());
 }

@@ -1,6 +1,6 @@
 import type { Figures } from './running-cluster.js'
 
-/** Of a contender's figure, or of its ratio to that of another one: the least that is wanted, or the most. */
+/** A lower or upper bound on a contender's figure, or on its ratio to the figure of `against`. */
 export interface Aim {
   name: string
   figure: keyof Figures
@@ -24,10 +24,10 @@ export const AIMS: readonly Aim[] = [
   { name: 'walrus-text', figure: '100', against: 'bare', least: 0.4 },
 ]
 
-/** Of the workload `topics`: the least ratio to the better one of the peers. */
+/** For the `topics` workload: the minimum ratio to the faster peer. */
 export const TOPICS_AIM = { name: 'walrus', peers: ['kafka', 'nats'], least: 3 }
 
-/** Where the time goes, as profiles of the nodes show it. */
+/** Text for the page, based on profiles of the nodes. */
 export const REASONS = `Where the time goes, by \`perf\` on the nodes:
 
 - **Clients that wait** are bound by the two cores, and not by the disk. Most of the time is JavaScript without any hot function, which finds

@@ -1,4 +1,4 @@
-// `peers/bare-cluster/bare.c` in Node, with the same arguments: what Node itself costs. It blocks in each sync, as that one does.
+// A port of `peers/bare-cluster/bare.c` with the same arguments, to show Node's own overhead. Like the C version, it blocks in each sync.
 import { once } from 'node:events'
 import { fdatasyncSync, openSync, writevSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
@@ -8,8 +8,8 @@ const file = openSync(name, 'w')
 const ANSWERS = Buffer.from('\x02\0\0\0OK'.repeat(4096))
 const SPACE = 32
 
-/** `work` is done once for all that a turn of the event loop has brought. */
-function onceATurn(work: () => void): () => void {
+/** Coalesces calls, so that `work` runs at most once per event-loop turn. */
+function oncePerTurn(work: () => void): () => void {
   let isDue = false
   return () => {
     if (isDue) return
@@ -26,10 +26,10 @@ function store(parts: Buffer[]): void {
   fdatasyncSync(file)
 }
 
-/** Each answer says how many bytes are synced. */
+/** Each reply carries the number of bytes synced so far. */
 function follow(first: Socket): void {
   const parts: Buffer[] = []
-  const storeSoon = onceATurn(() => {
+  const storeSoon = oncePerTurn(() => {
     store(parts.splice(0))
     first.write(new Uint8Array(Float64Array.of(first.bytesRead).buffer))
   })
@@ -46,12 +46,12 @@ async function lead(): Promise<(client: Socket) => void> {
   let sentBytes = 0
   const waiting: { bytes: number; requests: typeof requests }[] = []
   for (const other of others) {
-    other.on('data', (told: Buffer) => {
-      while (waiting[0]?.bytes <= told.readDoubleLE(told.length - 8))
+    other.on('data', (reply: Buffer) => {
+      while (waiting[0]?.bytes <= reply.readDoubleLE(reply.length - 8))
         for (const [client, count] of waiting.shift()!.requests) client.write(ANSWERS.subarray(0, 6 * count))
     })
   }
-  const storeSoon = onceATurn(() => {
+  const storeSoon = oncePerTurn(() => {
     const piece = Buffer.concat(payloads.splice(0))
     for (const other of others) other.write(piece)
     store([piece])

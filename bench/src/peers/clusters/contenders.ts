@@ -12,7 +12,7 @@ import { SetUpError, type SetUpTools } from '../set-up/tools.js'
 export const WORKLOADS = ['1', '16', '100', 'pipelined', 'kill', 'topics'] as const
 export type Workload = (typeof WORKLOADS)[number]
 
-/** Where three nodes are: they share a directory, and each has a port for clients and one for the others. */
+/** The directory that three nodes share, and each node's client and peer port. */
 export interface Places {
   directory: string
   clients: number[]
@@ -20,19 +20,19 @@ export interface Places {
 }
 
 export interface Contender {
-  /** As `--only` takes it. */
+  /** The name for `--only`. */
   name: string
   title: string
-  /** How it is used, and when it syncs; for the page. */
+  /** Text for the page: how the system is configured, and when it syncs. */
   about: string
   workloads: readonly Workload[]
-  /** For each of three topics of each workload, until its compiler has done most of its work. */
+  /** JIT warm-up time, spent on each of three topics per workload. */
   warmUpSeconds: number
-  /** Entries under way of a client that does not wait for each, where that is not a thousand. */
+  /** Entries in flight per pipelining client. Default: 1,000. */
   depth?: number
-  /** Its files are compared in the place of a read. */
+  /** A bare loop cannot be read from, so its files are compared instead. */
   isBare?: boolean
-  /** Throws `SetUpError` with the reason where it cannot be built. `index` counts the nodes from 0 on. */
+  /** Throws `SetUpError` if the contender cannot be built. `index` is the zero-based node number. */
   setUp(
     tools: SetUpTools,
   ): Promise<{ node(index: number, places: Places): ServerPlan; driver(places: Places): Command }>
@@ -57,7 +57,7 @@ async function goDriver(tools: SetUpTools, system: string): Promise<(places: Pla
   return ({ clients }) => command(file, system, clients.map(at).join())
 }
 
-/** The original has the same flags. */
+/** The original Walrus takes the same flags. */
 const servedBy =
   (file: string, ...words: string[]) =>
   (index: number, { directory, clients, peers }: Places): ServerPlan => {
@@ -74,7 +74,7 @@ const bareBy =
   (file: string, ...words: string[]) =>
   (index: number, { clients }: Places): ServerPlan => ({
     command: command(file, ...words, index + 1, ...(index === 0 ? clients : [clients[index]])),
-    // A copy takes whoever connects for the first node.
+    // Do not probe a follower's port: it assumes that the first connection comes from the leader.
     ...(index > 0 && { isReady: async () => true }),
   })
 

@@ -11,7 +11,7 @@ import { type Figures, RunningCluster } from './running-cluster.js'
 
 const HELP = `Usage: npm run bench:peers -- clusters [options]
 
-Measures clusters of three processes beside each other on this machine, in interleaved rounds, and prints the page.
+Compares three-node clusters on this machine, in interleaved rounds, and prints the page.
 
   --only NAME...       only these: ${CONTENDERS.map(({ name }) => name).join(', ')}
   --workload NAME...   only these: ${WORKLOADS.join(', ')}
@@ -19,22 +19,22 @@ Measures clusters of three processes beside each other on this machine, in inter
   --seconds N          how long each run writes (2)
   --dir PATH           measure on this directory's file system
   --out DIR            write benchmarks-clusters.md and .json there (docs/internals, for the repository's own page).
-                       The workload 'topics' and the others are two runs: one that is not chosen keeps its results there
-  --render FILE        measure nothing: make the page of these results anew`
+                       'topics' runs separately from the other workloads; a run that is not selected keeps its results
+  --render FILE        regenerate the page from these results, without measuring`
 
 const OPTIONS = /^--(only|workload|rounds|seconds|dir|out|render|help)(=|$)/
-/** About what three replicas take in a second at the highest rate. */
-const WARM_BYTES_A_SECOND = 512 * 2 ** 20
-/** Topics go to the nodes in turn, and each node has to compile the code of the one that writes. */
+/** Roughly what three replicas write per second at the highest rate. */
+const WARM_BYTES_PER_SECOND = 512 * 2 ** 20
+/** Topics are assigned to the nodes round-robin, and each node must lead one to warm up its leader code. */
 const WARM_TOPICS = 3
 
 type Progress = (line: string) => void
 type Chosen = ReturnType<typeof parseArguments>
 
-/** `npm run bench:peers -- clusters`. Resolves to what is to be printed. */
+/** Implements `npm run bench:peers -- clusters`. Resolves to the text to print. */
 export async function compareClusters(words: readonly string[], progress: Progress): Promise<string> {
   const other = words.find((word) => word.startsWith('--') && !OPTIONS.test(word))
-  if (other !== undefined) throw new UsageError(`clusters are measured without ${other}; see clusters --help`)
+  if (other !== undefined) throw new UsageError(`clusters does not accept ${other}; see clusters --help`)
   const names = { peers: CONTENDERS.map(({ name }) => name), workloads: [...WORKLOADS] }
   const chosen = parseArguments(['--rounds', '5', ...words], names)
   if (chosen.help) return HELP
@@ -50,7 +50,7 @@ export async function compareClusters(words: readonly string[], progress: Progre
 
 const readResults = (file: string): ClusterResults => JSON.parse(readFileSync(file, 'utf8'))
 
-/** One topic and many topics are two runs, each with clusters of its own. A run that is not chosen keeps its results from `file`. */
+/** The single-topic and many-topic workloads are two runs, with separate clusters. A run that is not selected keeps its results from `file`. */
 async function measureAll(chosen: Chosen, file: string | undefined, progress: Progress): Promise<ClusterResults> {
   const directory = makeRunDirectory(chosen.dir)
   process.on('exit', () => removeTree(directory))
@@ -71,11 +71,11 @@ async function measureOneTopic(run: Run): Promise<RunResults> {
     for (const workload of own.filter((each) => each !== 'kill'))
       for (let topic = 0; topic < WARM_TOPICS; topic++) await cluster.measure(workload, cluster.contender.warmUpSeconds)
   })
-  // A node that was killed begins without compiled code, so all kills come last.
+  // A restarted node has a cold JIT, so all kills come last.
   for (const isKill of [false, true]) {
     await run.inRounds(isKill ? 'kill' : 'round', async (cluster, own, keep) => {
       for (const workload of own.filter((each) => (each === 'kill') === isKill)) {
-        if (workload === 'pipelined') warmMemory(run.directory, seconds * WARM_BYTES_A_SECOND)
+        if (workload === 'pipelined') warmMemory(run.directory, seconds * WARM_BYTES_PER_SECOND)
         keep(await cluster.measure(workload, seconds))
       }
     })
@@ -101,10 +101,10 @@ async function measureManyTopics(run: Run): Promise<RunResults> {
   return run.end()
 }
 
-/** `own`: the chosen workloads that this contender can do. */
+/** `own` lists the selected workloads that this contender supports. */
 type Work = (cluster: RunningCluster, own: Workload[]) => Promise<unknown>
 
-/** The clusters of all chosen contenders that can do one of some workloads, and their results. */
+/** The clusters and results of all selected contenders that support at least one of the given workloads. */
 class Run {
   readonly directory: string
   readonly results: RunResults
@@ -124,14 +124,14 @@ class Run {
     }
   }
 
-  /** One that fails is ended, and its reason is kept for the page. */
+  /** Runs `work` on each cluster. If it fails, the cluster is stopped and the reason is recorded for the page. */
   async withEach(work: Work): Promise<void> {
     for (const [cluster, own] of this.#clusters) {
       const { name } = cluster.contender
       if (name in this.results.failures) continue
       await work(cluster, own).catch(({ message }: Error) => {
         this.results.failures[name] = message
-        this.progress(`${name} is left out: ${message}`)
+        this.progress(`${name} is skipped: ${message}`)
         return cluster.end()
       })
     }

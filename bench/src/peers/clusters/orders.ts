@@ -1,23 +1,23 @@
 /**
- * What a cluster's driver is told on its standard input, a line of JSON each. It answers each order with a line, and ends with an error if
- * anything fails.
+ * A command to a cluster's driver, sent as one JSON line on its standard input. The driver replies to each with one line, and exits with an
+ * error on any failure.
  *
- * An entry has 1,024 bytes of text: three digits of its client, nine of its number there, and one of 251 pieces of a row of letters.
+ * An entry is 1,024 bytes of text: a three-digit client number, a nine-digit sequence number, and one of 251 slices of a string of letters.
  */
 export type Order =
-  /** Makes topics with one partition and three replicas. Waits for a cluster that is starting. */
+  /** Creates topics with one partition and three replicas. Waits if the cluster is still starting. */
   | { do: 'create'; topics: string[] }
   /**
-   * Clients are dealt to the topics in turn. Each has up to `depth` entries under way, and its first entry is acknowledged before the clock
-   * starts. If the last `write` had the same topics, its clients continue their numbers.
+   * Clients are assigned to the topics round-robin. Each keeps up to `depth` entries in flight, and its first entry is acknowledged before
+   * timing starts. If the previous `write` used the same topics, the sequence numbers continue.
    */
   | { do: 'write'; topics: string[]; clients: number; depth: number; seconds: number }
-  /** Fails unless exactly the entries of the writes to these topics, which were the last ones, are there, each client's in their order. */
+  /** Verifies that the most recently written topics hold exactly the entries that were written, in order for each client. */
   | { do: 'read'; topics: string[] }
 
 export interface Answer {
   count: number
   seconds: number
-  /** Of a `write` with depth 1, where the driver knows it: the longest time that an entry has waited. */
+  /** The longest latency in a `write` with depth 1, if the driver measures it. */
   waitMsMax?: number
 }

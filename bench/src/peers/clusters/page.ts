@@ -1,4 +1,3 @@
-/** Pure. */
 import { median } from '../../figure.js'
 import { table } from '../page/markdown.js'
 import type { Machine } from '../results.js'
@@ -6,18 +5,17 @@ import { AIMS, type Aim, REASONS, TOPICS_AIM } from './aims.js'
 import { CONTENDERS } from './contenders.js'
 import type { Figures } from './running-cluster.js'
 
-/** What a run has found. */
 export interface RunResults {
   machine: Machine
   /** How long each workload wrote. */
   seconds: number
   /** By contender. */
   rounds: Record<string, Figures[]>
-  /** Why contenders were not measured, or not to the end. */
+  /** Why a contender was skipped or did not finish. */
   failures: Record<string, string>
 }
 
-/** As the JSON holds them: the run with one topic, and beside it the run of the workload `topics`. */
+/** The JSON file's content: the single-topic run, plus the run of the `topics` workload. */
 export interface ClusterResults extends RunResults {
   manyTopics?: RunResults
 }
@@ -38,7 +36,7 @@ const spreadOf = (values: number[]): string =>
 const missedBy = (factor: number): string => `**no**, by a factor of ${factor.toFixed(factor < 1.1 ? 2 : 1)}`
 const titleOf = (name: string): string => CONTENDERS.find((contender) => contender.name === name)!.title
 
-/** A figure of each round that has it; with `against`, divided by the same round's figure of that one. */
+/** The figure from each round that has it. With `against`, it is divided by that contender's figure in the same round. */
 function valuesOf({ rounds }: RunResults, name: string, figure: keyof Figures, against?: string): number[] {
   const below = (round: number) => (against === undefined ? 1 : rounds[against]?.[round]?.[figure])
   return (rounds[name] ?? []).map((figures, round) => figures[figure]! / below(round)!).filter(Number.isFinite)
@@ -50,7 +48,7 @@ function aimRow(results: ClusterResults, { name, figure, against, least, most }:
   const aim = least === undefined ? `at most ${shown(most!)}` : shown(least)
   if (values.length === 0) return [...what, aim, '', '', 'not measured']
   const ofNode = against === 'bare' ? valuesOf(results, 'bare-node', figure, against) : []
-  // No single pause may be longer.
+  // The limit applies to every single pause.
   const value = figure === 'pause' ? Math.max(...values) : median(values)
   const factor = least === undefined ? value / most! : least / value
   const isOutOfReach = ofNode.length > 0 && median(ofNode) < least!
@@ -71,7 +69,7 @@ function failuresOf({ rounds, failures }: RunResults): string[] {
   )
 }
 
-/** In each round, the ratio is to the peer that was better in that round. Without all peers there is no verdict. */
+/** Each round is compared with its fastest peer. There is no verdict unless all peers were measured. */
 function topicsVerdictOf(run: RunResults): string {
   const { name, peers, least } = TOPICS_AIM
   const aim = `The aim is ${least} times the better peer`

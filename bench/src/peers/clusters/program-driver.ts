@@ -1,4 +1,4 @@
-// The clients of our cluster as one program, whose arguments are the nodes' addresses: see `orders.ts`.
+// The driver for a Walrus cluster (see `orders.ts`). It runs all clients in one process; its arguments are the node addresses.
 import { createInterface } from 'node:readline'
 import type { Producer } from '@walrus-log/actors'
 import { Cluster } from '@walrus-log/cluster'
@@ -15,7 +15,7 @@ for (let at = 0, state = 1; at < letters.length; at++) {
   state = (state * 75) % 65_537
   letters[at] = 97 + (state % 26)
 }
-/** A producer has taken a value's bytes when its call returns, so only the heads are written anew. */
+/** A producer copies the value before returning, so the buffers are reused and only their prefixes are rewritten. */
 const values = Array.from({ length: FILLINGS }, (_, from) =>
   Buffer.concat([Buffer.alloc(HEAD_BYTES), letters.subarray(from)], VALUE_BYTES),
 )
@@ -29,7 +29,7 @@ function valueFor(client: number, number: number): Buffer {
 }
 
 const walrus = await Cluster.connect(process.argv.slice(2))
-/** The topics of the last write, and how many entries each client has in them. */
+/** The topics of the last write, and each client's entry count in them. */
 let written: string[] = []
 let counts: number[] = []
 const sum = (some: readonly number[]): number => some.reduce((all, count) => all + count, 0)
@@ -55,7 +55,7 @@ async function write({ topics, clients, depth, seconds }: Extract<Order, { do: '
       sentMs = nowMs
     }
   }
-  /** A lane holds a little less than a thousand of these entries. */
+  /** A lane holds just under 1,000 of these entries. */
   async function keepFull(producer: Producer<Uint8Array>, client: number): Promise<void> {
     while (performance.now() < endMs) {
       while (producer.send(valueFor(client, counts[client]))) counts[client]++
@@ -80,15 +80,15 @@ async function readBack(topics: string[]): Promise<Answer> {
         for (let at = 0; at < HEAD_BYTES; at++) digits = digits * 10 + bytes![at] - ZERO
         const client = Math.floor(digits / NUMBERS)
         if (!valueFor(client, next[client]++).equals(bytes!))
-          throw new Error(`entry ${offset} is not the one that was due`)
+          throw new Error(`entry ${offset} differs from what was sent`)
       }
     }
   }
-  if (`${next}` !== `${counts}`) throw new Error(`${sum(next)} entries are there, and ${sum(counts)} were acknowledged`)
+  if (`${next}` !== `${counts}`) throw new Error(`${sum(next)} entries were read, but ${sum(counts)} were acknowledged`)
   return { count: sum(next), seconds: (performance.now() - startMs) / 1000 }
 }
 
-async function obey(order: Order): Promise<Answer> {
+async function execute(order: Order): Promise<Answer> {
   if (order.do === 'write') return write(order)
   if (order.do === 'read') return readBack(order.topics)
   await open(order.topics)
@@ -96,5 +96,5 @@ async function obey(order: Order): Promise<Answer> {
 }
 
 for await (const line of createInterface(process.stdin))
-  process.stdout.write(`${JSON.stringify(await obey(JSON.parse(line)))}\n`)
+  process.stdout.write(`${JSON.stringify(await execute(JSON.parse(line)))}\n`)
 await walrus.close()

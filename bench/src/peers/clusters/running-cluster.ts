@@ -11,20 +11,20 @@ import type { SetUpTools } from '../set-up/tools.js'
 import type { Contender, Places, Workload } from './contenders.js'
 import type { Answer, Order } from './orders.js'
 
-/** Of one round. Entries a second by workload, and of the reader; `pause` in seconds; `memory` in MiB. */
+/** One round's results: entries per second for each workload and for `read`, `pause` in seconds, and `memory` in MiB. */
 export type Figures = Partial<Record<Exclude<Workload, 'kill'> | 'read' | 'pause' | 'memory', number>>
 
 const PIPELINES = 10
 const DEPTH = 1000
-/** Of the workload `topics`, which has a waiting client for each. */
+/** Topics of the `topics` workload, with one closed-loop client each. */
 const MANY_TOPICS = Array.from({ length: 200 }, (_, index) => `many-${index}`)
 const KILL_CLIENTS = 16
 const KILL_AFTER_SECONDS = 0.5
-/** Until a node that has started is known to the others, so that a new topic has a copy on it. */
+/** Time for the other nodes to discover a started node, so that new topics get a replica on it. */
 const SETTLE_MS = 3000
 const SILENCE_SECONDS_MAX = 300
 
-/** Three nodes of a contender, and its driver. */
+/** A contender's three nodes and its driver. */
 export class RunningCluster {
   readonly contender: Contender
   readonly #places: Places
@@ -65,7 +65,7 @@ export class RunningCluster {
     return this.#ask({ do: 'create', topics: MANY_TOPICS })
   }
 
-  /** All runs of the workload `topics` write the same topics, because creating them takes longer than a run. */
+  /** All runs of the `topics` workload reuse the same topics, because creating them takes longer than a run. */
   async writeManyTopics(seconds: number): Promise<Figures> {
     const written = await this.#ask({
       do: 'write',
@@ -81,11 +81,11 @@ export class RunningCluster {
     return this.#ask({ do: 'read', topics: MANY_TOPICS })
   }
 
-  /** Writes a new topic for so long, and reads it back. */
+  /** Writes to a new topic for `seconds`, and reads it back. */
   async measure(workload: Workload, seconds: number): Promise<Figures> {
     const topics = [`topic-${++this.#topics}`]
     await this.#ask({ do: 'create', topics })
-    if (workload === 'kill') return this.#killHolder(topics, seconds)
+    if (workload === 'kill') return this.#killLeader(topics, seconds)
     const isPipelined = workload === 'pipelined'
     const [clients, depth] = isPipelined ? [PIPELINES, this.contender.depth ?? DEPTH] : [Number(workload), 1]
     const written = await this.#ask({ do: 'write', topics, clients, depth, seconds })
@@ -96,7 +96,7 @@ export class RunningCluster {
     return { ...figures, read: read.count / read.seconds, ...(bytes && { memory: bytes / 2 ** 20 }) }
   }
 
-  async #killHolder(topics: string[], seconds: number): Promise<Figures> {
+  async #killLeader(topics: string[], seconds: number): Promise<Figures> {
     const index = JSON.parse(await askNode(this.#places.clients[0], `STATE ${topics[0]}`)).leader_node - 1
     const [{ waitMsMax }] = await Promise.all([
       this.#ask({ do: 'write', topics, clients: KILL_CLIENTS, depth: 1, seconds: KILL_AFTER_SECONDS + seconds }),
@@ -105,7 +105,7 @@ export class RunningCluster {
     await this.#ask({ do: 'read', topics })
     await this.#startNode(index)
     await sleep(SETTLE_MS)
-    // Until then the next kill would leave one node of three.
+    // Wait for the node to catch up, or the next kill would leave only one node of three.
     const other = `127.0.0.1:${this.#places.clients[(index + 1) % this.#nodes.length]}`
     await promisify(execFile)(process.execPath, [COMMAND, 'cluster', 'wait', '--cluster', other])
     return { pause: waitMsMax! / 1000 }

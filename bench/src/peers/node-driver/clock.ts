@@ -1,9 +1,9 @@
-/** The same clock in all threads, and not set by anybody. */
+/** A monotonic clock that is the same on all threads. */
 export const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6
 
-const nobody = new Int32Array(new SharedArrayBuffer(4))
+const sleepWord = new Int32Array(new SharedArrayBuffer(4))
 
-/** Blocks the thread: some 60 µs late, where a timer is up to a millisecond. */
+/** Blocks the thread. It wakes about 60 µs late, whereas a timer can be a millisecond late. */
 export function sleepUntil(ms: number): void {
-  Atomics.wait(nobody, 0, 0, Math.max(0, ms - nowMs()))
+  Atomics.wait(sleepWord, 0, 0, Math.max(0, ms - nowMs()))
 }

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Assignment, DriverMessage, DriverOrder } from '../protocol.js'
 
-/** The driver's side of `protocol.ts`, in its main thread. */
+/** The driver's side of `protocol.ts`. Runs on the main thread. */
 export class Conversation {
   readonly engineName: string
   readonly assignment: Assignment
@@ -13,12 +13,12 @@ export class Conversation {
     this.assignment = JSON.parse(readFileSync(assignmentPath, 'utf8'))
   }
 
-  say(message: DriverMessage): void {
+  send(message: DriverMessage): void {
     process.stdout.write(`${JSON.stringify(message)}\n`)
   }
 
   async ordered(order: DriverOrder): Promise<void> {
     const { value } = await this.#orders.next()
-    if (value !== order) throw new Error(`the driver was told '${value}' where '${order}' comes`)
+    if (value !== order) throw new Error(`the driver received '${value}' instead of '${order}'`)
   }
 }

@@ -1,11 +1,11 @@
-/** What RocksDB's own benchmark says at its end. */
+/** The summary that RocksDB's `db_bench` prints. */
 export interface BenchReport {
-  /** Of all threads together. */
+  /** Summed over all threads. */
   operations: number
   seconds: number
 }
 
-/** From what it printed; undefined where it said nothing of that benchmark. Pure. */
+/** Returns undefined if `output` has no summary for `benchmark`. */
 export function parseReport(benchmark: string, output: string): BenchReport | undefined {
   const line = output.split('\n').find((line) => line.startsWith(benchmark))
   const found = /([\d.]+) seconds (\d+) operations/.exec(line ?? '')

@@ -1,6 +1,6 @@
 /**
- * The driver of RocksDB's own benchmark: a program that is run once to write, and once to read. Arguments: the program, the
- * least and the most bytes of a value, the path of the assignment. See `protocol.ts`.
+ * The driver for RocksDB's `db_bench`, which it runs once to write and once to read. Arguments: the program, the minimum and maximum value
+ * size, and the path of the assignment. See `protocol.ts`.
  */
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -9,10 +9,10 @@ import { Conversation } from './conversation.js'
 import { type BenchReport, parseReport } from './db-bench-report.js'
 
 const RECORDS_FIRST = 100
-/** Of a run that is to last so long, this share is enough to know the rate. */
+/** A trial run that lasts this fraction of the warm-up time is enough to estimate the rate. */
 const WARM_ENOUGH = 0.5
-const MEMORY_LOOK_MS = 50
-/** It tells of its progress each so many records: never. */
+const MEMORY_POLL_MS = 50
+/** A reporting interval large enough to disable progress reports. */
 const QUIET = 1e15
 
 const [program, least, most, assignmentPath] = process.argv.slice(2)
@@ -21,7 +21,7 @@ const { directory, topics, durability, seconds, warmUpSeconds, recordsMax } = co
 const threads = topics.length
 let residentBytesMax = 0
 
-/** `records`: of each thread. */
+/** `records` is per thread. */
 async function run(benchmark: string, name: string, records: number, more: string[] = []): Promise<BenchReport> {
   const child = spawn(
     program,
@@ -41,9 +41,9 @@ async function run(benchmark: string, name: string, records: number, more: strin
   )
   let output = ''
   child.stdout.on('data', (chunk) => (output += chunk))
-  const look = setInterval(() => noteMemoryOf(child.pid), MEMORY_LOOK_MS)
+  const poller = setInterval(() => noteMemoryOf(child.pid), MEMORY_POLL_MS)
   const code = await new Promise((resolve, reject) => child.on('error', reject).on('close', resolve))
-  clearInterval(look)
+  clearInterval(poller)
   const report = parseReport(benchmark, output)
   if (code !== 0 || report === undefined) throw new Error(`db_bench ended with ${code}:\n${output}`)
   return report
@@ -54,11 +54,11 @@ function noteMemoryOf(processId: number | undefined): void {
     const kibibytes = /^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${processId}/status`, 'utf8'))?.[1]
     residentBytesMax = Math.max(residentBytesMax, Number(kibibytes ?? 0) * 1024)
   } catch {
-    // It has ended since.
+    // The process has exited.
   }
 }
 
-/** Records a second, of all threads: what it writes sequentially ends by their number, not by time. */
+/** Estimates total records per second. This is needed because `fillseq` stops at a record count, not after a duration. */
 async function findRate(): Promise<number> {
   for (let records = RECORDS_FIRST; ; records *= 4) {
     const { operations, seconds } = await run('fillseq', 'warm-up', records)
@@ -67,15 +67,15 @@ async function findRate(): Promise<number> {
 }
 
 const rate = await findRate()
-conversation.say({ event: 'ready' })
+conversation.send({ event: 'ready' })
 await conversation.ordered('write')
 const records = Math.max(1, Math.min(recordsMax, Math.round((rate * seconds) / threads)))
 residentBytesMax = 0
 const written = await run('fillseq', 'log', records)
-conversation.say({
+conversation.send({
   event: 'written',
   records: topics.map(() => records),
-  // It does not tell them more exactly.
+  // An estimate, since `db_bench` does not report exact bytes.
   bytes: written.operations * ((Number(least) + Number(most)) / 2),
   seconds: written.seconds,
   samples: [],
@@ -83,6 +83,6 @@ conversation.say({
 })
 await conversation.ordered('replay')
 const read = await run('readseq', 'log', records, ['--use_existing_db=1'])
-conversation.say({ event: 'replayed', records: read.operations, seconds: read.seconds })
+conversation.send({ event: 'replayed', records: read.operations, seconds: read.seconds })
 await conversation.ordered('end')
 process.exit(0)

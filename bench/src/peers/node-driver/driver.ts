@@ -1,7 +1,4 @@
-/**
- * The driver of all peers that live in Node: a process of its own. Says what `protocol.ts` tells. Arguments: the engine's
- * name, the path of the assignment.
- */
+/** The driver process for all peers that run in Node (see `protocol.ts`). Arguments: the engine's name, and the path of the assignment. */
 import { Conversation } from './conversation.js'
 import { watchLoop } from './event-loop.js'
 import { runProducers } from './producers.js'

@@ -4,8 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 const SECOND_MS = 1000
 
 /**
- * For what writes to the operating system and leaves the syncing to others: syncs `paths` once a second, beside the producer, as
- * servers and the log do. The function that is returned ends that, with a last sync of all that is there.
+ * Syncs `paths` once per second in the background, as the servers and the log do, for engines that cannot do so themselves. Returns a
+ * function that syncs one last time and stops.
  */
 export async function syncEachSecond(
   paths: readonly string[],
@@ -31,8 +31,7 @@ export async function syncEachSecond(
   }
 }
 
-/** Where nothing is to be synced beside the producer. */
 export const syncNothing = async (): Promise<void> => {}
 
-/** Resolves behind what waits in the event loop: timers have their turn in a loop that only awaits what is there already. */
+/** Yields to the event loop, so that timers can fire during a loop that awaits only resolved promises. */
 export const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))

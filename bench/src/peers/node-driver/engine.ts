@@ -1,15 +1,15 @@
 import type { Assignment } from '../protocol.js'
 import type { Expectation, Source } from './source.js'
 
-/** How one of Node's logs is used. A module of `engines/` exports one as `engine`. */
+/** An adapter for a storage library. Each module in `engines/` exports one as `engine`. */
 export interface Engine {
-  /** Once, in the main thread, before any producer's thread: what `shared` holds is cloned to each of them. */
+  /** Called once on the main thread, before the producer threads start. `shared` is cloned to each of them. */
   prepare?(assignment: Assignment): Promise<{ shared: unknown; close(): Promise<void> }>
-  /** In the producer's thread. Makes the topic, or opens what a killed process has left of it. */
+  /** Called on the producer's thread. Creates the topic, or reopens it after a kill. */
   open(place: StorePlace): Promise<Store>
   /**
-   * In a thread of its own: from the topic's beginning, says at once how many records have come, until the process ends.
-   * Only where somebody tells the reader that there are some.
+   * Tails the topic from its start on a separate thread, and calls `received` as records arrive, until the process exits. Only for engines
+   * that notify their readers.
    */
   follow?(place: StorePlace, received: (records: number) => void): Promise<void>
 }
@@ -20,20 +20,20 @@ export interface StorePlace {
   shared: unknown
 }
 
-/** One topic, in the hands of its one producer. */
+/** One topic, used by a single producer. */
 export interface Store {
-  /** What a reader in another thread is given, where that is not what `prepare` has made. */
+  /** Passed to readers on other threads, in place of the value from `prepare`. */
   readonly shared?: unknown
   /**
-   * Writes what `source` gives until it is over. Resolves when all of it is as durable as the assignment wants; what is synced each
-   * second is in the operating system's hands then.
+   * Writes records until `source` is exhausted. Resolves once they have the assignment's durability; for `second`, once they are in the
+   * page cache.
    */
   produce(source: Source): Promise<void>
-  /** Hands these over; resolves when more can be. */
+  /** Submits the values, and resolves when there is room for more. */
   send(values: Uint8Array[]): Promise<void>
-  /** Resolves when all that was sent is as durable as the assignment wants. */
+  /** Resolves once everything sent has the assignment's durability. */
   settled(): Promise<void>
-  /** Hands everything to `expectation`, in order. */
+  /** Passes every record to `expectation`, in order. */
   replay(expectation: Expectation): Promise<void>
   close(): Promise<void>
 }

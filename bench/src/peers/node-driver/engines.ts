@@ -1,6 +1,6 @@
 import type { Engine } from './engine.js'
 
-/** By name; loaded only where it is used. */
+/** Engines by name, loaded on demand. */
 export const ENGINES: Record<string, () => Promise<Engine>> = {
   walrus: async () => (await import('./engines/walrus.js')).engine,
   'bare-writes': async () => (await import('./engines/bare-writes.js')).engine,

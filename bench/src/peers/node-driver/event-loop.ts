@@ -11,7 +11,7 @@ import { Expectation, Source } from './source.js'
 const IDLE_SECONDS = 1
 const NS_PER_MS = 1e6
 
-/** One producer, in the main thread, whose event loop is watched: as a service that writes while it answers others. */
+/** Produces on the main thread and measures its event-loop delay, like a service that writes while it serves requests. */
 export async function watchLoop(conversation: Conversation): Promise<void> {
   const { assignment, engineName } = conversation
   const { recordsPerSecond, seconds, warmUpSeconds, recordsMax, payloads } = assignment
@@ -25,14 +25,14 @@ export async function watchLoop(conversation: Conversation): Promise<void> {
   await sendPaced(warm, newSource(), recordsPerSecond, warmUpSeconds)
   await warm.close()
   const store = await engine.open({ assignment, shared: prepared?.shared, topic })
-  conversation.say({ event: 'ready' })
+  conversation.send({ event: 'ready' })
 
   await conversation.ordered('write')
   const idle = await delaysOf(() => sleep(IDLE_SECONDS * 1000))
   const source = newSource()
   const startMs = performance.now()
   const busy = await delaysOf(() => sendPaced(store, source, recordsPerSecond, seconds))
-  conversation.say({
+  conversation.send({
     event: 'written',
     records: [source.count],
     bytes: source.bytes,
@@ -52,13 +52,13 @@ export async function watchLoop(conversation: Conversation): Promise<void> {
   const expectation = new Expectation(values, 0, topic)
   await store.replay(expectation)
   expectation.end(source.count)
-  conversation.say({ event: 'replayed', records: source.count, seconds: (performance.now() - replayMs) / 1000 })
+  conversation.send({ event: 'replayed', records: source.count, seconds: (performance.now() - replayMs) / 1000 })
   await conversation.ordered('end')
   await store.close()
   await prepared?.close()
 }
 
-/** With the event loop's own timers: whoever blocks it also delays what is due, and has more to send then. */
+/** Paces with ordinary timers, so an engine that blocks the event loop has a larger backlog to send afterwards. */
 async function sendPaced(store: Store, source: Source, recordsPerSecond: number, seconds: number): Promise<void> {
   const schedule = new Schedule(recordsPerSecond)
   const startMs = performance.now()

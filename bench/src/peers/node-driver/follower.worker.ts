@@ -1,4 +1,4 @@
-// The thread of the reader that follows the producer: counts what comes, and how long after it was due.
+// The tailing reader's thread. It counts the records, and records their latency from when they were due.
 import { parentPort, workerData } from 'node:worker_threads'
 import type { Assignment } from '../protocol.js'
 import { nowMs } from './clock.js'
@@ -16,6 +16,6 @@ export interface FollowerData {
 const { engineName, assignment, topic, shared, tail }: FollowerData = workerData
 const memory = new TailMemory(tail)
 const { follow } = await ENGINES[engineName]()
-if (follow === undefined) throw new Error(`${engineName} has nothing that follows`)
+if (follow === undefined) throw new Error(`${engineName} does not support tailing`)
 parentPort!.postMessage({ name: 'ready' })
 await follow({ assignment, shared, topic }, (records) => memory.receive(records, nowMs()))

@@ -6,11 +6,11 @@ import type { Store } from './engine.js'
 import type { Source } from './source.js'
 import type { TailMemory } from './tail-memory.js'
 
-const LOOK_MS = 1
+const POLL_MS = 1
 
 /**
- * First as fast as producer and reader can, then at each load. A phase begins when all of the one before is received, and
- * ends behind `seconds`, or its part of the source.
+ * Measures the maximum rate of producer and reader, then runs at each load. A phase starts once the previous one is fully received, and
+ * ends after `seconds` or its share of the records.
  */
 export async function produceTails(
   store: Store,
@@ -23,13 +23,13 @@ export async function produceTails(
   async function received(): Promise<void> {
     await store.settled()
     while (memory.received < source.count) {
-      sleepUntil(nowMs() + LOOK_MS)
+      sleepUntil(nowMs() + POLL_MS)
       await nextTurn()
     }
   }
 
   async function recordsPerSecondMax(): Promise<number> {
-    // The reader has opened the topic when it has its first record.
+    // The first record proves that the reader has opened the topic.
     await store.send(source.takeMany(1))
     await received()
     const startMs = nowMs()
@@ -53,7 +53,7 @@ export async function produceTails(
       const due = schedule.dueAt(ms) - sent
       if (due > 0) {
         await store.send(source.takeMany(Math.min(due, depth)))
-        // What is gathered in a turn of the event loop leaves with its end.
+        // Some engines send their buffered records only at the end of the event-loop turn.
         await nextTurn()
       } else sleepUntil(startMs + schedule.msOf(sent))
     }

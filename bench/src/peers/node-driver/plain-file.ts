@@ -3,7 +3,7 @@ import type { Expectation } from './source.js'
 
 const READ_BYTES = 1024 * 1024
 
-/** Reads a file of values without any boundaries between them: as long as each is expected to be. */
+/** Reads a file of unframed values, and splits it by their expected lengths. */
 export async function replayPlainFile(path: string, expectation: Expectation): Promise<void> {
   const file = await open(path)
   const buffer = Buffer.allocUnsafe(READ_BYTES)

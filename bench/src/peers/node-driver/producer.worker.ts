@@ -1,4 +1,4 @@
-// The thread of one producer: warms up in a topic of its own, waits for the start, produces, and reads back when it is told.
+// A producer's thread. It warms up on a separate topic, waits for the start signal, produces, and replays on request.
 import { readFileSync } from 'node:fs'
 import { parentPort, workerData } from 'node:worker_threads'
 import { decodePayloads } from '../payloads.js'
@@ -17,7 +17,7 @@ export interface ProducerData {
   index: number
   shared: unknown
   words: Int32Array
-  /** Where a reader follows: what is shared with it. */
+  /** Memory shared with the tailing reader, if there is one. */
   tail: SharedArrayBuffer | undefined
 }
 
@@ -35,22 +35,22 @@ const answer = (message: ProducerAnswer): void => port.postMessage(message)
 const engine = await ENGINES[engineName]()
 const values = decodePayloads(readFileSync(assignment.payloads))
 const { topicsEach } = assignment
-const isThere = assignment.written.length > 0
-/** The first record of each topic makes its files, or whatever a topic needs: before the clock, where there are many. */
+const isReopening = assignment.written.length > 0
+/** A topic's first record creates its files. With many topics, these records are sent before timing starts. */
 const earlier = topicsEach === 1 ? 0 : topicsEach
 const sourceOf = (recordsMax: number, stopAt: number, before = 0): Source =>
   new Source(values, index, recordsMax, { words, stopAt, countAt: COUNTS_AT + index }, before)
 
-if (!isThere) {
+if (!isReopening) {
   const warm = await engine.open({ assignment: { ...assignment, topicsEach: 1 }, shared, topic: `warm-${index}` })
   await warm.produce(sourceOf(assignment.recordsMax, WARM_STOP_AT))
   await warm.close()
 }
 const store = await engine.open({ assignment, shared, topic })
-if (!isThere && earlier > 0) await store.produce(sourceOf(earlier, STOP_AT))
+if (!isReopening && earlier > 0) await store.produce(sourceOf(earlier, STOP_AT))
 words[COUNTS_AT + index] = 0
 answer({ name: 'ready', shared: store.shared ?? shared })
-const records = isThere ? assignment.written[index] : await write()
+const records = isReopening ? assignment.written[index] : await write()
 
 port.on('message', async (order: ProducerOrder) => {
   if (order === 'replay') {

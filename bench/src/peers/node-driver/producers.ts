@@ -11,8 +11,8 @@ import { WorkerLine } from './worker-line.js'
 type ProducerLine = WorkerLine<ProducerAnswer, ProducerOrder>
 
 /**
- * A thread for each producer, all of them as fast as they can. Behind a kill they only open what is there. For `tail` and `steady` there is
- * one, with a reader that follows it in another thread.
+ * Runs each producer at full speed on its own thread. After a kill, the threads only reopen their topics. `tail` and `steady` have one
+ * producer, and a tailing reader on another thread.
  */
 export async function runProducers(conversation: Conversation): Promise<void> {
   const { assignment, engineName } = conversation
@@ -41,22 +41,22 @@ export async function runProducers(conversation: Conversation): Promise<void> {
     follower = new Worker(new URL('./follower.worker.js', import.meta.url), { name: 'follower', workerData })
     await new WorkerLine<{ name: 'ready' }, never>(follower).answer('ready')
   }
-  conversation.say({ event: 'ready' })
+  conversation.send({ event: 'ready' })
 
   const records = assignment.written.length > 0 ? assignment.written : await write(conversation, producers, words)
   await follower?.terminate()
   const readers: ProducerLine[] = []
-  // What is forgotten cannot be read back.
+  // With retention, the records cannot be read back.
   if (assignment.retainBytes === 0) {
     await conversation.ordered('replay')
     const sum = records.reduce((total, count) => total + count, 0)
     if (assignment.kind === 'readers') {
-      // Threads that open what is there, as behind a kill.
+      // The readers are producer threads that only reopen the topic, as after a kill.
       const [topic] = assignment.topics
       for (let reader = 0; reader < assignment.readers; reader++)
         readers.push(start({ ...assignment, written: records }, topic, 0))
-      conversation.say(await replayAtOnce(readers, sum))
-    } else conversation.say(await replayInTurn(producers, sum))
+      conversation.send(await replayAtOnce(readers, sum))
+    } else conversation.send(await replayInTurn(producers, sum))
   }
   await conversation.ordered('end')
   await Promise.all([...producers, ...readers].map((line) => line.tell('close', 'closed')))
@@ -90,14 +90,14 @@ async function write(
   const samples: number[] = []
   let count = 0
   const sampler = setInterval(() => {
-    // A late timer counts for the samples that it missed too.
+    // A late timer also fills in the samples that it missed.
     const due = Math.floor((performance.now() - startMs) / assignment.sampleMs)
     const sum = words.subarray(COUNTS_AT).reduce((total, records) => total + records, 0)
-    // Counts of 32 bits begin anew within a long run; what came since the last look does not.
+    // The 32-bit counters wrap during a long run, so accumulate the differences.
     count += (sum - count) >>> 0
     while (samples.length < due) samples.push(count)
   }, assignment.sampleMs)
-  // Who is followed looks at the clock itself, for each load anew.
+  // A paced producer times each load itself.
   const stop =
     assignment.loads.length > 0
       ? undefined
@@ -107,7 +107,7 @@ async function write(
   clearTimeout(stop)
   const records = results.map((result) => result.records)
   const endMs = Math.max(...results.map((result) => result.endMs))
-  conversation.say({
+  conversation.send({
     event: 'written',
     records,
     bytes: results.reduce((sum, { bytes }) => sum + bytes, 0),

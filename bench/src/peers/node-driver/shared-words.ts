@@ -1,4 +1,4 @@
-/** Words of the memory that the driver's threads share; a count for each producer follows. */
+/** Indexes into the memory that the driver's threads share. From `COUNTS_AT`, there is one counter per producer. */
 export const GO_AT = 0
 export const WARM_STOP_AT = 1
 export const STOP_AT = 2

@@ -1,9 +1,9 @@
 import { firstValue } from '../payloads.js'
 
-/** How many records a producer sends between two looks of the harness at its count. */
+/** A producer publishes its count once per this many records. */
 const PUBLISH_EVERY = 64
 
-/** Gives one producer its records in turn, and says when to stop. Owned by the producer's thread. */
+/** Supplies one producer's records, and signals when to stop. Owned by the producer's thread. */
 export class Source {
   readonly #values: readonly Uint8Array[]
   readonly #words: Int32Array
@@ -15,8 +15,8 @@ export class Source {
   #bytes = 0
 
   /**
-   * `words[stopAt]` is set by another thread when time is up, `words[countAt]` is where this one publishes its count. `earlier`: how
-   * many records the producer has sent before.
+   * Another thread sets `words[stopAt]` when time is up. The count is published in `words[countAt]`. `earlier` is the number of records
+   * that the producer has already sent.
    */
   constructor(
     values: readonly Uint8Array[],
@@ -45,7 +45,7 @@ export class Source {
     return this.#bytes
   }
 
-  /** The next record's payload: not to be changed. */
+  /** The next payload, which the caller must not modify. */
   take(): Uint8Array {
     const value = this.#values[this.#next]
     this.#next = this.#next + 1 === this.#values.length ? 0 : this.#next + 1
@@ -55,15 +55,15 @@ export class Source {
     return value
   }
 
-  /** Up to `records` of them; fewer where it is over. */
+  /** The next `records` payloads, or fewer if the source is exhausted. */
   takeMany(records: number): Uint8Array[] {
     const values: Uint8Array[] = []
     while (values.length < records && !this.isOver) values.push(this.take())
     return values
   }
 
-  /** Counts values that follow the last ones, whole rounds of them, which the producer has sent out of memory of its own. */
-  countAgain(records: number, bytes: number): void {
+  /** Counts whole cycles of values that the producer sent from its own buffer, without `take`. */
+  countRepeated(records: number, bytes: number): void {
     this.#count += records
     this.#bytes += bytes
     this.publish()
@@ -74,7 +74,7 @@ export class Source {
   }
 }
 
-/** Compares what is read with what the producer sent. */
+/** Verifies that the records read match the records sent. */
 export class Expectation {
   readonly #values: readonly Buffer[]
   readonly #topic: string
@@ -90,7 +90,7 @@ export class Expectation {
     this.#topic = topic
   }
 
-  /** What comes next is from the beginning of this one of so many topics, to which the producer has sent a record each in turn. */
+  /** Switches to the start of topic number `topic`, one of `topics` that the producer wrote round-robin. */
   turnTo(topic: number, topics: number): void {
     this.#next = (this.#first + topic) % this.#values.length
     this.#step = topics % this.#values.length
@@ -98,19 +98,19 @@ export class Expectation {
 
   take(value: Uint8Array): void {
     if (!this.#values[this.#next].equals(value))
-      throw new Error(`${this.#topic}: record ${this.#count} holds something else than what was sent`)
+      throw new Error(`${this.#topic}: record ${this.#count} differs from what was sent`)
     const next = this.#next + this.#step
     this.#next = next < this.#values.length ? next : next - this.#values.length
     this.#count++
   }
 
-  /** Throws unless that was all. */
+  /** Throws unless exactly `count` records were read. */
   end(count: number): void {
     if (this.#count !== count)
-      throw new Error(`${this.#topic}: ${this.#count} records were read, ${count} were acknowledged`)
+      throw new Error(`${this.#topic}: ${this.#count} records were read, but ${count} were acknowledged`)
   }
 
-  /** Lengths of the values that are expected next, for what keeps no boundaries. */
+  /** The length of the next expected value, for stores without framing. */
   get nextLength(): number {
     return this.#values[this.#next].length
   }

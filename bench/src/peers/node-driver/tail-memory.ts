@@ -8,13 +8,13 @@ const FIRST_AT = 3
 const FLOATS = 4
 
 /**
- * What the producer's thread and that of the reader behind it share. Invariant: the schedule changes only while all that was sent is
- * received, so that every record is received under the schedule that it was sent under.
+ * Memory shared by the producer and the tailing reader. Invariant: the schedule changes only while no record is in flight, so every record
+ * is sent and received under the same schedule.
  */
 export class TailMemory {
   readonly buffer: SharedArrayBuffer
   readonly #floats: Float64Array
-  /** More than 32 bits count: an hour has billions of records. */
+  /** 64 bits, because an hour's run has billions of records. */
   readonly #received: BigInt64Array
   readonly #buckets: Float64Array
 
@@ -29,7 +29,7 @@ export class TailMemory {
     return Number(Atomics.load(this.#received, 0))
   }
 
-  /** For the producer: from now on, latencies count from this schedule's times. */
+  /** Called by the producer. Resets the histogram, and measures further latencies against this schedule. */
   begin({ tickMs, recordsPerTick }: Schedule, startMs: number, first: number): void {
     this.#buckets.fill(0)
     this.#floats[TICK_MS_AT] = tickMs
@@ -42,7 +42,7 @@ export class TailMemory {
     return Array.from(this.#buckets)
   }
 
-  /** For the reader: so many more have come. Those of one burst were due together, and count with one look at the clock. */
+  /** Called by the reader. Records of the same burst were due together, so they go into the same bucket. */
   receive(records: number, nowMs: number): void {
     const [startMs, tickMs, recordsPerTick, first] = this.#floats
     const received = this.received

@@ -1,6 +1,6 @@
 import type { Worker } from 'node:worker_threads'
 
-/** What a thread answers, in turn. An error in it ends the process, with the reason. */
+/** Queues a worker's replies in order. An error in the worker is printed, and exits the process. */
 export class WorkerLine<Answer extends { name: string }, Order> {
   readonly #worker: Worker
   readonly #answers: Answer[] = []
@@ -24,7 +24,7 @@ export class WorkerLine<Answer extends { name: string }, Order> {
         this.#wake = resolve
       })
     const first = this.#answers.shift()!
-    if (first.name !== name) throw new Error(`a thread answered '${first.name}' where '${name}' comes`)
+    if (first.name !== name) throw new Error(`a thread replied '${first.name}' instead of '${name}'`)
     return first as Extract<Answer, { name: Name }>
   }
 

@@ -1,12 +1,10 @@
-/** What all plots have in common. Pure. */
-
 export type Theme = 'light' | 'dark'
 
 export interface Chart {
-  /** Of its files, without theme and ending. */
+  /** The base name of its files, without theme and extension. */
   name: string
   title: string
-  /** For those who cannot see it. */
+  /** The image's alt text. */
   alternative: string
   specification: Record<string, unknown>
 }
@@ -15,7 +13,7 @@ export const COLOURS = {
   light: { peer: '#a3acb9', text: '#1f2328', grid: '#d8dee4', background: '#ffffff' },
   dark: { peer: '#586069', text: '#e6edf3', grid: '#30363d', background: '#0d1117' },
 }
-/** The log, and four peers of different kinds, each in its faster way; all others are grey, so that these can be told apart. */
+/** Only the log and four representative peers, each in its fastest mode, have a colour. The rest are grey, to keep plots legible. */
 const IN_COLOUR: Record<string, Record<Theme, string>> = {
   'Walrus for Node': { light: '#b42318', dark: '#ff7b72' },
   'Walrus (Rust), batch append, mmap': { light: '#1f6feb', dark: '#58a6ff' },
@@ -23,7 +21,7 @@ const IN_COLOUR: Record<string, Record<Theme, string>> = {
   'RocksDB, WriteBatch': { light: '#8250df', dark: '#bc8cff' },
   'Redis Streams': { light: '#bf8700', dark: '#e3b341' },
 }
-/** Of other peers, in plots in which they are the best somewhere. */
+/** Colours for other peers that lead somewhere in a plot. */
 const WINNERS: Record<Theme, readonly string[]> = {
   light: ['#0a7d8c', '#bf3989', '#1f2328', '#953800', '#4d2d00'],
   dark: ['#39c5cf', '#f778ba', '#e6edf3', '#ffa657', '#a5d6ff'],
@@ -32,7 +30,7 @@ const OTHERS = 'others'
 
 export const isInColour = (peer: string): boolean => Object.hasOwn(IN_COLOUR, peer)
 
-/** For the `peer` of the values. */
+/** A colour encoding based on each datum's `peer`. */
 export function colourByPeer(theme: Theme): object {
   const test = (peer: string): string => `datum.peer === ${JSON.stringify(peer)}`
   const conditions = Object.entries(IN_COLOUR).map(([peer, colours]) => ({ test: test(peer), value: colours[theme] }))
@@ -40,7 +38,7 @@ export function colourByPeer(theme: Theme): object {
 }
 
 const WIDTH = 640
-/** Of what has no bars. */
+/** Height of line charts. */
 const HEIGHT = 320
 export const BAR_STEP = 22
 const SCHEMA = 'https://vega.github.io/schema/vega-lite/v6.json'
@@ -68,10 +66,10 @@ interface Axis {
   [property: string]: unknown
 }
 
-/** A point of a peer's line. */
+/** A point on a peer's line. */
 type Point = { peer: string } & Record<string, string | number>
 
-/** One line for each `peer` of the values. Those in colour have a name, and so has each that is the best somewhere. */
+/** One line per `peer`. The legend names the peers in `IN_COLOUR`, and any peer that leads at some point. */
 export function linesByPeer(
   theme: Theme,
   title: string,
@@ -96,7 +94,7 @@ export function linesByPeer(
   }
 }
 
-/** Peers that are the best at one place of the x axis, or at several. */
+/** The peers that lead at one or more x values. */
 function winnersOf(values: readonly Point[], x: string, y: string, isLessBetter: boolean): string[] {
   const best = new Map<string | number, Point>()
   for (const value of values) {

@@ -1,4 +1,4 @@
-/** The plots as Vega-Lite specifications, out of the results. Pure. */
+/** Builds the plots as Vega-Lite specifications. */
 import { median } from '../../figure.js'
 import type { PeerResults, Results } from '../results.js'
 import { compare, ratesOf, workloadOf } from '../statistics.js'
@@ -18,7 +18,7 @@ export function chartsOf(results: Results, theme: Theme): Chart[] {
   return [...bars, ...figureCharts(results, theme), ...overTime, ...lines].filter((chart) => chart !== undefined)
 }
 
-/** Told by one plot for all of their kind. */
+/** Whether the workload is one point of a line chart, and so has no chart of its own. */
 const isLine = (workload: Workload): boolean =>
   [...SCALING_WORKLOADS, ...PAYLOAD_WORKLOADS, ...TOPIC_WORKLOADS].some(({ name }) => name === workload.name)
 
@@ -29,7 +29,7 @@ interface Rate {
   most: number
 }
 
-/** Median, smallest and largest rate of every peer that has one, the fastest first. */
+/** Median, minimum and maximum rate of each measured peer, fastest first. */
 export function ratesByPeer(results: Results, workload: string): Rate[] {
   return results.peers
     .flatMap((peer) => {
@@ -85,7 +85,7 @@ function timeChart(results: Results, workload: Workload, theme: Theme): Chart | 
   }
 }
 
-/** Of the round in the middle. */
+/** The samples of the round closest to the median rate. */
 function samplesOf(peer: PeerResults, workload: string): { seconds: number; rate: number }[] {
   const rounds = (workloadOf(peer, workload)?.rounds ?? []).filter((round) => round !== null)
   if (rounds.length === 0) return []
@@ -110,7 +110,7 @@ function payloadChart(results: Results, theme: Theme): Chart | undefined {
   return lineChart(points, theme, { name: 'payloads', ...titles })
 }
 
-/** Of those that were asked to write to many. */
+/** Includes only the peers that ran the many-topic workloads. */
 function topicChart(results: Results, theme: Theme): Chart | undefined {
   const many = TOPIC_WORKLOADS.flatMap(({ name, topicsEach = 1 }) =>
     ratesByPeer(results, name).map(({ peer, rate }) => ({ peer, x: topicsEach, y: rate })),

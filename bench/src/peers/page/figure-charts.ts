@@ -1,4 +1,4 @@
-/** Plots of workloads that are about something else than a rate. Pure. */
+/** Plots of the workloads that measure something other than a rate. */
 import { COLUMNS, type Figures, PERCENTILES, tailName } from '../figures.js'
 import type { PeerResults, Results } from '../results.js'
 import { compare, ratesOf, workloadOf } from '../statistics.js'
@@ -20,7 +20,7 @@ function medianOf(peer: PeerResults, workload: Workload, figure: keyof Figures):
   return compare(rounds, [], ({ figures }) => figures?.[figure] ?? null)?.median
 }
 
-/** Of the figure that ratios are of; the best first. */
+/** Plots the workload's primary figure, best first. */
 function barChart(results: Results, workload: Workload, theme: Theme): Chart | undefined {
   if (workload.kind === 'rate') return undefined
   const [{ name, title, isMoreBetter = false }] = COLUMNS[workload.kind]
@@ -75,7 +75,7 @@ function percentileChart(results: Results, workload: Workload, load: number, the
   }
 }
 
-/** Of a long run: what was sent, and what the processes held. */
+/** Plots the rate and memory of a long run over time. */
 function courseCharts(results: Results, workload: Workload, theme: Theme): (Chart | undefined)[] {
   const runs = results.peers.flatMap((peer) => {
     const run = workloadOf(peer, workload.name)?.rounds.find((round) => round !== null)

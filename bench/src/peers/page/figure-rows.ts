@@ -1,4 +1,4 @@
-/** The tables of workloads that are about something else than a rate. Pure. */
+/** The kinds of workload that measure something other than a rate. */
 import { COLUMNS, type FigureColumn } from '../figures.js'
 import type { PeerResults, Results } from '../results.js'
 import { type Comparison, compare, roundsOf, workloadOf } from '../statistics.js'
@@ -19,7 +19,7 @@ export function compareFigure(
   return compare(workloadOf(peer, workload)?.rounds ?? [], ours, ({ figures }) => figures?.[figure] ?? null)
 }
 
-/** A column for each figure, and behind the first its spread and its ratio to ours. */
+/** One column per figure. The first is followed by its spread and its ratio to ours. */
 export function figureRows(results: Results, workload: string, kind: FigureKind): string {
   const [first, ...others] = COLUMNS[kind]
   const rows = results.peers.flatMap((peer) => {
@@ -36,7 +36,7 @@ export function figureRows(results: Results, workload: string, kind: FigureKind)
   return table(['peer', first.title, 'spread', 'over ours', ...others.map(({ title }) => title)], rows)
 }
 
-/** A paragraph for each peer whose first figure is the better one. */
+/** A paragraph for each peer that beats us on the primary figure. */
 export function figureWinners(results: Results, workload: string, kind: FigureKind): string[] {
   const [{ name, title, isMoreBetter = false }] = COLUMNS[kind]
   return results.peers.slice(1).flatMap((peer) => {

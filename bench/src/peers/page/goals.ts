@@ -1,4 +1,4 @@
-/** What is to be reached, against whom; each as our records per second over theirs in the same round. Pure. */
+/** A target for the ratio of our rate to a peer's rate in the same round. */
 import { tailName } from '../figures.js'
 import { BARE_WRITES } from '../peer/bare-writes.js'
 import type { PeerResults, Results } from '../results.js'
@@ -8,10 +8,10 @@ import { type Comparison, compare, roundsOf } from '../statistics.js'
 export interface Goal {
   workload: string
   what: string
-  /** Peers, any of which would be enough to miss it; those that are not there are told as not compared. */
+  /** The goal must be met against each of these peers that was measured. */
   against: readonly string[]
   atLeast: number
-  /** Of memory and latency, less is better: there it is theirs over ours. */
+  /** For memory and latency, lower is better, so the ratio is inverted. */
   of: 'recordsPerSecond' | 'replayPerSecond' | 'memory' | 'latency'
 }
 
@@ -64,20 +64,19 @@ export const hasAim = (workload: string): boolean => GOALS.some((goal) => goal.w
 
 export interface Verdict {
   goal: Goal
-  /** The peer that comes nearest to ours, or is furthest ahead of it. */
   peer: string
-  /** Ours over the peer's, median of the rounds, with the smallest and the largest. */
+  /** Median of the per-round ratios of ours to the peer's. `spread` has their minimum and maximum. */
   ratio: number
   spread: [number, number]
   isReached: boolean
-  /** Of a rate: that of bare writes over the peer's, which a log hardly passes; null where they were not measured beside it. */
+  /** For a rate: the ratio of bare writes to the peer, which is about the best a log can do. Null if they were not measured together. */
   most: number | null
 }
 
-/** Whom the log is compared with: bare writes are no peer. */
+/** The peers that the log is compared with, which excludes bare writes. */
 export const rivalsOf = ({ peers }: Results): PeerResults[] => peers.slice(1).filter(({ name }) => name !== BARE_WRITES)
 
-/** One for each goal and each peer of it that was measured. */
+/** One verdict per goal and measured peer. */
 export function verdictsOf(results: Results, goals: readonly Goal[] = GOALS): Verdict[] {
   const ours = results.peers[0].name
   return goals.flatMap((goal) => {
@@ -93,7 +92,7 @@ export function verdictsOf(results: Results, goals: readonly Goal[] = GOALS): Ve
   })
 }
 
-/** Of each aim, the peer that it is hardest to reach against. */
+/** For each goal, the verdict against the strongest peer. */
 export function hardestOf(verdicts: readonly Verdict[]): Verdict[] {
   const hardest = new Map<Goal, Verdict>()
   for (const verdict of verdicts) {
@@ -103,7 +102,7 @@ export function hardestOf(verdicts: readonly Verdict[]): Verdict[] {
   return [...hardest.values()]
 }
 
-/** What would be reached by who does nothing but write. */
+/** The ratio that bare writes reach against the peer. */
 function mostOf(results: Results, { workload, of }: Goal, theirs: readonly (Measurement | null)[]): number | null {
   if (of !== 'recordsPerSecond') return null
   return compare(roundsOf(results, BARE_WRITES, workload), theirs, numberOf(of))?.ratio ?? null

@@ -1,4 +1,3 @@
-/** Pure. */
 import type { Chart } from './chart.js'
 
 export function table(headings: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -8,7 +7,7 @@ export function table(headings: readonly string[], rows: readonly (readonly stri
   return [line(headings), `| ${rule.join(' | ')} |`, ...rows.map(line)].join('\n')
 }
 
-/** A plot in the colours that the reader's screen has; `plots` is the folder of its files. */
+/** A plot that follows the reader's colour scheme. `plots` is the folder of its files. */
 export function picture({ name, alternative }: Chart, plots: string): string {
   return [
     '<picture>',

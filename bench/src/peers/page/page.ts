@@ -1,4 +1,3 @@
-/** The page, out of the results and nothing else: the aims, the plots that decide about them, and the method. Pure. */
 import { median } from '../../figure.js'
 import { EMPTY } from '../../process-start.js'
 import type { Results, StartResults } from '../results.js'
@@ -13,7 +12,10 @@ import { TABLES_FILE } from './tables-page.js'
 
 const MEBIBYTE = 2 ** 20
 
-/** `charts` of either theme: only their names and titles are used. `plots` is their folder, from the page. */
+/**
+ * Builds the main page: aims, their plots, and the method. `charts` may have either theme, since only names and titles are used. `plots` is
+ * their folder, relative to the page.
+ */
 export function pageOf(results: Results, charts: readonly Chart[], plots: string): string {
   return joined([
     headOf(plots),
@@ -48,7 +50,7 @@ function machineSection(results: Results): string {
   ].join('\n')
 }
 
-/** What else the machine did: a reader has to know how quiet it was. */
+/** Describes the background load during the runs. */
 function besideRuns({ peers }: Results): string[] {
   const runs = peers.flatMap(({ workloads }) =>
     workloads.flatMap(({ rounds }) => rounds.filter((round) => round !== null)),
@@ -89,7 +91,7 @@ function reachedWords(isReached: boolean, isBeyondAll: boolean): string {
   return isBeyondAll ? 'no, nor can it be' : '**no**'
 }
 
-/** Of a workload that has an aim. Of several loads, the plot of the highest decides. */
+/** The section of a workload that has an aim. If it has several loads, only the highest is plotted. */
 function plotSection(results: Results, workload: Workload, charts: readonly Chart[], plots: string): string {
   return [
     `## ${capital(workload.title)}`,

@@ -1,4 +1,4 @@
-/** What the README shows of the page: five figures and one plot, between two comments. Pure. */
+/** The README's excerpt of the results, five figures and one plot, goes between these markers. */
 import type { Results } from '../results.js'
 import { compare, roundsOf } from '../statistics.js'
 import { formatRatio } from '../table.js'
@@ -20,8 +20,8 @@ const FIGURES: readonly Pick<Goal, 'workload' | 'what' | 'of'>[] = [
 ]
 
 /**
- * Shows each figure beside the strongest peer, so that the selection hides no better result.
- * `docs` is the page's folder, from the README; `plots` that of the plots, from there. Empty where nothing of it was measured.
+ * Shows each figure beside the strongest peer, so that the selection hides no better result. Returns '' if none was measured.
+ * `docs` is the page's folder relative to the README, and `plots` is relative to `docs`.
  */
 export function readmePartOf(results: Results, charts: readonly Chart[], docs: string, plots: string): string {
   const peers = rivalsOf(results)
@@ -43,13 +43,13 @@ export function readmePartOf(results: Results, charts: readonly Chart[], docs: s
   ].join('\n\n')
 }
 
-/** The median of the rounds, with three digits that count. */
+/** The median of the rounds, to three significant digits. */
 function ownFigure(results: Results, { workload, of }: Goal): string {
   const own = compare(roundsOf(results, results.peers[0].name, workload), [], numberOf(of))
   return own === undefined ? '' : Number(own.median.toPrecision(3)).toLocaleString('en-US')
 }
 
-/** The README with this part in its place; as it was where it has no place for it, or there is nothing to show. */
+/** Replaces the text between the markers. Returns the README unchanged if it has no markers or `part` is empty. */
 export function withReadmePart(readme: string, part: string): string {
   const from = readme.indexOf(BEGIN)
   const end = readme.indexOf(END, from)

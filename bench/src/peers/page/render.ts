@@ -13,7 +13,7 @@ interface Vega {
   View: new (runtime: unknown, options: { renderer: 'none' }) => { toSVG(): Promise<string>; finalize(): void }
 }
 
-/** Draws specifications, with Vega, which is set up like a peer: only who makes the page needs it. */
+/** Returns a function that renders a specification to SVG. Vega is installed on demand like a peer, since only the page needs it. */
 export async function openRenderer(tools: SetUpTools): Promise<(specification: unknown) => Promise<string>> {
   const folder = await tools.prepared('charts', async (made) => {
     await tools.run('npm', ['ci', '--no-audit', '--no-fund', '--ignore-scripts'], { cwd: made })
@@ -32,7 +32,7 @@ export async function openRenderer(tools: SetUpTools): Promise<(specification: u
   }
 }
 
-/** Writes one theme of all charts; a chart's file is its name, the theme and `.svg`. */
+/** Writes each chart to `<name>-<theme>.svg`. */
 export async function writeCharts(
   charts: readonly Chart[],
   theme: Theme,

@@ -1,4 +1,3 @@
-/** What both pages of the results have in their sections. Pure. */
 import type { Machine, Results } from '../results.js'
 import { compare, roundsOf, workloadOf } from '../statistics.js'
 import { formatRatio } from '../table.js'
@@ -18,7 +17,7 @@ export function isMeasured(results: Results, { name }: Workload): boolean {
   return results.peers.some((peer) => workloadOf(peer, name)?.rounds.some((round) => round !== null))
 }
 
-/** Named after its workload, unless it is of several. */
+/** Whether the chart belongs to this workload alone, judging by its name. */
 export function isOf({ kind, name }: Workload, chart: Chart): boolean {
   if (kind === 'rate') return chart.name === `rate-${name}`
   return chart.name === `figure-${name}` || chart.name.startsWith(`figure-${name}-`)
@@ -37,13 +36,13 @@ export function machineWords({ date, processor, cores, memoryBytes, system, file
   return `${date}. ${processor}, ${cores} cores, ${Math.round(memoryBytes / 2 ** 30)} GiB of memory, ${system}, ${fileSystem}, Node ${node}.`
 }
 
-/** Ratios hold within a workload, of which all was measured on one machine. */
+/** Notes if the workload ran on another machine. Its ratios still hold, since all its peers ran there. */
 function elsewhere({ machines }: Results, { name }: Workload): string[] {
   const machine = machines?.[name]
   return machine === undefined ? [] : [`Measured on another machine: ${machineWords(machine)}`]
 }
 
-/** One that is run once has no other round to tell what was its own, and what its neighbours'. */
+/** Reports the background load of the `steady` run, which has no other rounds to average it out. */
 function besideLongRun(results: Results, { kind, name }: Workload): string[] {
   const [run] = roundsOf(results, results.peers[0].name, name).filter((round) => round !== null)
   if (kind !== 'steady' || run === undefined) return []

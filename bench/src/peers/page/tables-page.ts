@@ -1,4 +1,3 @@
-/** The page with all tables, settings and the plots that decide about no aim, in the folder of the plots. Pure. */
 import type { PeerResults, Results } from '../results.js'
 import type { Measurement } from '../run/measure.js'
 import { type Comparison, compare, roundsOf, workloadOf } from '../statistics.js'
@@ -110,12 +109,12 @@ function whyNotRun(peer: PeerResults, workload: string, roundsMax: number): stri
   return count < roundsMax ? `${count} of ${roundsMax} rounds; the others failed, or it was not there` : undefined
 }
 
-/** Charts that belong to no one workload's section. */
+/** The charts that span several workloads or have no section. */
 function chartsBeside(results: Results, charts: readonly Chart[]): Chart[] {
   return charts.filter((chart) => !results.settings.workloads.some((workload) => isOf(workload, chart)))
 }
 
-/** Of a run that was to end within some time, what that was too short for. */
+/** Lists the workloads that did not fit into the time limit. */
 function unmeasuredSection(results: Results): string {
   const left = results.settings.workloads.filter((workload) => !isMeasured(results, workload))
   if (left.length === 0) return ''

@@ -14,8 +14,8 @@ const PLOTS = 'benchmarks'
 const THEMES: readonly Theme[] = ['light', 'dark']
 
 /**
- * Makes ready what draws; the function that is returned writes `benchmarks.md`, `benchmarks.json`, the tables and the plots into `directory`, and its
- * part of the `README.md` two levels up (the repository's, for `docs/internals`), if there is one with a place for it.
+ * Sets up the renderer. The returned function writes `benchmarks.md`, `benchmarks.json`, the tables and the plots to `directory`. It also
+ * updates the excerpt in the `README.md` two levels up, if that file exists and has the markers.
  */
 export async function openPage(directory: string, tools: SetUpTools): Promise<(results: Results) => Promise<void>> {
   mkdirSync(directory, { recursive: true })
@@ -32,7 +32,7 @@ export async function openPage(directory: string, tools: SetUpTools): Promise<(r
   }
 }
 
-/** Writes `benchmarks.json` and `benchmarks.md`, which need nothing that draws. */
+/** Writes `benchmarks.json` and `benchmarks.md`, which need no renderer. */
 export function writeText(directory: string, results: Results): void {
   writeResults(join(directory, 'benchmarks.json'), results)
   writeFileSync(join(directory, 'benchmarks.md'), pageOf(results, chartsOf(results, 'light'), PLOTS))

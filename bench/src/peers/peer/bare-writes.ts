@@ -5,7 +5,7 @@ export const BARE_WRITES = 'bare-writes'
 const CANNOT = 'it keeps no records, and is there to show what the disk and the system take'
 const NO_BOUND = 'it appends, and who syncs each record is faster where the blocks of the file are there before'
 
-/** No peer, but about the most that a log can write: see `mostOf` in `page/goals.ts`. */
+/** Not a real peer, but an approximate upper bound for any log: see `mostOf` in `page/goals.ts`. */
 export const bareWrites: Peer = {
   name: BARE_WRITES,
   title: 'Bare writes',

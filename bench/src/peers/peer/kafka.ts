@@ -10,7 +10,7 @@ import type { Durability, Workload } from '../workload.js'
 import { ONE_TOPIC } from './one-topic.js'
 
 export const VERSION = '4.1.0'
-/** As its own start scripts give the broker, and its clients where nothing else is said. */
+/** The broker's default heap in Kafka's start scripts. */
 export const HEAP = ['-Xms1g', '-Xmx1g']
 export const JVM = [
   '-server',
@@ -20,7 +20,7 @@ export const JVM = [
   '-XX:+ExplicitGCInvokesConcurrent',
   '-Djava.awt.headless=true',
 ]
-/** As that of `kafka-producer-perf-test.sh`: a machine's quarter, the virtual machine's own choice, would count as Kafka's memory. */
+/** As in `kafka-producer-perf-test.sh`. The JVM's default, a quarter of the RAM, would inflate Kafka's memory figure. */
 const CLIENT_MEBIBYTES = 512
 const TUNED_BUFFER_MEBIBYTES = 64
 const FLUSH: Record<Durability, string> = {
@@ -28,7 +28,7 @@ const FLUSH: Record<Durability, string> = {
   each: 'flush.messages=1',
   second: 'flush.ms=1000',
 }
-/** Until both virtual machines have compiled what is hot: their rate still doubles within the first seconds. */
+/** JIT warm-up for both JVMs, whose rate still doubles during the first seconds. */
 const WARM_UP_SECONDS = 8
 export const CLUSTER_ID = '5L6g3nShT-eMCtK--X86sw'
 
@@ -85,9 +85,9 @@ function kafkaPeer(
   }
 }
 
-/** With what is larger here: a buffer for each producer, and the values themselves, which are read and then unpacked. */
+/** The client's heap size. Adds room for each producer's buffer, and for the values, which are read and then unpacked. */
 export function clientMebibytes(mode: Mode, { producers, payload, durability }: Workload): number {
-  // Where a batch has a MiB, its array takes more than one region of the heap, and nothing else has what is left of the second.
+  // A 1 MiB batch slightly exceeds one heap region, so it occupies two.
   const room = durability === 'each' ? 2 : 1
   const buffers = mode === 'tuned' ? producers * TUNED_BUFFER_MEBIBYTES * room : 0
   return CLIENT_MEBIBYTES + buffers + Math.floor((3 * VALUES * payload.most) / 2 ** 20)
@@ -131,9 +131,9 @@ function brokerProperties(directory: string, port: number, controllerPort: numbe
     'offsets.topic.replication.factor': 1,
     'transaction.state.log.replication.factor': 1,
     'transaction.state.log.min.isr': 1,
-    // Finds what `flush.ms` makes due; its default looks hardly ever.
+    // How often `flush.ms` is checked. The default is practically never.
     'log.flush.scheduler.interval.ms': 100,
-    // For topics that forget: the defaults look every five minutes, and keep what is deleted for one.
+    // By default, retention is checked every five minutes, and deleted segments stay for another minute.
     'log.retention.check.interval.ms': 5000,
     'log.segment.delete.delay.ms': 1000,
     'message.max.bytes': 4 * 2 ** 20,

@@ -6,10 +6,10 @@ import type { Durability } from '../workload.js'
 import { ONE_TOPIC } from './one-topic.js'
 
 export const VERSION = '2.15.2'
-/** Without a sync: longer than any run. Its own default syncs every two minutes. */
+/** For `none`, the interval is longer than any run. The default is two minutes. */
 const SYNC_INTERVAL: Record<Durability, string> = { none: '24h', each: 'always', second: '1s' }
 const FILE_STORE_BYTES = 2 ** 40
-/** What is in flight is acknowledged before the clock stops: at a sync for each record, twenty times as many take minutes. */
+/** Timing includes draining the records in flight. At one sync per record, twenty times this depth takes minutes. */
 const SYNCED_DEPTH_MAX = 1000
 
 export const nats: Peer = {

@@ -3,8 +3,8 @@ import type { Command } from '../peer.js'
 
 const DRIVER = fileURLToPath(new URL('../node-driver/driver.js', import.meta.url))
 /**
- * What packages write and sync in, all of a process together. Of the four that Node has by itself, a sync holds one each: sixteen
- * producers would wait for each other's.
+ * Size of libuv's thread pool, on which the packages write and sync. Each sync occupies a thread, so sixteen producers would queue for the
+ * default of four.
  */
 const POOL_THREADS = 32
 

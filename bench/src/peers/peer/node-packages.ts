@@ -10,7 +10,7 @@ const CANNOT = {
   topics: 'not measured: its driver here has a file or a database for each topic',
 }
 
-/** What a Node process would use instead: packages of npm, each in as many threads as there are producers. */
+/** The npm packages that a Node application might use instead. Each runs one thread per producer. */
 export const nodePackages: readonly Peer[] = [
   nodePackage({
     name: 'sonic-boom',
@@ -100,13 +100,13 @@ function settingsOf(settings: Record<Durability, string>): InstalledPeer['settin
   return ({ durability, depth }) => `${settings[durability]}, ${depth === 1 ? 'one' : depth} in flight`
 }
 
-/** All of them at once; what fails for one fails for all, with npm's own reason. */
+/** All packages are installed together, so a failure applies to all of them. */
 let installing: Promise<string> | undefined
 
 export function installNodePackages(tools: SetUpTools): Promise<string> {
   installing ??= tools.prepared('npm', async (folder) => {
     const major = Number(process.versions.node.split('.')[0])
-    if (major < 20) throw new SetUpError(`Node ${process.version} is too old for them`)
+    if (major < 20) throw new SetUpError(`Node ${process.version} is too old for the peer packages`)
     await tools.run('npm', ['ci', '--no-audit', '--no-fund'], { cwd: folder })
   })
   return installing

@@ -1,2 +1,2 @@
-/** Why a peer takes no part in workloads whose producers write to many topics. */
+/** Why a peer skips the many-topic workloads. */
 export const ONE_TOPIC = 'not measured: its driver here has one topic for each producer'

@@ -8,7 +8,7 @@ import { rocksdb } from './rocksdb.js'
 import { walrusNode } from './walrus-node.js'
 import { walrusRust } from './walrus-rust.js'
 
-/** In the order in which a round runs them. The first is what all are compared with. */
+/** In run order. The first is the reference for all comparisons. */
 export const PEERS: readonly Peer[] = [
   walrusNode,
   ...walrusRust,

@@ -30,7 +30,7 @@ export const redis: Peer = {
   },
 }
 
-/** While it loads what is there, it takes connections and refuses commands. */
+/** While Redis loads its data, it accepts connections but refuses commands. */
 function answersPing(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = createConnection(port, '127.0.0.1', () => socket.write('PING\r\n'))
@@ -52,7 +52,7 @@ function serverCommand(folder: string, directory: string, port: number, appendFs
     save: '',
     appendonly: 'yes',
     appendfsync: appendFsync,
-    // It would write everything anew in the middle of a run.
+    // Prevent an AOF rewrite in the middle of a run.
     'auto-aof-rewrite-percentage': '0',
     daemonize: 'no',
   }

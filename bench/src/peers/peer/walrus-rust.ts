@@ -9,7 +9,7 @@ const SCHEDULE: Record<Durability, string> = {
   second: 'FsyncSchedule::Milliseconds(1000)',
 }
 
-/** The crate takes no more in a batch. */
+/** The crate's limit on batch size. */
 const BATCH_RECORDS_MAX = 2000
 
 type Call = 'append' | 'batch'
@@ -23,7 +23,7 @@ const ABOUT: Record<Call, string> = {
     '`batch_append_for_topic` of all in flight from a thread a producer. It syncs every batch before it returns, whatever the schedule.',
 }
 
-/** The crate itself, by both of its ways to append, over both of its storage backends. */
+/** The original crate, with each of its two append calls on each of its two storage backends. */
 export const walrusRust: readonly Peer[] = [
   walrusRustPeer('append', 'fd'),
   walrusRustPeer('append', 'mmap'),

@@ -4,16 +4,16 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command, ServerPlan } from '../peer.js'
 
 const READY_MS_MAX = 60_000
-const LOOK_MS = 10
+const POLL_MS = 10
 const REASON_CHARACTERS = 2000
 
-/** None outlives the harness, however it ends. */
+/** Killed when the harness exits. */
 const runningChildren = new Set<Child>()
 process.on('exit', () => {
   for (const child of runningChildren) child.killGroup()
 })
 
-/** A process of a peer. Its standard error is kept for the message of a failure. */
+/** A peer's process. The end of its standard error is kept for error messages. */
 export class Child {
   readonly process: ChildProcess
   readonly name: string
@@ -26,14 +26,14 @@ export class Child {
       cwd,
       env: { ...process.env, ...command.environment },
       stdio: ['pipe', 'pipe', 'pipe'],
-      // A process group of its own, so that it is killed with whatever it has started: strace leaves what it traces alive.
+      // Use a new process group, so that its descendants are killed too. Killing strace alone leaves its tracee running.
       detached: true,
     })
     this.process.stderr!.on('data', (chunk) => {
       this.#error = (this.#error + chunk).slice(-REASON_CHARACTERS)
     })
     runningChildren.add(this)
-    // Whoever ended first says why; a pipe to it then only breaks.
+    // Ignore a broken pipe: `failure` reports why the process exited.
     this.process.stdin!.on('error', () => {})
     this.#ending = new Promise((resolve) => {
       this.process.on('error', (error) => resolve(error.message))
@@ -50,13 +50,13 @@ export class Child {
     return this.process.pid !== undefined && this.process.exitCode === null && this.process.signalCode === null
   }
 
-  /** Rejects when the process ends. */
+  /** Rejects when the process exits. */
   async failure(): Promise<never> {
     const end = await this.#ending
     throw new Error(`${this.name} ended with ${end}: ${this.#error.trim()}`)
   }
 
-  /** Resolves when it has ended by itself, with 0. */
+  /** Resolves if the process exits with 0, and rejects otherwise. */
   async ended(): Promise<void> {
     if ((await this.#ending) !== 0) await this.failure()
   }
@@ -71,30 +71,30 @@ export class Child {
     try {
       process.kill(-this.id, 'SIGKILL')
     } catch {
-      // It has ended just now.
+      // The process has just exited.
     }
   }
 }
 
-/** Starts a server and waits until it is ready; `before` is the caller's. */
+/** Starts a server and waits until it is ready. The caller must run `plan.before` first. */
 export async function startServer(name: string, plan: ServerPlan, directory: string, port: number): Promise<Child> {
   const server = new Child(`the server of ${name}`, plan.command, directory)
   server.process.stdout!.resume()
   const failed = server.failure()
   failed.catch(() => {})
   const endMs = performance.now() + READY_MS_MAX
-  const isReady = plan.isReady ?? takesConnections
+  const isReady = plan.isReady ?? acceptsConnections
   while (!(await Promise.race([isReady(port), failed]))) {
     if (performance.now() > endMs) {
       await server.kill()
       throw new Error(`the server of ${name} was not ready within ${READY_MS_MAX / 1000} s`)
     }
-    await sleep(LOOK_MS)
+    await sleep(POLL_MS)
   }
   return server
 }
 
-export function takesConnections(port: number): Promise<boolean> {
+export function acceptsConnections(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = createConnection(port, '127.0.0.1')
     const answer = (isReady: boolean): void => {
@@ -106,7 +106,6 @@ export function takesConnections(port: number): Promise<boolean> {
   })
 }
 
-/** One that nobody uses now. */
 export function freePort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer()

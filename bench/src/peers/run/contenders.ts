@@ -5,14 +5,14 @@ import type { Workload } from '../workload.js'
 
 export type Progress = (line: string) => void
 
-/** A peer that is there, with what is found out about it. */
+/** An installed peer and its results. */
 export interface Contender {
   peer: Peer
   installed: InstalledPeer
   results: PeerResults
 }
 
-/** Sets all of them up. One that cannot be is in the results with the reason, and not among the contenders. */
+/** Sets up all peers. A peer whose setup fails appears in the results with the reason, but is not a contender. */
 export async function setUpAll(
   peers: readonly Peer[],
   workloads: readonly Workload[],
@@ -30,16 +30,16 @@ export async function setUpAll(
       results.push(found)
       contenders.push({ peer, installed, results: found })
     } catch (error) {
-      // Whatever it is: one peer is not the end of all others.
+      // No failure of one peer should abort the others.
       const { message } = error as Error
-      progress(`${name} is left out: ${message}`)
+      progress(`${name} is skipped: ${message}`)
       results.push({ name, title, about, version: null, missing: message, workloads: [] })
     }
   }
   return { contenders, results }
 }
 
-/** Why the peer takes no part in this workload; undefined where it does. */
+/** Why the peer skips this workload, or undefined if it runs it. */
 export function whyUnable({ cannot = {}, unable }: InstalledPeer, workload: Workload): string | undefined {
   const { kind, topicsEach = 1 } = workload
   return (

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 
-/** What some processes hold at a moment of a long run. */
+/** A sample of the processes' resource usage during a long run. */
 export interface Moment {
   /** Since the run began. */
   seconds: number
@@ -8,11 +8,11 @@ export interface Moment {
   descriptors: number
 }
 
-/** Looks now and again; the function that is returned ends that, and says what was seen. Nothing where the system does not tell. */
+/** Samples every `everyMs`. The returned function stops sampling and returns the samples, which are empty without /proc. */
 export function watchCourse(processIds: readonly number[], everyMs: number): () => Moment[] {
   const startMs = performance.now()
   const moments: Moment[] = []
-  const look = (): void => {
+  const sample = (): void => {
     try {
       const held = processIds.map(heldBy)
       moments.push({
@@ -21,10 +21,10 @@ export function watchCourse(processIds: readonly number[], everyMs: number): () 
         descriptors: held.reduce((sum, { descriptors }) => sum + descriptors, 0),
       })
     } catch {
-      // One has ended, or there is no such table.
+      // A process has exited, or there is no /proc.
     }
   }
-  const timer = setInterval(look, everyMs)
+  const timer = setInterval(sample, everyMs)
   return () => {
     clearInterval(timer)
     return moments

@@ -6,12 +6,12 @@ import type { Command } from '../peer.js'
 import type { Assignment, DriverMessage, DriverOrder } from '../protocol.js'
 import { Child } from './child.js'
 
-/** Above what the slowest replay takes, and what it is told to write for comes on top. */
+/** Longer than the slowest replay. The assignment's write time is added to it. */
 const SILENCE_SECONDS_MAX = 300
 
 type Message<Event extends DriverMessage['event']> = Extract<DriverMessage, { event: Event }>
 
-/** The harness' side of `protocol.ts`. */
+/** The harness's side of `protocol.ts`. */
 export class Driver {
   readonly child: Child
   readonly #lines: AsyncIterator<string>
@@ -36,20 +36,20 @@ export class Driver {
     this.child.process.stdin!.write(`${order}\n`)
   }
 
-  /** Rejects when it says nothing for too long: a run that hangs is one that failed, and not the end of all others. */
-  hear<Event extends DriverMessage['event']>(event: Event): Promise<Message<Event>> {
-    return this.#inTime(this.#hear(event), `say '${event}'`)
+  /** Waits for `event`. Rejects after a timeout, so that a hung run fails without blocking the others. */
+  receive<Event extends DriverMessage['event']>(event: Event): Promise<Message<Event>> {
+    return this.#inTime(this.#receive(event), `send '${event}'`)
   }
 
-  async #hear<Event extends DriverMessage['event']>(event: Event): Promise<Message<Event>> {
+  async #receive<Event extends DriverMessage['event']>(event: Event): Promise<Message<Event>> {
     for (;;) {
       const { value, done } = await Promise.race([this.#lines.next(), this.#failed])
-      // What it says ends when it does, and it has to say why.
+      // The output ended because the process exited, so report why.
       if (done) return await this.#failed
-      // Others print what they like.
+      // Skip output from libraries.
       if (!value.startsWith('{') || !value.includes('"event":')) continue
       const message = JSON.parse(value) as DriverMessage
-      if (message.event !== event) throw new Error(`${this.child.name} said '${message.event}' where '${event}' comes`)
+      if (message.event !== event) throw new Error(`${this.child.name} sent '${message.event}' instead of '${event}'`)
       return message as Message<Event>
     }
   }
@@ -65,9 +65,9 @@ export class Driver {
     const tooLong = sleep(seconds * 1000, undefined, { signal: limit.signal }).then(() => {
       throw new Error(`${this.child.name} did not ${what} within ${seconds} s`)
     })
-    // Where it is cut short, the race is over.
+    // The timer is aborted once the race has settled.
     tooLong.catch(() => {})
-    // Where it comes too late, nobody waits for it any more.
+    // Ignore a rejection after the timeout.
     result.catch(() => {})
     try {
       return await Promise.race([result, tooLong])

@@ -2,12 +2,12 @@ import type { Workload } from '../workload.js'
 import type { Contender } from './contenders.js'
 import type { MeasureSettings } from './measure.js'
 
-/** Around what is measured: memory warmed, processes started and ended, files removed. */
-const AROUND_SECONDS = 4
-/** Reading back, of the time of writing. */
+/** Overhead per run: warming memory, starting and stopping processes, and deleting files. */
+const OVERHEAD_SECONDS = 4
+/** Replay time as a fraction of write time. */
 const REPLAY_SHARE = 0.5
 
-/** How long a round of this workload takes: as long as earlier ones did, or a guess for who has had none. */
+/** Estimates the duration of one round from each peer's earlier rounds, or from the settings if it has none. */
 export function estimateSeconds(
   contenders: readonly Contender[],
   workload: Workload,
@@ -19,14 +19,14 @@ export function estimateSeconds(
     const measured = found.rounds.flatMap((round) => (round === null ? [] : [round.wholeSeconds]))
     if (measured.length > 0) return sum + measured.reduce((total, seconds) => total + seconds, 0) / measured.length
     const warmUpSeconds = installed.warmUpSeconds ?? settings.warmUpSeconds
-    return sum + AROUND_SECONDS + warmUpSeconds + writingSeconds(workload, settings.seconds) * (1 + REPLAY_SHARE)
+    return sum + OVERHEAD_SECONDS + warmUpSeconds + writingSeconds(workload, settings.seconds) * (1 + REPLAY_SHARE)
   }, 0)
 }
 
 function writingSeconds({ kind, loads = [], seconds: own }: Workload, seconds: number): number {
   if (kind === 'tail') return seconds * (1 + loads.length)
-  // Not read back.
+  // `steady` has no replay.
   if (kind === 'steady') return (seconds + (own ?? seconds)) / (1 + REPLAY_SHARE)
-  // A limit for the slowest only; the others have written their bytes long before.
+  // The workload's own time limit matters only for the slowest peers; the others reach its byte limit much sooner.
   return Math.min(own ?? seconds, seconds)
 }

@@ -17,24 +17,24 @@ export interface Measurement {
   /** Records per second, acknowledged and read back. */
   recordsPerSecond: number
   records: number
-  /** Of their payloads. */
+  /** Payload bytes. */
   bytes: number
   seconds: number
   sampleMs: number
-  /** Records handed over, each `sampleMs`, counted from the start. */
+  /** Cumulative count of submitted records, sampled every `sampleMs`. */
   samples: number[]
   replayPerSecond: number
   /** From starting the processes to the end of the warm-up. */
   startSeconds: number
-  /** All that the run took, from making room to removing its files. */
+  /** The run's total duration, including setup and cleanup. */
   wholeSeconds: number
-  /** Of driver and server together, while they wrote. */
+  /** Resource usage of driver and server together, while writing. */
   usage: Usage | null
-  /** Of workloads that are about something else than the rate. */
+  /** For workloads that measure something other than a rate. */
   figures?: Figures
-  /** Of a long run: what the processes held. */
+  /** For a long run: resource usage over time. */
   course?: Moment[]
-  /** What else went on meanwhile, as shares of all cores' time: the kernel's own threads count as others. */
+  /** Background load while writing. */
   disturbance: Disturbance
 }
 
@@ -44,35 +44,35 @@ export interface MeasureSettings {
   payloads: string
   seconds: number
   warmUpSeconds: number
-  /** A run writes no more payload than that, whatever the time. */
+  /** Limit on payload bytes per run. */
   bytesMax: number
   sampleMs: number
 }
 
-/** Looks at a run from outside. */
+/** Observes a run from outside. */
 export interface Probe {
-  /** The command that runs these words. */
+  /** Wraps a command line. */
   wrap(words: string[]): string[]
-  /** Behind the warm-up, before the first record. */
+  /** Called after the warm-up, before the first record. */
   begin(): void
-  /** Behind the last acknowledgement. */
+  /** Called after the last acknowledgement. */
   end(): void
 }
 
 const NO_PROBE: Probe = { wrap: (words) => words, begin() {}, end() {} }
 
 const WARM_BYTES = 700 * 1024 * 1024
-/** Of `bytesMax`, with headers, copies (RocksDB, LMDB) and the warm-up. */
+/** Disk space needed as a multiple of `bytesMax`, allowing for headers, write amplification (RocksDB, LMDB) and the warm-up. */
 const SPACE_FACTOR = 3
 const SETTLE_MS = 300
 const FREE_BYTES_MIN = 2 ** 30
-const LOOK_MS = 1000
-/** Any language's largest whole number holds it. */
+const POLL_MS = 1000
+/** Effectively unlimited, but fits an integer in every driver's language. */
 const RECORDS_MAX = 2 ** 50
-/** So many samples of a long run are enough for any plot. */
+/** Enough to plot a long run. */
 const SAMPLES_MAX = 600
 
-/** Runs one peer once: start, warm-up, write, replay with comparison, end. Leaves no file and no process. */
+/** Runs one peer once: start, warm up, write, replay and verify, stop. Leaves no files or processes behind. */
 export async function measure(
   name: string,
   installed: InstalledPeer,
@@ -116,7 +116,7 @@ async function measureIn(
   const courseUntilNow = workload.kind === 'steady' ? watchCourse(processIds, assignment.sampleMs) : undefined
   probe.begin()
   driver.order('write')
-  const written = await whileThereIsRoom(settings.directory, driver.hear('written'))
+  const written = await unlessDiskFills(settings.directory, driver.receive('written'))
   probe.end()
   const usage = usageBetween(usageBefore, usageOf(processIds))
   if (usage !== undefined) usage.residentBytesMax += written.endedBytesMax ?? 0
@@ -136,7 +136,7 @@ async function measureIn(
   await driver.end()
   if (replayed.records !== acknowledged * readers)
     throw new Error(
-      `${name}: ${replayed.records} records were read back by ${readers}, ${acknowledged} were acknowledged`,
+      `${name}: ${replayed.records} records were read back by ${readers} readers, but ${acknowledged} were acknowledged`,
     )
   if (workload.kind === 'readers') figures = { readPerSecond: replayed.records / replayed.seconds }
   const records = acknowledged - (written.earlier ?? 0)
@@ -156,13 +156,13 @@ async function measureIn(
   }
 }
 
-/** Rejects when the disk is about to be full: where a peer deletes more slowly than it writes, that is its end, and nobody else's. */
-async function whileThereIsRoom<Result>(directory: string, result: Promise<Result>): Promise<Result> {
+/** Rejects if the disk is nearly full, so that a peer that deletes more slowly than it writes fails without harming the others. */
+async function unlessDiskFills<Result>(directory: string, result: Promise<Result>): Promise<Result> {
   let timer: NodeJS.Timeout | undefined
   const full = new Promise<never>((_, reject) => {
     timer = setInterval(() => {
       if (freeBytes(directory) < FREE_BYTES_MIN) reject(new Error('the disk was nearly full'))
-    }, LOOK_MS)
+    }, POLL_MS)
   })
   try {
     return await Promise.race([result, full])
@@ -178,10 +178,10 @@ function freeBytes(directory: string): number {
 
 function replay(driver: Driver): Promise<Replayed> {
   driver.order('replay')
-  return driver.hear('replayed')
+  return driver.receive('replayed')
 }
 
-/** Starts the server, if there is one, and the driver; the second time on what the first have left. */
+/** `start` launches the server, if any, and the driver. A second call restarts them on the same data. */
 async function makeStarter(
   home: string,
   name: string,
@@ -206,7 +206,7 @@ async function makeStarter(
       if (plan !== undefined) children.push(await startServer(name, plan, directory, port))
       const driver = new Driver(name, command, assignment, (words) => probe.wrap(words))
       children.push(driver.child)
-      await driver.hear('ready')
+      await driver.receive('ready')
       return driver
     },
   }
@@ -240,7 +240,7 @@ function assign(
     depth,
     seconds: workload.seconds ?? settings.seconds,
     warmUpSeconds: warmUpOf(installed, settings),
-    // What is forgotten behind needs no limit.
+    // With retention, disk usage is already bounded.
     recordsMax: retainBytes > 0 ? RECORDS_MAX : Math.ceil(bytesMax / recordBytes / producers),
     payloads: settings.payloads,
     sampleMs: sampleMsOf(workload, settings),
@@ -262,7 +262,7 @@ function requireSpace({ directory, bytesMax }: MeasureSettings): void {
   const wanted = bytesMax * SPACE_FACTOR
   if (free < wanted)
     throw new Error(
-      `${directory} has ${Math.floor(free / 2 ** 20)} MiB free, a run may need ${Math.ceil(wanted / 2 ** 20)}; ` +
-        'choose another --dir, or fewer --mebibytes-max',
+      `${directory} has ${Math.floor(free / 2 ** 20)} MiB free, but a run may need ${Math.ceil(wanted / 2 ** 20)}; ` +
+        'choose another --dir, or lower --mebibytes-max',
     )
 }

@@ -1,18 +1,18 @@
-/** What is run in which order, how long that takes, and what of it fits into a given time. Pure. */
+/** Orders the rounds, and selects those that fit into a time limit. */
 import type { Workload } from '../workload.js'
 
-/** One round of one workload: all peers, one after the other. Never begun unless there is time for the whole of it. */
+/** One round of one workload, for all peers in sequence. It starts only if there is time to finish it. */
 export interface Step {
   workload: Workload
-  /** From 0. */
+  /** Zero-based. */
   round: number
 }
 
 export type SecondsOf = (workload: Workload) => number
 
 /**
- * First what has an aim, with all its rounds, then all else, and last what has a single long one. Round by round within each:
- * wherever it is broken off, what is there has been measured about equally often.
+ * Orders the steps: workloads with an aim first, then the others, and single long runs last. Within each group the workloads alternate, so
+ * that an interrupted run has measured them about equally often.
  */
 export function planOf(
   workloads: readonly Workload[],
@@ -33,7 +33,7 @@ export function planOf(
   return steps.sort((left, right) => rank(left) - rank(right))
 }
 
-/** Those that end in time, if each that does is taken: one that is too long does not keep out those behind it. */
+/** Greedily selects the steps that fit into `seconds`. A step that is too long is skipped, and later ones may still fit. */
 export function stepsWithin(steps: readonly Step[], seconds: number, secondsOf: SecondsOf): Step[] {
   let left = seconds
   return steps.filter(({ workload }) => {
@@ -44,7 +44,7 @@ export function stepsWithin(steps: readonly Step[], seconds: number, secondsOf: 
   })
 }
 
-/** For people: a line for each workload, and the sum. `left` are steps that did not fit. */
+/** Formats the total time and one line per workload. `leftOut` are the steps that did not fit. */
 export function describePlan(steps: readonly Step[], leftOut: readonly Step[], secondsOf: SecondsOf): string {
   const workloads = [...new Set(steps.map(({ workload }) => workload))]
   const width = Math.max(0, ...workloads.map(({ name }) => name.length))

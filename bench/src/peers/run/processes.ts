@@ -1,21 +1,21 @@
 import { readFileSync } from 'node:fs'
 
-/** What some processes have used since each of them began, with those that they ran and that have ended. */
+/** Cumulative resource usage of some processes, including their exited children. */
 export interface Usage {
-  /** Of the processor, user and system together. */
+  /** User and system time. */
   cpuSeconds: number
-  /** Handed to the operating system by calls that write. */
+  /** Bytes passed to write system calls. */
   bytesWritten: number
-  /** Of pages that they made dirty: what goes to the disk if nobody deletes it before, also where it was written through a mapping. */
+  /** Bytes of dirtied pages, including writes through mmap. They reach the disk unless the file is deleted first. */
   bytesDirtied: number
-  /** The most that was resident at once, of each, added up; without those that they ran. */
+  /** Sum of each process's peak RSS, excluding children. */
   residentBytesMax: number
 }
 
-/** Linux counts in these, whatever its own clock is. */
+/** Linux's USER_HZ, which does not depend on the kernel's tick rate. */
 const TICKS_PER_SECOND = 100
 
-/** Sum over the processes; undefined where the system has no such table or one of them has ended. */
+/** Sums over the processes. Returns undefined if there is no /proc, or if a process has exited. */
 export function usageOf(processIds: readonly number[]): Usage | undefined {
   try {
     const usages = processIds.map(usageOfOne)
@@ -36,11 +36,11 @@ function usageOfOne(processId: number): Usage {
   return parseUsage(read('stat'), read('io'), read('status'))
 }
 
-/** From the three files of `/proc`. Pure. */
+/** Parses the three files from `/proc/<pid>`. */
 export function parseUsage(stat: string, io: string, status: string): Usage {
-  // The command's name, in parentheses, may hold anything.
+  // The command name, in parentheses, may contain any character.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  // User and system; its own, then of those whose end it has waited for. The system adds up their bytes by itself.
+  // utime, stime, cutime and cstime. The I/O counters already include reaped children.
   const ticks = fields.slice(11, 15).reduce((sum, field) => sum + Number(field), 0)
   return {
     cpuSeconds: ticks / TICKS_PER_SECOND,
@@ -52,7 +52,7 @@ export function parseUsage(stat: string, io: string, status: string): Usage {
 
 function numberAfter(text: string, label: string): number {
   const at = text.indexOf(label)
-  if (at < 0) throw new Error(`no ${label.trim()} in what the system tells`)
+  if (at < 0) throw new Error(`${label.trim()} is missing from /proc`)
   return Number.parseInt(text.slice(at + label.length), 10)
 }
 

@@ -8,26 +8,25 @@ import { type Measurement, type MeasureSettings, measure } from './measure.js'
 import { formatDuration, type Step } from './plan.js'
 import { SyncCounter } from './syncs.js'
 
-/** `payloadsOf` writes a workload's values and says where. */
+/** `payloadsOf` writes a workload's payload file and returns its path. */
 export type RoundSettings = MeasureSettings & { payloadsOf(workload: Workload): string }
 
-/** One may be bad luck, or another's doing. */
+/** A single failure may be transient. */
 const FAILURES_MAX = 2
 
-/** What a run of all steps goes by. */
 export interface Limits {
-  /** Seconds from now; no round is begun that is not likely to end by then. */
+  /** Time limit in seconds from now. A round starts only if it is expected to finish within it. */
   secondsMax: number
-  /** Called behind each round, when the results hold whole rounds only. */
+  /** Called after each round, when the results contain only complete rounds. */
   keep(): void
 }
 
-/** The peers as this round runs them: A B C, then C B A, so that nobody always comes behind the same one. */
+/** Alternates between A B C and C B A, so that no peer always follows the same one. */
 export function inOrderOf<Member>(round: number, members: readonly Member[]): Member[] {
   return round % 2 === 0 ? [...members] : [...members].reverse()
 }
 
-/** All peers of a round one after the other, round after round. */
+/** Runs the plan's rounds, one peer at a time. */
 export async function runRounds(
   contenders: readonly Contender[],
   plan: readonly Step[],
@@ -40,17 +39,17 @@ export async function runRounds(
   for (const [index, step] of plan.entries()) {
     const secondsLeft = (endMs - performance.now()) / 1000
     if (secondsOf(step.workload) > secondsLeft) {
-      progress(`${step.workload.name}, round ${step.round + 1}: no time for it any more`)
+      progress(`${step.workload.name}, round ${step.round + 1}: skipped for lack of time`)
       continue
     }
     const seconds = plan.slice(index).reduce((sum, { workload }) => sum + secondsOf(workload), 0)
-    progress(`${step.workload.name}, round ${step.round + 1}; all that is left takes about ${formatDuration(seconds)}`)
+    progress(`${step.workload.name}, round ${step.round + 1}; about ${formatDuration(seconds)} remaining`)
     for (const contender of inOrderOf(step.round, contenders)) await runOnce(contender, step, settings, progress)
     keep()
   }
 }
 
-/** A run that fails leaves a gap and its reason; who never succeeds is not tried for ever. */
+/** A failed run is recorded as null. A peer that has never succeeded is dropped after `FAILURES_MAX` rounds. */
 async function runOnce(
   { peer, installed, results }: Contender,
   { workload, round }: Step,
@@ -59,7 +58,7 @@ async function runOnce(
 ): Promise<void> {
   const found = results.workloads.find((some) => some.workload === workload.name)!
   if (found.unable !== undefined) return
-  // Who was not there in earlier rounds has a gap for each: rounds are compared by their number.
+  // Rounds are compared by index, so pad the rounds that this peer missed.
   while (found.rounds.length < round) found.rounds.push(null)
   try {
     const payloads = settings.payloadsOf(workload)
@@ -75,10 +74,7 @@ async function runOnce(
   }
 }
 
-/**
- * One run of each peer and workload that syncs before it acknowledges, under strace: its counts go into the results, its
- * rate does not, since strace slows a peer the more the more it calls.
- */
+/** Runs each peer once under strace, for each workload that syncs. Only the call counts are kept, because strace distorts the rate. */
 export async function countSyncs(
   contenders: readonly Contender[],
   workloads: readonly Workload[],

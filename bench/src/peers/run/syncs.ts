@@ -2,22 +2,21 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Probe } from './measure.js'
 
-/** Calls that return when something is on the disk. `sync_file_range` is none: it promises nothing after a loss of power. */
+/** System calls that make data durable. `sync_file_range` is excluded, because it guarantees nothing after a power loss. */
 const CALLS = ['fsync', 'fdatasync', 'msync', 'syncfs', 'sync']
 
-/** Runs commands under strace and counts the calls of all their threads that sync. */
+/** Runs commands under strace, and counts the sync calls of all their threads. */
 export class SyncCounter implements Probe {
   readonly #directory: string
   readonly #files: string[] = []
   #before: Record<string, number> = {}
   #calls: Record<string, number> = {}
 
-  /** Its files go into `directory`. */
+  /** Trace files are written to `directory`. */
   constructor(directory: string) {
     this.#directory = directory
   }
 
-  /** The command that runs `words` and writes down what they call. */
   wrap(words: string[]): string[] {
     const file = join(this.#directory, `calls-${this.#files.length}`)
     this.#files.push(file)
@@ -28,7 +27,7 @@ export class SyncCounter implements Probe {
     this.#before = this.#count()
   }
 
-  /** By call, between `begin` and `end`. */
+  /** Counts by system call, between `begin` and `end`. */
   get calls(): Record<string, number> {
     return this.#calls
   }
@@ -47,7 +46,7 @@ export class SyncCounter implements Probe {
   }
 }
 
-/** Counts what `strace -f -o` wrote; a call that another thread's interrupted stands on two lines, and counts once. Pure. */
+/** Counts the calls in the output of `strace -f -o`. A call that strace splits into "unfinished" and "resumed" lines counts once. */
 export function countCalls(text: string): Record<string, number> {
   const counts: Record<string, number> = {}
   for (const line of text.split('\n')) {

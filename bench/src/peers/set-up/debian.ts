@@ -5,10 +5,7 @@ import { SetUpError, type SetUpTools } from './tools.js'
 /** Where a 64-bit Debian keeps its libraries. */
 const LIBRARIES = 'usr/lib/x86_64-linux-gnu'
 
-/**
- * Unpacks the Debian packages that `packages.txt` names, with their versions, into the folder's `root`: nothing is installed
- * into the system, and no right to do so is needed.
- */
+/** Unpacks the Debian packages pinned in `packages.txt` into `<folder>/root`. Installs nothing system-wide, and needs no privileges. */
 export async function unpackDebianPackages(tools: SetUpTools, folder: string): Promise<void> {
   if (!existsSync('/usr/bin/apt-get'))
     throw new SetUpError('it comes from Debian packages, and there is no apt-get here')
@@ -23,7 +20,7 @@ export async function unpackDebianPackages(tools: SetUpTools, folder: string): P
 export const debianRoot = (folder: string): string => join(folder, 'root')
 export const debianLibraries = (folder: string): string => join(folder, 'root', LIBRARIES)
 
-/** The pinned version of a package, as `packages.txt` has it. */
+/** The version of a package that `packages.txt` pins. */
 export function debianVersion(folder: string, name: string): string {
   const line = readFileSync(join(folder, 'packages.txt'), 'utf8')
     .split('\n')

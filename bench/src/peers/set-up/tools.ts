@@ -15,13 +15,13 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** A peer that cannot be set up: the message is the reason, as the page gives it. */
+/** A peer could not be set up. The message appears on the page. */
 export class SetUpError extends Error {}
 
-/** Where each peer's pinned manifests and drivers lie. */
+/** The folder with each peer's pinned manifests and driver sources. */
 const MANIFESTS = fileURLToPath(new URL('../../../peers/', import.meta.url))
 const REASON_LINES = 3
-/** So that setting up does not disturb whoever else uses the machine. */
+/** Keeps setup from disturbing other work on the machine. */
 const NICENESS = '19'
 
 export interface RunOptions {
@@ -29,7 +29,7 @@ export interface RunOptions {
   environment?: Record<string, string>
 }
 
-/** What peers are set up with: public package clients, in a folder of their own that is kept for the next run. */
+/** Runs package managers and compilers to set up peers, and caches the results between runs. */
 export class SetUpTools {
   readonly #cache: string
   readonly #progress: (line: string) => void
@@ -39,29 +39,26 @@ export class SetUpTools {
     this.#cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'walrus-bench-peers')
   }
 
-  /**
-   * The folder that `make` has filled from the manifests in `bench/peers/<name>`, a copy of which it finds there. Made
-   * anew when these change, and only then.
-   */
+  /** Copies `bench/peers/<name>` to a cache folder, runs `make` in it, and returns the folder. Rebuilds only if those files change. */
   async prepared(name: string, make: (folder: string) => Promise<void>): Promise<string> {
     const manifest = join(MANIFESTS, name)
     const folder = join(this.#cache, `${name}-${hashOf(manifest)}-${process.platform}-${process.arch}`)
     const stamp = join(folder, '.complete')
     if (existsSync(stamp)) return folder
     this.#progress(`setting up ${name} in ${folder}`)
-    // A set-up that was broken off leaves nothing that could be taken for a whole one.
+    // Remove the remains of an interrupted setup.
     rmSync(folder, { recursive: true, force: true })
     mkdirSync(this.#cache, { recursive: true })
-    const beginning = `${folder}.beginning`
-    rmSync(beginning, { recursive: true, force: true })
-    cpSync(manifest, beginning, { recursive: true })
-    renameSync(beginning, folder)
+    const temporary = `${folder}.beginning`
+    rmSync(temporary, { recursive: true, force: true })
+    cpSync(manifest, temporary, { recursive: true })
+    renameSync(temporary, folder)
     await make(folder)
     writeFileSync(stamp, '')
     return folder
   }
 
-  /** Runs a package client or a compiler to its end; its standard output comes back. Throws `SetUpError`. */
+  /** Runs a package manager or compiler, and returns its standard output. Throws `SetUpError` on failure. */
   run(file: string, commandArguments: string[], { cwd, environment }: RunOptions): Promise<string> {
     const child = spawn('nice', ['-n', NICENESS, file, ...commandArguments], {
       cwd,
@@ -83,7 +80,7 @@ export class SetUpTools {
   }
 }
 
-/** Of all files below a folder, by name and content. */
+/** Hashes the names and contents of all files under `folder`. */
 function hashOf(folder: string): string {
   const hash = createHash('sha256')
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort()

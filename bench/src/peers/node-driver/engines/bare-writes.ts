@@ -20,8 +20,8 @@ export const engine: Engine = {
       if (durability === 'each') fdatasyncSync(file)
     }
 
-    /** Producers send the same values over and over: all of them once, as often as they may be in flight and one write is to be long. */
-    function produceAgain(source: Source): void {
+    /** The values repeat in a cycle, so build one buffer of as many cycles as the depth and `WRITE_BYTES` allow, and write it repeatedly. */
+    function produceRepeated(source: Source): void {
       const values = source.takeMany(VALUES)
       const once = Buffer.concat(values)
       write([once])
@@ -31,14 +31,14 @@ export const engine: Engine = {
       const bytes = Buffer.concat(Array.from({ length: times }, () => once))
       while (!source.isOver) {
         write([bytes])
-        source.countAgain(times * values.length, bytes.length)
+        source.countRepeated(times * values.length, bytes.length)
       }
     }
 
     return {
       async produce(source) {
-        if (depth >= VALUES) return produceAgain(source)
-        // Of what is that long, each has a call of its own, which costs less than a copy.
+        if (depth >= VALUES) return produceRepeated(source)
+        // Only large values get here, and one call for each is cheaper than copying them together.
         while (!source.isOver) write(source.takeMany(depth))
       },
       async send(values) {

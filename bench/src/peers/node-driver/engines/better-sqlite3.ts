@@ -20,7 +20,7 @@ export const engine: Engine = {
     const { durability, depth } = assignment
     const open = loadPackage<new (path: string) => Database>(assignment.packages, 'better-sqlite3')
     const path = join(assignment.directory, `${topic}.sqlite`)
-    // A database a topic: writers of one database would wait for each other.
+    // One database per topic, because writers to the same database would block each other.
     const database = new open(path)
     database.pragma('journal_mode = WAL')
     database.pragma(`synchronous = ${durability === 'each' ? 'FULL' : 'OFF'}`)

@@ -13,7 +13,7 @@ interface Level {
 }
 
 const SECOND_MS = 1000
-/** As LevelDB's own benchmark does for writing in order; the default of 4 MiB only adds files. */
+/** As in LevelDB's own sequential write benchmark. The default of 4 MiB only creates more files. */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024
 const READ_RECORDS = 1000
 
@@ -29,7 +29,7 @@ export const engine: Engine = {
       valueEncoding: 'buffer',
       compression: false,
       writeBufferSize: WRITE_BUFFER_BYTES,
-      // Otherwise one thread alone may open it.
+      // Without this, only one thread can open the database.
       multithreading: assignment.kind === 'readers',
     })
     await level.open()
@@ -50,13 +50,13 @@ export const engine: Engine = {
         let syncedMs = performance.now()
         while (!source.isOver) {
           const puts = putsOf(source.takeMany(depth))
-          // A write that syncs takes everything before it to the disk.
+          // A synced write also makes all earlier writes durable.
           const sync = durability === 'each' || (durability === 'second' && performance.now() - syncedMs >= SECOND_MS)
           if (sync) syncedMs = performance.now()
           await level.batch(puts, { sync })
           if (durability === 'second') await nextTurn()
         }
-        // An empty batch would be none; this deletes what is not there.
+        // An empty batch would not sync, so delete a key that does not exist.
         if (durability === 'second') lastSync = level.batch([{ type: 'del', key: keyOf(next) }], { sync: true })
       },
       send: (values) => level.batch(putsOf(values), { sync: durability === 'each' }),

@@ -10,7 +10,7 @@ interface Hypercore {
   close(): Promise<void>
 }
 
-/** Asked for at once: its own stream asks for one after the other. */
+/** Records requested concurrently. Hypercore's own read stream requests them one at a time. */
 const READ_RECORDS = 1000
 
 export const engine: Engine = {

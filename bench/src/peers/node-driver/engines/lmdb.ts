@@ -16,7 +16,7 @@ export const engine: Engine = {
     const { durability, depth } = assignment
     const { open } = loadPackage<{ open(options: Record<string, unknown>): Database }>(assignment.packages, 'lmdb')
     const path = join(assignment.directory, `${topic}.mdb`)
-    // An environment a topic: writers of one environment would wait for each other.
+    // One environment per topic, because writers to the same environment would block each other.
     const database = open({
       path,
       noSync: durability !== 'each',

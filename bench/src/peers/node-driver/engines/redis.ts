@@ -15,12 +15,12 @@ type ParserClass = new (options: {
   returnError(error: Error): void
 }) => Parser
 
-/** Commands handed to the socket at once, and the part of those in flight that they are at most: the rest is on its way meanwhile. */
+/** A socket write has at most `WRITE_RECORDS` commands and 1 / `WRITE_SHARE` of the depth, so the pipeline never drains. */
 const WRITE_RECORDS = 100
 const WRITE_SHARE = 10
 const READ_RECORDS = 1000
 
-/** XADD and XRANGE over one connection. No client in between, so that what is measured is the server. */
+/** XADD and XRANGE over one raw connection. There is no client library, so that only the server is measured. */
 export const engine: Engine = {
   async open({ assignment, topic }) {
     const connection = await Connection.open(assignment)
@@ -65,7 +65,7 @@ export const engine: Engine = {
   async follow({ assignment, topic }, received) {
     const connection = await Connection.open(assignment)
     for (let last = '0'; ; ) {
-      // It answers when there is something: a list of streams, of which there is one.
+      // Blocks until there are entries. The reply is a list with one stream.
       const [[, entries]] = await connection.ask<[stream: Buffer, entries: Entry[]][]>([
         ...['XREAD', 'COUNT', String(READ_RECORDS), 'BLOCK', '0', 'STREAMS', topic, last],
       ])
@@ -76,38 +76,38 @@ export const engine: Engine = {
 }
 
 /**
- * `XADD topic * v value`, made beforehand, so that the client costs next to nothing: whole for the only topic, otherwise in two pieces,
- * since any value may go to any topic.
+ * Pre-encoded `XADD topic * v value` commands, to minimize the client's cost. With several topics, the prefix and the value are cached
+ * separately, since any value may go to any topic.
  */
 class XaddCommands {
-  readonly #beginnings: readonly Buffer[]
-  readonly #made = new Map<Uint8Array, Buffer>()
+  readonly #prefixes: readonly Buffer[]
+  readonly #encoded = new Map<Uint8Array, Buffer>()
   #turn = 0
 
   constructor(topics: readonly string[]) {
-    this.#beginnings = topics.map((topic) => Buffer.concat([Buffer.from('*5\r\n'), bulk('XADD'), bulk(topic)]))
+    this.#prefixes = topics.map((topic) => Buffer.concat([Buffer.from('*5\r\n'), bulk('XADD'), bulk(topic)]))
   }
 
-  /** A command for each value, to the topics in turn. */
+  /** One command per value, round-robin over the topics. */
   of(values: readonly Uint8Array[]): Buffer {
-    const pieces = this.#beginnings.length === 1 ? values.map((value) => this.#make(value)) : this.#inTurn(values)
+    const pieces = this.#prefixes.length === 1 ? values.map((value) => this.#make(value)) : this.#inTurn(values)
     return pieces.length === 1 ? pieces[0] : Buffer.concat(pieces)
   }
 
   #inTurn(values: readonly Uint8Array[]): Buffer[] {
     return values.flatMap((value) => {
-      const beginning = this.#beginnings[this.#turn]
-      this.#turn = this.#turn + 1 === this.#beginnings.length ? 0 : this.#turn + 1
-      return [beginning, this.#make(value)]
+      const prefix = this.#prefixes[this.#turn]
+      this.#turn = this.#turn + 1 === this.#prefixes.length ? 0 : this.#turn + 1
+      return [prefix, this.#make(value)]
     })
   }
 
   #make(value: Uint8Array): Buffer {
-    let made = this.#made.get(value)
+    let made = this.#encoded.get(value)
     if (made === undefined) {
-      const only = this.#beginnings.length === 1 ? this.#beginnings : []
+      const only = this.#prefixes.length === 1 ? this.#prefixes : []
       made = Buffer.concat([...only, bulk('*'), bulk('v'), bulk(value)])
-      this.#made.set(value, made)
+      this.#encoded.set(value, made)
     }
     return made
   }
@@ -157,7 +157,7 @@ class Connection {
     this.#socket.write(bytes)
   }
 
-  /** Resolves when no more than that many commands have no answer yet. */
+  /** Resolves once at most `most` commands are unanswered. */
   async untilInFlight(most: number): Promise<void> {
     if (this.#inFlight > most)
       await new Promise<void>((resolve) => {

@@ -8,16 +8,16 @@ import { replayPlainFile } from '../plain-file.js'
 
 interface SonicBoom extends EventEmitter {
   write(value: Uint8Array): boolean
-  /** With a callback it would also sync, whatever `fsync` says. */
+  /** Never pass a callback: it would force a sync, regardless of the `fsync` option. */
   flush(): void
   end(): void
 }
 type SonicBoomClass = new (options: Record<string, unknown>) => SonicBoom
 
-/** What it writes at once; its own advice for throughput is some KiB, more is faster still. */
+/** The write size. sonic-boom recommends a few KiB for throughput, but more is faster. */
 const WRITE_BYTES = 64 * 1024
 const WRITE_BYTES_MAX = 1024 * 1024
-/** Where it syncs behind each write: more than is ever in flight, so that all of that goes with one. */
+/** The write size with fsync. It exceeds the bytes in flight, so that one write and one sync cover them all. */
 const SYNCED_BYTES_MAX = 32 * 1024 * 1024
 
 export const engine: Engine = {
@@ -46,7 +46,7 @@ export const engine: Engine = {
       return stream.write(value)
     }
 
-    /** Resolves when all that was handed over is in the file, and on the disk if it syncs. */
+    /** Resolves once everything submitted has been written, and synced if `fsync` is set. */
     async function written(): Promise<void> {
       while (unwrittenBytes > 0) {
         const drained = once(stream, 'drain')

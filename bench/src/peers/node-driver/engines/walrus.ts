@@ -6,17 +6,17 @@ import { topicsInTurn, type Durability as Wanted } from '../../workload.js'
 import type { Engine } from '../engine.js'
 import type { Source } from '../source.js'
 
-/** `os`, not `none`: without a sync, the peers too have handed a record to the operating system before it counts. */
+/** `none` maps to `os`, because the peers too count a record only once the operating system has it. */
 const DURABILITY: Record<Wanted, Durability> = { none: 'os', each: 'disk', second: { everyMs: 1000 } }
 
-/** Where it forgets, it forgets whole segments, and compresses those that it keeps. */
+/** Retention deletes whole segments, so the retained bytes are divided into this many. */
 const SEGMENTS_KEPT = 16
 
-/** The default has room for the lanes of some four thousand topics at a time. */
+/** The default `laneBytesMax` is enough for about this many topics. */
 const TOPICS_MANY = 4000
 const LANE_BYTES_MANY = 2 ** 30
 
-/** Of some hundred bytes each; a lane takes batches of up to 512 KiB. */
+/** Records have a few hundred bytes, and a lane accepts batches of up to 512 KiB. */
 const BATCH_RECORDS = 500
 
 function retentionOf({ retainBytes }: Assignment): TopicOptions {
@@ -28,13 +28,13 @@ function retentionOf({ retainBytes }: Assignment): TopicOptions {
   }
 }
 
-const placeOf = ({ directory }: Assignment): string => join(directory, 'walrus')
+const directoryOf = ({ directory }: Assignment): string => join(directory, 'walrus')
 
 export const engine: Engine = {
   async prepare(assignment) {
     const { durability, topicsEach } = assignment
     if (isInline(assignment, assignment.topics.length)) return { shared: undefined, close: async () => {} }
-    const walrus = await Walrus.open(placeOf(assignment), {
+    const walrus = await Walrus.open(directoryOf(assignment), {
       durability: DURABILITY[durability],
       ...(topicsEach > TOPICS_MANY ? { laneBytesMax: LANE_BYTES_MANY } : {}),
     })
@@ -44,7 +44,7 @@ export const engine: Engine = {
   async open({ assignment, topic: name, shared }) {
     const { depth, durability, topicsEach } = assignment
     const walrus = isInline(assignment, assignment.topics.length)
-      ? await Walrus.open(placeOf(assignment), { durability: DURABILITY[durability], writers: 'inline' })
+      ? await Walrus.open(directoryOf(assignment), { durability: DURABILITY[durability], writers: 'inline' })
       : await Walrus.attach(shared as WalrusHandle)
     const topics: Topic<Uint8Array>[] = await Promise.all(
       topicsInTurn(name, topicsEach).map((topic) => walrus.topic<Uint8Array>(topic, retentionOf(assignment))),
@@ -60,7 +60,7 @@ export const engine: Engine = {
       await Promise.all(producers.map((one) => one.flush()))
     }
 
-    /** No more than `depth` are unacknowledged, as with everybody else: in batches that a lane has room for. */
+    /** Keeps at most `depth` records in flight, like the peers, in batches that fit a lane. */
     async function produceSynced(source: Source): Promise<void> {
       while (!source.isOver) {
         const batches: Promise<unknown>[] = []

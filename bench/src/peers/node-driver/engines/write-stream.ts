@@ -17,7 +17,7 @@ export const engine: Engine = {
     const stream = createWriteStream(path, { highWaterMark: HIGH_WATER_BYTES, flags: 'a' })
     const [descriptor] = (await once(stream, 'open')) as [number]
 
-    /** Resolves when all that was written is in the file. */
+    /** Resolves once `value` and all earlier writes are in the file. */
     const written = (value: Uint8Array): Promise<void> =>
       new Promise((resolve, reject) => stream.write(value, (error) => (error ? reject(error) : resolve())))
 
