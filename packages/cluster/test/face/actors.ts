@@ -6,10 +6,10 @@ import { appendNumbers, type Host, numbers, programUrl, sorted, uses } from './h
 export type Account = typeof import('./programs/account.js')
 
 export function actorTests(host: Host): void {
-  test('a journaled actor has its state in each of its lives, with and without a snapshot', async () => {
+  test('a journaled actor recovers its state after each restart, with and without a snapshot', async () => {
     const walrus = await host.walrus(uses('journal.alice'))
     let total = 0
-    // The second life has no event, and the fourth one begins with a snapshot.
+    // The second incarnation persists no event, and the fourth starts from a snapshot.
     for (const deposits of [2, 0, 4, 1]) {
       const account = await walrus.spawn<Account>(programUrl('account'), { name: 'alice', placement: 'shared' })
       expect(await account.ask.balance()).toBe(total)
@@ -19,7 +19,7 @@ export function actorTests(host: Host): void {
     expect(total).toBe(14)
   })
 
-  test('a reminder outlasts its runner, and a deleted entity begins again', async () => {
+  test('a reminder survives a restart of its runner, and a deleted entity returns to its initial state', async () => {
     const topics = ['alarms', 'alarms.states', 'alarms.answers', 'alarms.inbox']
     const walrus = await host.walrus({ produce: topics, consume: topics, group: ['entities'] })
     const alarm = defineJournaledActor<{ set(afterMs: number): void; ring(): void; rings(): number }, number, 'rang'>({
@@ -37,7 +37,7 @@ export function actorTests(host: Host): void {
     await before.close()
     await using after = await walrus.entities(alarm, { topic: 'alarms' })
     const { rings } = after.get('a').ask.with(patient)
-    await until('it has rung', async () => (await rings()) === 1)
+    await until('the reminder has fired', async () => (await rings()) === 1)
     await after.delete('a', patient)
     expect(await rings()).toBe(0)
     const events: unknown[] = []
@@ -45,7 +45,7 @@ export function actorTests(host: Host): void {
     expect(events).toEqual(['rang'])
   })
 
-  test('a subscription feeds an actor, and the next one goes on behind what was answered', async () => {
+  test('a subscription delivers records to an actor, and the next subscription resumes after the handled records', async () => {
     const walrus = await host.walrus(uses('payments', 'ledger'))
     const payments = await walrus.topic<number>('payments', { codec: 'json', partitions: 2 })
     const seen: number[] = []
@@ -57,13 +57,13 @@ export function actorTests(host: Host): void {
     for (const from of [0, 50]) {
       const subscription = await walrus.subscribe(payments, actor, { group: 'ledger' })
       await appendNumbers(payments, from, from + 50)
-      await until('all records came', async () => seen.length >= from + 50)
+      await until('all records have arrived', async () => seen.length >= from + 50)
       await subscription.stop()
     }
     expect(sorted(seen)).toEqual(numbers(0, 100))
   })
 
-  test('a subscription whose signal has aborted is stopped, and what is no signal is refused', async () => {
+  test('a subscription with an aborted signal is stopped, and an invalid signal is rejected', async () => {
     const walrus = await host.walrus({
       produce: ['late', 'unfed.inbox'],
       consume: ['late', 'unfed.answers'],
@@ -80,7 +80,7 @@ export function actorTests(host: Host): void {
     })
   })
 
-  test('entities have their states when they are run again, and do a record and a message with an id once', async () => {
+  test('entities recover their state after a restart, and deduplicate records and messages with an id', async () => {
     const walrus = await host.walrus({
       ...uses('fees', 'fees', 'entities'),
       admin: ['accounts', 'accounts.states', 'accounts.inbox', 'accounts.answers'],

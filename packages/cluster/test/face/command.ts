@@ -11,14 +11,14 @@ const linesOf = (from: number, to: number): string => numbers(from, to).join('\n
 export function commandTests(host: ClusterHost): void {
   const flags = async (): Promise<string[]> => ['--cluster', (await host.addresses()).join()]
 
-  /** What a subcommand that goes well prints. */
+  /** Runs a subcommand, expects it to succeed, and returns its output. */
   async function printed(...words: string[]): Promise<string> {
     const { code, stdout, stderr } = await walrus([...words, ...(await flags())])
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' })
     return stdout
   }
 
-  test('ingest verifies what it has sent, and with --resume takes only what is new, but all for a topic that is made again', async () => {
+  test('ingest verifies its records, and --resume skips those already ingested unless the topic was recreated', async () => {
     const file = path.join(temporaryDirectory(), 'visits.ndjson')
     const ingest = async (): Promise<unknown> => (await walrusIngest([file, '--resume', ...(await flags())])).summary
     fs.writeFileSync(file, linesOf(0, 100))
@@ -31,7 +31,7 @@ export function commandTests(host: ClusterHost): void {
     expect(await ingest()).toMatchObject({ records: 150, resumed: 0, verified: true })
   })
 
-  test('topics, read, a group, trim and stats see the same topic', async () => {
+  test('the topics, read, trim and stats commands agree on a topic and its group', async () => {
     await appendNumbers(await (await host.walrus()).topic<number>('steps', { codec: 'json' }), 0, 10)
     expect(JSON.parse(await printed('topics', '--json')).topics).toContainEqual(
       expect.objectContaining({ name: 'steps', records: 10 }),
@@ -45,7 +45,7 @@ export function commandTests(host: ClusterHost): void {
     expect([code, stderr]).toEqual([2, expect.stringMatching(/^UNKNOWN_TOPIC/)])
   })
 
-  test('read follows a topic for a group until Ctrl-C, and the group has then handled what was printed', async () => {
+  test('read --follow --group runs until Ctrl-C, and commits the records that it printed', async () => {
     const news = await (await host.walrus()).topic<number>('bulletins', { codec: 'json' })
     const { child, output, ended } = startWalrus([
       'read',
@@ -58,19 +58,19 @@ export function commandTests(host: ClusterHost): void {
     ])
     for (const to of [3, 6]) {
       await appendNumbers(news, to - 3, to)
-      await until('it has printed all', async () => output.stdout === linesOf(0, to))
+      await until('all records are printed', async () => output.stdout === linesOf(0, to))
     }
     child.kill('SIGINT')
     expect(await ended).toMatchObject({ code: 130, stderr: '' })
     expect((await news.stats()).groups).toMatchObject([{ lag: 0, members: 0 }])
   })
 
-  test('redrive puts dead letters back for a consumer that is running', async () => {
+  test('redrive redelivers dead letters to a running consumer', async () => {
     const bills = await (await host.walrus()).topic<number>('bills', { codec: 'json' })
     await appendNumbers(bills, 0, 2)
     const consumer = bills.consumer('g')
     const running = consumer.each(({ offset }) => offset >= 2 || Promise.reject('no'), { deadLetters: 'bills.dead' })
-    await until('both are given up', async () => consumer.stats().deadLetters === 2)
+    await until('both records are dead letters', async () => consumer.stats().deadLetters === 2)
     expect(await printed('redrive', 'bills.dead')).toBe('Put back 2 dead letters of bills.dead\n')
     await until('both are handled', async () => consumer.stats().handled === 2)
     await Promise.all([consumer.close(), running])

@@ -7,7 +7,7 @@ export function deliveryTests(host: Host): void {
   const lagOf = async (walrus: Walrus, name: string): Promise<GroupLag | undefined> =>
     (await walrus.inspect()).log?.groups.find(({ group }) => group === name)
 
-  test('each tries again, puts aside what fails, and gets it once more after a redrive', async () => {
+  test('each() retries, dead-letters a record that keeps failing, and receives it again after a redrive', async () => {
     const walrus = await host.walrus({
       produce: ['parcels', 'parcels.dead'],
       consume: ['parcels', 'parcels.dead'],
@@ -33,46 +33,49 @@ export function deliveryTests(host: Host): void {
     expect(again).toEqual([7])
   })
 
-  test('each times a call out, and a close cuts one off at its deadline without counting it', async () => {
+  test('each() times out a handler, and a handler interrupted by the close deadline does not count as an attempt', async () => {
     const walrus = await host.walrus({ produce: ['faxes', 'faxes.dead'], consume: ['faxes'], group: ['fax'] })
     const faxes = await walrus.topic<number>('faxes', { codec: 'json' })
     await appendNumbers(faxes, 0, 1)
-    const given: string[] = []
+    const attempts: string[] = []
     const hang = ({ value }: LogRecord<number>, { attempt }: { attempt: number }): Promise<never> => {
-      given.push(`${value}#${attempt}`)
+      attempts.push(`${value}#${attempt}`)
       return new Promise(() => {})
     }
     const consumer = faxes.consumer('fax')
     const running = consumer.each(hang, { deadLetters: 'faxes.dead' })
-    await until('the call runs', async () => given.length === 1)
+    await until('the call runs', async () => attempts.length === 1)
     await Promise.all([consumer.close({ deadlineMs: 5 }), running])
     const options = { timeoutMs: 5, ratePerSecond: 100, retryMs: [0], deadLetters: 'faxes.dead' }
     await faxes.consumer('fax', { follow: false }).each(hang, options)
-    expect(given).toEqual(['0#1', '0#1', '0#2'])
+    expect(attempts).toEqual(['0#1', '0#1', '0#2'])
     expect(await lagOf(walrus, 'fax')).toMatchObject({ lag: 0, deliveries: { failed: 2, deadLetters: 1 } })
   })
 
-  test('the next consumer of each goes on with the tries that wait, and repeats no handled record', async () => {
+  test('the next each() consumer resumes pending retries, and does not redeliver handled records', async () => {
     const walrus = await host.walrus(uses('calls', 'phone'))
     const calls = await walrus.topic<number>('calls', { codec: 'json' })
     await appendNumbers(calls, 0, 10)
-    const given: string[] = []
+    const attempts: string[] = []
     const deliver = ({ value }: LogRecord<number>, { attempt }: { attempt: number }): unknown => {
-      given.push(`${value}#${attempt}`)
+      attempts.push(`${value}#${attempt}`)
       if (value !== 2) return undefined
       return attempt === 1 ? Promise.reject(new Error('busy')) : new Promise(() => {})
     }
     for (const count of [11, 12]) {
       const consumer = calls.consumer('phone')
       const running = consumer.each(deliver, { parallel: 4, retryMs: [0] })
-      await until('only the second try runs', async () => given.length === count && consumer.stats().lag === 1)
+      await until(
+        'only the second attempt is running',
+        async () => attempts.length === count && consumer.stats().lag === 1,
+      )
       await Promise.all([consumer.close(), running])
     }
-    expect(given.sort()).toEqual([...numbers(0, 10).map((value) => `${value}#1`), '2#2', '2#2'].sort())
+    expect(attempts.sort()).toEqual([...numbers(0, 10).map((value) => `${value}#1`), '2#2', '2#2'].sort())
     expect(await lagOf(walrus, 'phone')).toMatchObject({ lag: 1, deliveries: { waiting: 1, retrying: 1 } })
   })
 
-  test('chosen dead letters are redriven or discarded, also after more than 10,000 that stay pending', async () => {
+  test('selected dead letters can be redriven or discarded, even after more than 10,000 pending ones', async () => {
     const topics = ['refunds', 'refunds.dead']
     const walrus = await host.walrus({ produce: topics, consume: topics, group: ['pay', 'walrus-redrive'] })
     const refunds = await walrus.topic<number>('refunds', { codec: 'json' })

@@ -17,7 +17,7 @@ import { clusterEntityTests, storedEntityTests } from './stored-entities.js'
 import { clusterTopicAdminTests, topicAdminTests } from './topic-admin.js'
 import { tracingTests } from './tracing.js'
 
-// The same tests run on a log of this process, on a cluster and on a secured one. They are in one file, so that they share the clusters.
+// The same tests run against an embedded log, a cluster and a secured cluster. They are in one file so that they share the clusters.
 
 const cluster = clusterHost()
 const secured = securedHost()
@@ -37,11 +37,11 @@ describe.each([logHost(), secured, cluster])('with a $kind', (host) => {
 })
 
 describe('credentials', () => securedTests(secured))
-describe('programs of a cluster', () => programTests(cluster))
-describe('old records in a cluster', () => clusterKeepingTests(cluster))
+describe('cluster clients', () => programTests(cluster))
+describe('trimming and deletion in a cluster', () => clusterKeepingTests(cluster))
 describe('topic administration in a cluster', () => clusterTopicAdminTests(cluster))
 describe('the command with --cluster', () => commandTests(cluster))
 describe('walrus group with --cluster', () => groupCommandTests(cluster))
 describe('entities in a cluster', () => clusterEntityTests(cluster))
-describe('a cluster that is away', () => outageTests(cluster))
-describe('a program that is a node', joinedTests)
+describe('a cluster outage', () => outageTests(cluster))
+describe('an embedded node', joinedTests)

@@ -6,7 +6,7 @@ import { until } from '../nodes/node-processes.js'
 import { readValues, takeValues } from './groups.js'
 import { appendNumbers, type ClusterHost, type Host, numbers, sorted, uses } from './hosts.js'
 
-/** What the group's next consumer gets, which commits it. */
+/** Consumes and commits the remaining records of group `g`, and returns their values. */
 async function drain(topic: Topic<number>, from: 'start' | 'end' = 'start'): Promise<number[]> {
   const values: number[] = []
   await using consumer = topic.consumer('g', { follow: false, from, checkpoint: { every: 100 } })
@@ -17,7 +17,7 @@ async function drain(topic: Topic<number>, from: 'start' | 'end' = 'start'): Pro
 const refusal = (call: Promise<unknown>): Promise<unknown> => call.then(String, ({ code }) => code)
 
 export function groupAdminTests(host: Host): void {
-  /** Two partitions with the numbers 0 to 9, at a second each, which group `g` has handled. */
+  /** Creates a two-partition topic with the numbers 0 to 9, one second apart, which group `g` has already handled. */
   async function handled(name: string): Promise<Topic<number>> {
     const topic = await (await host.walrus(uses(name, 'g'))).topic<number>(name, { codec: 'json', partitions: 2 })
     const producers = [0, 1].map((partition) => topic.producer({ partition }))
@@ -56,7 +56,7 @@ export function groupAdminTests(host: Host): void {
     expect(await drain(topic)).toEqual([])
   })
 
-  test('a reset or deletion that cannot be meant is refused, and moves nothing', async () => {
+  test('an invalid group reset or deletion is rejected and moves no cursor', async () => {
     const topic = await handled('refused-resets')
     const before = await topic.describeGroup('g')
     const bad: ResetGroupOptions[] = [{ to: 6 }, { to: { 0: 1, 1: 6 } }, { to: 6, dryRun: true }]
@@ -75,7 +75,7 @@ export function groupAdminTests(host: Host): void {
     expect(await topic.groups()).toEqual([before])
   })
 
-  test('a group with a member is described and planned for, but neither reset nor deleted', async () => {
+  test('a group with an active member allows describe and a dry run, but not a reset or deletion', async () => {
     const topic = await handled('busy-group')
     await appendNumbers(topic, 10, 13)
     await using consumer = topic.consumer('g', { checkpoint: 'manual' })
@@ -101,7 +101,7 @@ export function groupAdminTests(host: Host): void {
     expect(await topic.describeGroup('g')).toMatchObject({ lag: 0 })
   })
 
-  test('a deleted group leaves the statistics, and its next consumer starts a new one', async () => {
+  test('a deleted group disappears from the statistics, and its next consumer starts a new group', async () => {
     const topic = await handled('deleted-group')
     await appendNumbers(topic, 10, 12)
     expect(await topic.deleteGroup('g', { dryRun: true })).toMatchObject({ group: 'g', lag: 2 })
@@ -114,7 +114,7 @@ export function groupAdminTests(host: Host): void {
     expect(await topic.groups()).toMatchObject([{ group: 'g', lag: 0 }])
   })
 
-  test('a reset forgets what each has handled out of order, and its failed attempts', async () => {
+  test('a group reset clears the out-of-order completions and failed attempts of each()', async () => {
     const topic = await (await host.walrus(uses('marked', 'g'))).topic<number>('marked', { codec: 'json' })
     await appendNumbers(topic, 0, 3)
     const consumer = topic.consumer('g')
@@ -134,7 +134,7 @@ export function groupAdminTests(host: Host): void {
 }
 
 export function groupCommandTests(host: ClusterHost): void {
-  test('the command shows the members of a group, and changes it once they have left', async () => {
+  test('the command lists the members of a group, and resets or deletes it only after they have left', async () => {
     const flags = ['--cluster', (await host.addresses()).join()]
     const run = (name: string, ...more: string[]) => walrus(['group', name, 'audited', 'g', ...more, ...flags])
     const topic = await (await host.walrus()).topic<number>('audited', { codec: 'json' })

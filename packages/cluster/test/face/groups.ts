@@ -8,7 +8,7 @@ import { appendNumbers, type Host, numbers, programUrl, sorted, uses } from './h
 export const readValues = async (consumer: Consumer<number>, max?: number): Promise<number[]> =>
   (await consumer.read(max)).map(({ value }) => value)
 
-/** Waits until the consumer was given so many records. */
+/** Waits until the consumer has received `count` records. */
 export async function takeValues(consumer: Consumer<number>, count: number): Promise<number[]> {
   const values: number[] = []
   while (values.length < count)
@@ -17,7 +17,7 @@ export async function takeValues(consumer: Consumer<number>, count: number): Pro
 }
 
 export function groupTests(host: Host): void {
-  test('a group goes on behind what it has handled, and each group has all records', async () => {
+  test('a group resumes after its last commit, and every group receives all records', async () => {
     const orders = await (await host.walrus(uses('orders', 'billing', 'shipping'))).topic<number>('orders', {
       codec: 'json',
     })
@@ -39,7 +39,7 @@ export function groupTests(host: Host): void {
     expect(await readValues(other)).toEqual(numbers(0, 10))
   })
 
-  test('a new group begins at an offset, a time or the end, and a consumer seeks', async () => {
+  test('a new group can start at an offset, a time or the end, and a consumer can seek', async () => {
     const starts = await (await host.walrus(uses('starts', 'g*'))).topic<number>('starts', { codec: 'json' })
     const producer = starts.producer()
     await Promise.all(numbers(0, 5).map((number) => producer.append(number, { timestamp: 1000 * number })))
@@ -59,7 +59,7 @@ export function groupTests(host: Host): void {
     await Promise.all([offset, time, end, beyond].map((each) => each.close()))
   })
 
-  test('consumers of a group share the partitions, and one that stays gets those of one that leaves', async () => {
+  test('the consumers of a group share its partitions, and take over those of a consumer that leaves', async () => {
     const walrus = await host.walrus(uses('jobs', 'workers'))
     const jobs = await walrus.topic<number>('jobs', { codec: 'json', partitions: 2 })
     const one = jobs.consumer('workers', { checkpoint: { every: 100 } })
@@ -75,15 +75,15 @@ export function groupTests(host: Host): void {
     expect((await walrus.inspect()).log?.groups).toContainEqual({ group: 'workers', topic: 'jobs', lag: 0 })
   })
 
-  test('the partitions of a thread that is ended go to another consumer, behind its last commit', async () => {
+  test('another consumer takes over the partitions of a terminated thread, from its last commit', async () => {
     const walrus = await host.walrus(uses('tasks', 'g'))
     const tasks = await walrus.topic<number>('tasks', { codec: 'json' })
     await appendNumbers(tasks, 0, 10)
     const worker = new Worker(programUrl('consumer'), { workerData: { handle: walrus.handle(), topic: 'tasks' } })
     expect(await once(worker, 'message')).toEqual([[0, 1, 2]])
-    await using heir = tasks.consumer('g', { checkpoint: 'manual' })
-    expect(await readValues(heir)).toEqual([])
+    await using successor = tasks.consumer('g', { checkpoint: 'manual' })
+    expect(await readValues(successor)).toEqual([])
     await worker.terminate()
-    expect(await takeValues(heir, 7)).toEqual(numbers(3, 10))
+    expect(await takeValues(successor, 7)).toEqual(numbers(3, 10))
   })
 }

@@ -5,14 +5,14 @@ import type { Rights } from '#cluster/security/access.js'
 import { NodeProcesses } from '../nodes/node-processes.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
-/** What stands behind a `Walrus`. All tests share one of each kind, so each takes names of its own for its topics and actors. */
+/** The backend of a `Walrus`. All tests share one of each kind, so each test needs unique topic and actor names. */
 export interface Host {
   readonly kind: 'log' | 'cluster' | 'secured cluster'
-  /** `rights`: those that the docs name for what the test does. On a secured cluster its client has no others. */
+  /** `rights` are the documented rights for the test's operations. On a secured cluster, the client has only these. */
   walrus(rights: Partial<Rights>): Promise<Walrus>
 }
 
-/** The rights to write and read a topic, in these groups. */
+/** The rights to produce to a topic and consume it in the given groups. */
 export const uses = (topic: string, ...group: string[]): Partial<Rights> => ({
   produce: [topic],
   consume: [topic],
@@ -22,24 +22,24 @@ export const uses = (topic: string, ...group: string[]): Partial<Rights> => ({
 export interface ClusterHost extends Host {
   walrus(): Promise<Walrus>
   nodes(): Promise<NodeProcesses>
-  /** Of all nodes, for clients. */
+  /** The client addresses of all nodes. */
   addresses(): Promise<string[]>
-  /** As another program has the cluster; closed when the test ends. */
+  /** Connects a separate client, which is closed when the test ends. */
   connect(options?: Parameters<typeof Cluster.connect>[1]): Promise<Walrus>
 }
 
-/** Made by the first test that wants it, and cleaned up behind the last one of the file. */
+/** Creates a fixture on first use, and cleans it up after the last test of the file. */
 function shared<Value>(
   make: (atEnd: (clean: () => Promise<void> | void) => void) => Promise<Value>,
 ): () => Promise<Value> {
-  const cleanings: (() => Promise<void> | void)[] = []
+  const cleanups: (() => Promise<void> | void)[] = []
   let made: Promise<Value> | undefined
   afterAll(async () => {
     await made
-    for (const clean of cleanings.reverse()) await clean()
+    for (const clean of cleanups.reverse()) await clean()
   })
   return () => {
-    made ??= make((clean) => cleanings.push(clean))
+    made ??= make((clean) => cleanups.push(clean))
     return made
   }
 }
@@ -53,7 +53,7 @@ export function logHost(): Host {
   return { kind: 'log', walrus }
 }
 
-/** Three processes of `walrus serve`. A test that ends one of them starts it again. */
+/** Three `walrus serve` processes. A test that stops a node must restart it. */
 export function clusterHost(): ClusterHost {
   const started = shared(async (atEnd) => {
     const nodes = new NodeProcesses(atEnd)
@@ -83,7 +83,7 @@ export function clusterHost(): ClusterHost {
 export interface SecuredHost extends Host {
   nodes(): Promise<NodeProcesses>
   addresses(): Promise<string[]>
-  /** A new token, with a name of its own. */
+  /** Creates a token with a unique name. */
   token(rights: Partial<Rights>): Promise<string>
 }
 
@@ -109,7 +109,7 @@ export function securedHost(): SecuredHost {
   return host
 }
 
-/** In the order of their partitions. */
+/** Reads the topic's values, ordered by partition. */
 export async function valuesOf<Value>(
   topic: Topic<Value>,
   options: Parameters<Topic['read']>[0] = {},
@@ -124,7 +124,7 @@ export async function valuesOf<Value>(
   return values.flat()
 }
 
-/** Appends the numbers from `from` up to `to`; each goes to the partition that it leaves when it is divided by their number. */
+/** Appends the numbers from `from` up to `to`, each to partition `number % partitions`. */
 export async function appendNumbers(topic: Topic<number>, from: number, to: number): Promise<void> {
   const { partitions } = topic.config
   const producers = Array.from({ length: partitions }, (_, partition) => topic.producer({ partition }))

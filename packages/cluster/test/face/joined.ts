@@ -10,7 +10,7 @@ import type { Account } from './actors.js'
 import { appendNumbers, numbers, programUrl, valuesOf } from './hosts.js'
 
 export function joinedTests(): void {
-  test.each(['raftPort', 'clientPort', 'httpPort', 'kafkaPort'])('says that its %s is taken', async (option) => {
+  test.each(['raftPort', 'clientPort', 'httpPort', 'kafkaPort'])('reports that its %s is in use', async (option) => {
     await using other = createServer()
     await once(other.listen(0, '127.0.0.1'), 'listening')
     const { port } = other.address() as { port: number }
@@ -21,7 +21,7 @@ export function joinedTests(): void {
     })
   })
 
-  test('has the log and its actors, serves other programs, and finds everything again after it was closed', async () => {
+  test('provides the log and actors, serves other clients, and recovers its state after a restart', async () => {
     const lines: NodeLogLine[] = []
     const options = {
       dataDir: temporaryDirectory(),
@@ -43,7 +43,7 @@ export function joinedTests(): void {
     expect(await account.ask.balance()).toBe(5)
   })
 
-  test('gives up waiting for its cluster when it is told to', async () => {
+  test('stops waiting for its cluster when the signal aborts', async () => {
     const abort = new AbortController()
     const join = [`127.0.0.1:${(await freePorts()).raftPort}`]
     const onLog = ({ event }: NodeLogLine): void => void (event === 'joining' && abort.abort(new Error('enough')))

@@ -10,9 +10,9 @@ import { appendNumbers, type ClusterHost, type Host, numbers, valuesOf } from '.
 const SMALL = { codec: 'json', segmentEntries: 10 } as const
 const UNKNOWN = { code: 'UNKNOWN_TOPIC' }
 
-const until = (isSo: () => Promise<void> | void): Promise<void> => vi.waitFor(isSo, { timeout: 50_000, interval: 50 })
+const until = (check: () => Promise<void> | void): Promise<void> => vi.waitFor(check, { timeout: 50_000, interval: 50 })
 
-/** Ten at a time, so that they fill segments. */
+/** Appends in batches of ten, so that each batch fills a segment. */
 async function appendTens(topic: Topic<number>, from: number, to: number, keys = 0): Promise<void> {
   const producer = topic.producer()
   for (let number = from; number < to; number++) {
@@ -23,7 +23,7 @@ async function appendTens(topic: Topic<number>, from: number, to: number, keys =
 }
 
 export function keepingTests(host: Host): void {
-  test('a trim forgets the records before an offset, a time or the end', async () => {
+  test('a trim removes the records before an offset, a time or the end', async () => {
     const topic = await (await host.walrus({ admin: ['trimmed'] })).topic<number>('trimmed', SMALL)
     const producer = topic.producer()
     for (const number of numbers(0, 8)) producer.send(number, { timestamp: 1000 * number })
@@ -41,7 +41,7 @@ export function keepingTests(host: Host): void {
     expect(await valuesOf(topic)).toEqual([8, 9])
   })
 
-  test('retention that is set later removes old segments, and stats say what is left', async () => {
+  test('retention added to an existing topic removes old segments, and stats show the remainder', async () => {
     const walrus = await host.walrus({ admin: ['retained'], group: ['late'] })
     const topic = await walrus.topic<number>('retained', SMALL)
     await appendTens(topic, 0, 100)
@@ -61,7 +61,7 @@ export function keepingTests(host: Host): void {
     await until(async () => expect((await topic.stats()).partitions).toMatchObject([{ first: 90, next: 100 }]))
   })
 
-  test('compaction leaves the last record of each key, and compression what was written', async () => {
+  test('compaction keeps the last record of each key, and compression preserves all records', async () => {
     const walrus = await host.walrus({ produce: ['compacted', 'compressed'], consume: ['compacted', 'compressed'] })
     const compacted = await walrus.topic<number>('compacted', { ...SMALL, cleanup: 'compact' })
     const compressed = await walrus.topic<string>('compressed', { ...SMALL, compression: 'lz4' })
@@ -78,7 +78,7 @@ export function keepingTests(host: Host): void {
     expect(await valuesOf(compressed, { from: 5 })).toEqual([texts.slice(5), texts, texts, texts, texts].flat())
   })
 
-  test('a deleted topic ends all who use it, and one that gets its name begins empty', async () => {
+  test('deleting a topic fails its readers and producers, and a new topic with the same name starts empty', async () => {
     const walrus = await host.walrus({ admin: ['doomed'], group: ['readers'] })
     const topic = await walrus.topic<number>('doomed', SMALL)
     const producer = topic.producer({ producerId: 'meter' })
@@ -105,7 +105,7 @@ export function keepingTests(host: Host): void {
 }
 
 export function clusterKeepingTests(cluster: ClusterHost): void {
-  test('other programs and clients of the text protocol hear of a trim and of a deletion', async () => {
+  test('other clients, including text protocol clients, see a trim and a deletion', async () => {
     const [walrus, other, nodes] = await Promise.all([cluster.walrus(), cluster.connect(), cluster.nodes()])
     const text = new TextConnection(nodes.places.get(2)!.clientPort)
     onTestFinished(() => void text.socket.destroy())
@@ -131,7 +131,7 @@ export function clusterKeepingTests(cluster: ClusterHost): void {
     expect(await valuesOf(await other.topic('heard'))).toEqual(['anew'])
   })
 
-  test('a node that was away removes what was trimmed and deleted meanwhile, and its files are sound', async () => {
+  test('a restarted node applies the trims and deletions that it missed, and its files pass verification', async () => {
     const [walrus, nodes] = await Promise.all([cluster.walrus(), cluster.nodes()])
     const topic = await walrus.topic<number>('missed', { ...SMALL, cleanup: 'compact' })
     await appendTens(await walrus.topic<number>('missed-whole', SMALL), 0, 10)
@@ -153,7 +153,7 @@ export function clusterKeepingTests(cluster: ClusterHost): void {
     const verified = await command(['verify', 'missed', '--dir', path.dirname(folder), '--namespace', 'node-3'])
     expect(verified).toMatchObject({ code: 0 })
     const copy = temporaryDirectory()
-    const place = ['--dir', path.dirname(folder), '--namespace', 'node-3']
-    expect(await command(['backup', copy, ...place])).toMatchObject({ code: 0 })
+    const locationFlags = ['--dir', path.dirname(folder), '--namespace', 'node-3']
+    expect(await command(['backup', copy, ...locationFlags])).toMatchObject({ code: 0 })
   })
 }

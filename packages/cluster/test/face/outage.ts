@@ -4,12 +4,12 @@ import { until } from '../nodes/node-processes.js'
 import { takeValues } from './groups.js'
 import { appendNumbers, type ClusterHost, numbers, programUrl, valuesOf } from './hosts.js'
 
-const HASTY_MS = 500
-/** A call that does not end with its signal outlasts the test. */
-const PATIENT_MS = 3_600_000
+const SHORT_TIMEOUT_MS = 500
+/** Long enough that a call that ignores its signal makes the test time out. */
+const LONG_TIMEOUT_MS = 3_600_000
 
-/** Repeats what a program with a short time limit does on a busy machine. */
-const insist = <Result>(attempt: () => Promise<Result>): Promise<Result> =>
+/** Retries a call, because a client with a short timeout can fail on a busy machine. */
+const retry = <Result>(attempt: () => Promise<Result>): Promise<Result> =>
   until('the cluster answers in time', () => attempt().catch(() => undefined))
 
 async function followUntil(topic: Topic<number>, count: number): Promise<number[]> {
@@ -21,10 +21,10 @@ async function followUntil(topic: Topic<number>, count: number): Promise<number[
   return values
 }
 
-/** Brings each kind of follower to where it needs the cluster next. The function that is returned has them go on, to ten values each. */
+/** Advances each kind of tailing reader to just before its next cluster call. The returned function resumes them, until each has ten values. */
 async function prepareFollowers(walrus: Walrus, topic: Topic<number>): Promise<() => Promise<number[]>[]> {
   const [fetching, committing] = ['fetching', 'committing'].map((group) => topic.consumer(group))
-  await insist(() => fetching.lag())
+  await retry(() => fetching.lag())
   const first = await takeValues(committing, 1)
   const late = topic.read({ follow: true, from: 0 })
   const { value: batch } = await late.next()
@@ -73,7 +73,7 @@ function withResolver(): [Promise<void>, () => void] {
   return [promise, resolve]
 }
 
-/** Resolves to the first ten values that `run` takes. */
+/** Resolves to the first ten values that `run` passes to `take`. */
 function collect(run: (take: (value: number) => void) => Promise<void>): Promise<number[]> {
   const values: number[] = []
   return new Promise((resolve, reject) => {
@@ -82,15 +82,17 @@ function collect(run: (take: (value: number) => void) => Promise<void>): Promise
 }
 
 export function outageTests(host: ClusterHost): void {
-  test('while no node runs, a call ends with its signal or its time limit, and whoever follows waits', async () => {
+  test('while all nodes are down, calls end on abort or timeout, and tailing readers wait', async () => {
     const nodes = await host.nodes()
     const own = await (await host.walrus()).topic<number>('outage', { codec: 'json' })
     await own.producer().appendBatch(numbers(0, 5))
-    const [hasty, leaving] = await Promise.all([1, 2].map(() => insist(() => host.connect({ timeoutMs: HASTY_MS }))))
-    const [patient, closer] = await Promise.all([1, 2].map(() => host.connect({ timeoutMs: PATIENT_MS })))
-    const openIn = (walrus: Walrus): Promise<Topic<number>> => insist(() => walrus.topic<number>('outage'))
+    const [hasty, leaving] = await Promise.all(
+      [1, 2].map(() => retry(() => host.connect({ timeoutMs: SHORT_TIMEOUT_MS }))),
+    )
+    const [patient, closer] = await Promise.all([1, 2].map(() => host.connect({ timeoutMs: LONG_TIMEOUT_MS })))
+    const openIn = (walrus: Walrus): Promise<Topic<number>> => retry(() => walrus.topic<number>('outage'))
     const [followed, left, waited, closed] = await Promise.all([hasty, leaving, patient, closer].map(openIn))
-    const goOn = await prepareFollowers(hasty, followed)
+    const resume = await prepareFollowers(hasty, followed)
 
     const abort = new AbortController()
     const { signal } = abort
@@ -100,14 +102,14 @@ export function outageTests(host: ClusterHost): void {
     await Promise.all([looping.lag(), closing.read(1)])
     const readers = [waited.read({ follow: true, signal }), left.read({ follow: true })]
     for (const reader of readers) await reader.next()
-    // All programs know of these records, and none of those readers has fetched them.
+    // All clients know that these records exist, but the readers above have not fetched them.
     await appendNumbers(own, 5, 10)
     await Promise.all(
-      [hasty, leaving, patient].map(async (walrus) => insist(async () => valuesOf(await openIn(walrus)))),
+      [hasty, leaving, patient].map(async (walrus) => retry(async () => valuesOf(await openIn(walrus)))),
     )
     await nodes.kill(1, 2, 3)
 
-    const followers = Promise.all(goOn())
+    const followers = Promise.all(resume())
     const producer = waited.producer()
     producer.send(-1)
     const aborted = Promise.allSettled([
@@ -127,7 +129,7 @@ export function outageTests(host: ClusterHost): void {
       patient.inspect({ signal }),
     ])
     const cutOff = Promise.allSettled([readers[1].next(), left.consumer('left').read({ wait: true })])
-    // Whoever began before these has been past the time limit twice.
+    // After these two calls, every earlier call has waited for twice the timeout.
     await expect(valuesOf(followed)).rejects.toMatchObject({ code: 'NO_QUORUM' })
     await expect(followed.consumer('hasty').read()).rejects.toMatchObject({ code: 'NO_QUORUM' })
     const reason = new Error('enough')
@@ -140,7 +142,7 @@ export function outageTests(host: ClusterHost): void {
 
     await Promise.all([1, 2, 3].map((id) => nodes.start(id)))
     for (const values of await followers) expect(values.slice(0, 10)).toEqual(numbers(0, 10))
-    // The loop that was given up has handled nothing.
+    // The aborted loop has not committed any record.
     expect(await takeValues(own.consumer('looping', { checkpoint: 'manual' }), 10)).toEqual(numbers(0, 10))
   })
 }

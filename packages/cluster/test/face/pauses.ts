@@ -9,7 +9,7 @@ import { appendNumbers, type Host, numbers, programUrl, sorted, uses } from './h
 const untilHandled = (topic: Topic<number>): Promise<unknown> =>
   until('the group has committed everything', async () => (await topic.groups())[0]?.lag === 0)
 
-/** Pauses the group `g`, and waits for its members however slow they are. */
+/** Pauses the group `g`, and waits without a timeout for its members to release their partitions. */
 async function pause(topic: Topic<number>): Promise<void> {
   await until('the members have released their partitions', async () => {
     const { members } = await topic.pauseGroup('g')
@@ -24,7 +24,7 @@ export function pauseTests(host: Host): void {
   }
 
   test.each(['a loop', 'each', 'an actor'])(
-    '%s gets nothing while its group is paused, and continues where the group is reset to',
+    '%s receives no records while its group is paused, and resumes from the reset offsets',
     async (how) => {
       const { walrus, topic } = await open(`paused-${how.replace(' ', '-')}`)
       const seen: number[] = []
@@ -80,7 +80,7 @@ export function pauseTests(host: Host): void {
     expect(await later).toEqual([5])
   })
 
-  test('entities get nothing from a paused subscription, and no record twice after its reset', async () => {
+  test('entities receive no records from a paused subscription, and no duplicates after its reset', async () => {
     const walrus = await host.walrus({
       ...uses('tolls', 'g', 'entities'),
       admin: ['cars', 'cars.states', 'cars.inbox', 'cars.answers'],
@@ -101,7 +101,7 @@ export function pauseTests(host: Host): void {
     expect(await balance()).toBe(11)
   })
 
-  test('a pause may be repeated, needs its group, and ends with that group or its topic', async () => {
+  test('a pause is idempotent, requires an existing group, and ends when the group or topic is deleted', async () => {
     const walrus = await host.walrus({ admin: ['paused-gone'], group: ['g'] })
     const begin = async (topic: Topic<number>): Promise<number[]> => {
       await using consumer = topic.consumer('g', { checkpoint: 'manual', follow: false })

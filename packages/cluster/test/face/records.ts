@@ -21,7 +21,7 @@ export function recordTests(host: Host): void {
     ])
   })
 
-  test('a topic keeps its partitions and its codec, and keys choose the partition', async () => {
+  test("a topic's partition count and codec are enforced on open, and keys determine the partition", async () => {
     const walrus = await host.walrus(uses('keyed'))
     const keyed = await walrus.topic<Uint8Array>('keyed', { partitions: 3 })
     await expect(walrus.topic('keyed', { partitions: 2 })).rejects.toMatchObject({ code: 'TOPIC_MISMATCH' })
@@ -39,7 +39,7 @@ export function recordTests(host: Host): void {
     expect(keyed.offsets().reduce((sum, { next }) => sum + next, 0)).toBe(keys.length)
   })
 
-  test('a read begins at an offset, a time or the end, and refuses an offset that is not there', async () => {
+  test('a read can start at an offset, a time or the end, and rejects an offset that is out of range', async () => {
     const times = await (await host.walrus(uses('times'))).topic<number>('times', { codec: 'json' })
     const producer = times.producer()
     await Promise.all(numbers(0, 10).map((number) => producer.append(number, { timestamp: 1000 * number })))
@@ -50,7 +50,7 @@ export function recordTests(host: Host): void {
     await expect(valuesOf(times, { from: 11 })).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', next: 10 })
   })
 
-  test('a batch, and a record that is larger than a lane, are there as a whole', async () => {
+  test('a batch and a record larger than a lane are stored completely', async () => {
     const large = await (await host.walrus(uses('large'))).topic<string>('large', { codec: 'utf8' })
     const producer = large.producer()
     const acks = await producer.appendBatch(['a', 'b'])
@@ -59,7 +59,7 @@ export function recordTests(host: Host): void {
     expect((await valuesOf(large)).map(({ length }) => length)).toEqual([1, 1, 3_000_000])
   })
 
-  test('a name that is opened anew goes on behind what it had sent, and its former producer is refused', async () => {
+  test('reopening a producerId continues its sequence and fences the previous producer', async () => {
     const names = await (await host.walrus(uses('names'))).topic<string>('names', { codec: 'utf8' })
     const first = names.producer({ producerId: 'meter' })
     await first.append('one')
@@ -72,7 +72,7 @@ export function recordTests(host: Host): void {
     expect(await valuesOf(names)).toEqual(['one', 'two'])
   })
 
-  test('a reader that follows gets what another thread appends', async () => {
+  test('a tailing reader receives records that another thread appends', async () => {
     const walrus = await host.walrus(uses('events'))
     const events = await walrus.topic<string>('events', { codec: 'utf8' })
     const ended = once(new Worker(programUrl('follower'), { workerData: walrus.handle() }), 'exit')
@@ -84,7 +84,7 @@ export function recordTests(host: Host): void {
     expect(await ended).toEqual([0])
   })
 
-  test('a call that is given a signal ends with it, and does nothing if that has aborted before', async () => {
+  test('a call rejects when its signal aborts, and has no effect if the signal was already aborted', async () => {
     const walrus = await host.walrus({ admin: ['signals'], group: ['g'] })
     const signals = await walrus.topic<string>('signals', { codec: 'utf8' })
     const producer = signals.producer()
@@ -108,9 +108,9 @@ export function recordTests(host: Host): void {
       walrus.deleteTopic('signals', { signal: AbortSignal.abort(reason) }),
     ]
     const abort = new AbortController()
-    const amid = calls(abort.signal)
+    const inFlight = calls(abort.signal)
     abort.abort(reason)
-    for (const end of await Promise.allSettled([...before, ...amid]))
+    for (const end of await Promise.allSettled([...before, ...inFlight]))
       expect(end).toEqual({ status: 'rejected', reason })
     await producer.flush()
     expect(await valuesOf(signals)).toEqual(['one', 'two'])
@@ -120,7 +120,7 @@ export function recordTests(host: Host): void {
     })
   })
 
-  test('a scan has each record once', async () => {
+  test('a scan visits each record once', async () => {
     const walrus = await host.walrus(uses('scanned'))
     const scanned = await walrus.topic<number>('scanned', { codec: 'json', partitions: 2 })
     await appendNumbers(scanned, 0, 300)

@@ -9,7 +9,7 @@ const untilPending = (topic: Topic, count: number): Promise<void> =>
   vi.waitFor(async () => expect((await topic.stats()).scheduled).toBe(count), { timeout: 50_000, interval: 20 })
 
 export function schedulingTests(host: Host): void {
-  test('scheduled records are appended when they are due, in that order, with their keys and headers', async () => {
+  test('scheduled records are appended in order of due time, with their keys and headers', async () => {
     const walrus = await host.walrus(uses('later'))
     const topic = await walrus.topic<string>('later', JSON_CODEC)
     const nowMs = Date.now()
@@ -35,7 +35,7 @@ export function schedulingTests(host: Host): void {
     expect((await walrus.topics()).map(({ name }) => name)).not.toContain('__walrus_scheduled')
   })
 
-  test('unschedule is true once, and only for a pending record of that topic', async () => {
+  test('unschedule returns true once, and only for a pending record of the same topic', async () => {
     const walrus = await host.walrus(uses('undone*'))
     const [topic, other] = await Promise.all(['undone', 'undone-too'].map((name) => walrus.topic(name, JSON_CODEC)))
     const [due, pending] = await Promise.all([topic.schedule(1, { at: 0 }), topic.schedule(2, { afterMs: HOUR_MS })])
@@ -47,7 +47,7 @@ export function schedulingTests(host: Host): void {
     expect(await valuesOf(topic)).toEqual([1])
   })
 
-  test('pending records are listed in the order in which they are due, with ids for unschedule', async () => {
+  test('pending records are listed in order of due time, with ids for unschedule', async () => {
     const walrus = await host.walrus(uses('listed*'))
     const [topic, other] = await Promise.all(['listed', 'listed-too'].map((name) => walrus.topic(name, JSON_CODEC)))
     const at = Date.now() + HOUR_MS
@@ -79,7 +79,7 @@ export function schedulingTests(host: Host): void {
     expect((await valuesOf(topic)).join() === values.join()).toBe(true)
   })
 
-  test('a key chooses among the partitions that the topic has by then, unless one is named', async () => {
+  test('a record is partitioned by its key when it falls due, unless it specifies a partition', async () => {
     const topic = await (await host.walrus({ admin: ['spread'] })).topic<number>('spread', JSON_CODEC)
     await topic.schedule(-1, { at: 0 })
     await untilPending(topic, 0)
@@ -92,7 +92,7 @@ export function schedulingTests(host: Host): void {
       expect(await valuesOf(topic, { partition })).toEqual(numbers(0, 13).filter((n) => partitionOf(n) === partition))
   })
 
-  test("a deleted topic's records do not reach the next topic of its name", async () => {
+  test('the scheduled records of a deleted topic do not reach a new topic with the same name', async () => {
     const walrus = await host.walrus({ admin: ['reborn'] })
     const old = await walrus.topic('reborn', JSON_CODEC)
     const { id, dueMs } = await old.schedule('old', { afterMs: 300 })
@@ -105,7 +105,7 @@ export function schedulingTests(host: Host): void {
     expect(await valuesOf(topic)).toEqual(['new'])
   })
 
-  test('what cannot be scheduled is refused at the call', async () => {
+  test('invalid scheduling requests are rejected immediately', async () => {
     const walrus = await host.walrus(uses('unscheduled*'))
     const topic = await walrus.topic<unknown>('unscheduled', { codec: 'utf8' })
     const owned = await walrus.topic('unscheduled-inbox', { owner: 'inbox' } as object)

@@ -12,9 +12,9 @@ import { appendNumbers, numbers, programUrl, type SecuredHost, uses, valuesOf } 
 
 const forbidden = (flags: string) => ({ code: 'FORBIDDEN', message: expect.stringContaining(flags) })
 
-/** What needs real threads, files or TLS. The simulation has the other refusals, in applications/denials.test.ts. */
+/** Tests that need real threads, files or TLS. The other denials are simulated in applications/denials.test.ts. */
 export function securedTests(host: SecuredHost): void {
-  test("connect is refused without a token, and does not trust a cluster that is not its token's", async () => {
+  test('connect fails without a token, and does not trust a cluster that did not issue its token', async () => {
     const addresses = await host.addresses()
     const timeoutMs = 3_600_000
     await expect(Cluster.connect(addresses, { timeoutMs })).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
@@ -22,7 +22,7 @@ export function securedTests(host: SecuredHost): void {
     await expect(Cluster.connect(addresses, { token, timeoutMs })).rejects.toMatchObject({ code: 'UNTRUSTED_NODE' })
   })
 
-  test('nothing that a client shows has its token', async () => {
+  test("a client's objects, errors and statistics do not expose its token", async () => {
     const token = await host.token(uses('shown'))
     await using walrus = await Cluster.connect(await host.addresses(), { token })
     const topic = await walrus.topic('shown')
@@ -32,7 +32,7 @@ export function securedTests(host: SecuredHost): void {
     expect(inspect(shown, { depth: 20, showHidden: true })).not.toContain(token.slice(-20))
   })
 
-  test("a scan and an actor in another thread get the node's refusal", async () => {
+  test("a scan and an actor in another thread receive the node's FORBIDDEN error", async () => {
     const walrus = await host.walrus({ produce: ['unread', 'journal.mute'] })
     await appendNumbers(await walrus.topic('unread', { codec: 'json' }), 0, 3)
     for (const topic of ['unread', 'unseen']) {
@@ -43,7 +43,7 @@ export function securedTests(host: SecuredHost): void {
     await expect(spawned).rejects.toMatchObject({ cause: forbidden('journal.nobody') })
   })
 
-  test('ingest needs both rights on its topic and on that of its progress', async () => {
+  test('ingest needs produce and consume rights on its target topic and its progress topic', async () => {
     const file = path.join(temporaryDirectory(), 'loaded.ndjson')
     fs.writeFileSync(file, '1\n2\n3\n')
     const run = async (produce: string[], consume = ['loaded', 'walrus-ingest']) => {
@@ -61,7 +61,7 @@ export function securedTests(host: SecuredHost): void {
     })
   })
 
-  test("a backup has the client's credentials, and that of a node's folder takes the secret from the environment", async () => {
+  test("a backup uses the client's credentials, and a backup of a node's directory reads the secret from the environment", async () => {
     const nodes = await host.nodes()
     const walrus = await host.walrus({ produce: ['saved'], consume: ['*'], operate: true })
     await appendNumbers(await walrus.topic('saved', { codec: 'json' }), 0, 3)
@@ -77,7 +77,7 @@ export function securedTests(host: SecuredHost): void {
     expect(await startWalrus(words, { env }).ended).toMatchObject({ code: 0 })
   })
 
-  test('a program that is a node with allowPlain reaches a node that has no secret yet', async () => {
+  test('an embedded node with allowPlain can join a node that has no secret yet', async () => {
     const ports = { raftPort: 0, clientPort: 0, onLog() {} }
     await using old = await Cluster.join({ ...ports, dataDir: temporaryDirectory() })
     await appendNumbers(await old.topic('trips', { codec: 'json' }), 0, 3)
@@ -86,7 +86,7 @@ export function securedTests(host: SecuredHost): void {
     expect(await valuesOf(await node.topic('trips'))).toEqual(numbers(0, 3))
   })
 
-  test('a program that is a node uses its secret, and lets no client in without one', async () => {
+  test('an embedded node with a secret rejects clients without credentials, and does not expose the secret', async () => {
     const secret = makeSecret()
     const lines: NodeLogLine[] = []
     const onLog = (line: NodeLogLine): void => void lines.push(line)
@@ -98,7 +98,7 @@ export function securedTests(host: SecuredHost): void {
     expect(inspect([node, lines, await node.inspect()], { depth: 20 })).not.toContain(secret.slice(-20))
   })
 
-  test("the cluster's state needs the right monitor, and a pause the right to its group", async () => {
+  test('clusterState needs the monitor right, and pausing a group needs the right to that group', async () => {
     const walrus = await host.walrus(uses('guarded', 'g'))
     await (await walrus.topic('guarded')).consumer('g', { follow: false }).each(() => {})
     await expect(walrus.clusterState()).rejects.toMatchObject(forbidden('--monitor'))

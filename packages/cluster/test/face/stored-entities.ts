@@ -113,7 +113,7 @@ export function storedEntityTests(host: Host): void {
 }
 
 export function clusterEntityTests(host: ClusterHost): void {
-  test('an old process that starts during a rollout only sends, and the command shows the entity', async () => {
+  test('a process with old code that starts during a rollout only sends messages, and the command shows the stored entity', async () => {
     const options = { topic: 'invoices', partitions: 2 }
     const keys = ['a', 'b', 'c', 'd', 'e', 'f']
     await using next = await (await host.walrus()).entities(cents, options)

@@ -12,7 +12,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
     (error) => error.code,
   )
 
-/** Collects what a following reader gets, until the test ends. */
+/** Collects the values from a tailing reader until the test ends. */
 function follow(topic: Topic<number>, from: 'start' | 'end'): number[] {
   const values: number[] = []
   const stop = new AbortController()
@@ -28,7 +28,7 @@ function follow(topic: Topic<number>, from: 'start' | 'end'): number[] {
 }
 
 export function topicAdminTests(host: Host): void {
-  test('create: false opens a topic and never creates one, also while it is being deleted', async () => {
+  test('create: false opens an existing topic and never creates one, even during its deletion', async () => {
     const walrus = await host.walrus(administers('optional'))
     expect(await codeOf(walrus.topic('optional', { create: false }))).toBe('UNKNOWN_TOPIC')
     await walrus.topic('optional', { codec: 'json' })
@@ -41,7 +41,7 @@ export function topicAdminTests(host: Host): void {
     expect((await walrus.topics()).map(({ name }) => name)).not.toContain('optional')
   })
 
-  test('alter changes settings, and a program that names an earlier number of partitions keeps starting', async () => {
+  test('alter changes settings, and the topic still opens with an earlier partition count', async () => {
     const walrus = await host.walrus(administers('altered'))
     const topic = await walrus.topic('altered', { partitions: 2, retention: { records: 5 } })
     const wanted = { partitions: 4, initialPartitions: 2, retention: { records: 5 }, compression: 'lz4' }
@@ -53,7 +53,7 @@ export function topicAdminTests(host: Host): void {
       expect(await codeOf(walrus.topic('altered', { partitions }))).toBe('TOPIC_MISMATCH')
     for (const options of [{ partitions: 3 }, { codec: 'json' }, { partitions: 5, cleanup: 'compact' }])
       expect(await codeOf(topic.alter({ segmentEntries: 3, ...options } as never))).toBe('INVALID_ARGUMENT')
-    // Keys have moved, and a tombstone would not reach their old values.
+    // Keys now map to other partitions, so a tombstone would not remove their old values.
     for (const compacting of [
       () => topic.alter({ cleanup: 'compact' }),
       () => walrus.topic('altered', { cleanup: 'compact' }),
@@ -62,7 +62,7 @@ export function topicAdminTests(host: Host): void {
     expect((await walrus.topic('altered')).config).toEqual(topic.config)
   })
 
-  test('a topic that holds state gets no more partitions', async () => {
+  test('partitions cannot be added to a topic that stores entity events', async () => {
     const walrus = await host.walrus(administers('held'))
     const topic = await walrus.topic('held', { codec: 'msgpack', owner: 'events' })
     await expect(topic.alter({ partitions: 2 })).rejects.toThrow('holds the events of entities')
@@ -91,7 +91,7 @@ export function topicAdminTests(host: Host): void {
       expect(partition).toBe(partitionOfKey(Buffer.from(String(number)), 3))
     }
     expect(sorted(await takeValues(running, 20))).toEqual(numbers(0, 20))
-    await until('each and the reader have all', async () => handled.length >= 20 && followed.length >= 20)
+    await until('each() and the reader have all records', async () => handled.length >= 20 && followed.length >= 20)
     await worker.close()
     await working
     expect([sorted(handled), sorted(followed)]).toEqual([numbers(0, 20), numbers(0, 20)])
@@ -99,7 +99,7 @@ export function topicAdminTests(host: Host): void {
     expect(sorted(await takeValues(restarted, 20))).toEqual(numbers(0, 20))
   })
 
-  test('an idempotent producer continues in added partitions, unless it was fenced or counts sequences', async () => {
+  test('an idempotent producer uses added partitions, unless it is fenced or sets explicit sequences', async () => {
     const walrus = await host.walrus(administers('resumed'))
     const topic = await walrus.topic<number>('resumed', { codec: 'json' })
     const zombie = topic.producer({ producerId: 'p' })
@@ -142,7 +142,7 @@ export function clusterTopicAdminTests(host: ClusterHost): void {
     await appendNumbers(topic, 1, 9)
     expect(sorted(await valuesOf(read))).toEqual(numbers(0, 9))
     expect(sorted(await takeValues(consumer, 9))).toEqual(numbers(0, 9))
-    await until('the reader has all', async () => followed.length === 9)
+    await until('the reader has all records', async () => followed.length === 9)
     const producer = written.producer()
     await until('the producer uses the last partition', async () => (await producer.append(9)).partition === 2)
   })

@@ -4,7 +4,7 @@ import { activeTraceId, Sdk, traceIdOf } from '../../../actors/test/tracing/sdk.
 import { until } from '../nodes/node-processes.js'
 import { type Host, numbers, programUrl } from './hosts.js'
 
-/** By value. */
+/** The trace id of each record, indexed by the record's value. */
 async function traceIdsOf(topic: Topic<number>): Promise<(string | undefined)[]> {
   const ids: (string | undefined)[] = []
   for await (const batch of topic.read()) for (const record of batch) ids[record.value] = traceIdOf(record)
@@ -19,7 +19,7 @@ export function tracingTests(host: Host): void {
     group: ['traced', 'entities', 'walrus-redrive'],
   }
 
-  test('a trace follows its record through retries, a dead letter and a redrive, and into what the handler appends', async () => {
+  test("a trace follows its record through retries, dead-lettering and a redrive, and into the handler's appends", async () => {
     const sdk = new Sdk()
     const walrus = await host.walrus(rights)
     const jobs = await walrus.topic<number>('traced-jobs', { codec: 'json' })

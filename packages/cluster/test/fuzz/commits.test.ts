@@ -33,7 +33,7 @@ function anyCommit(random: Random): Uint8Array {
   return encodeCursor({ ...cursor, offset, generation: 2, ...(random() < 0.5 && { marks }) })
 }
 
-/** As the coordinator will read them. */
+/** Decodes the commits as the coordinator would, and asserts that they only affect the caller's group and topics. */
 function requireHarmless(bytes: Uint8Array): void {
   const region = Region.allocate(bytes.length)
   region.u8.set(bytes)
@@ -46,7 +46,7 @@ function requireHarmless(bytes: Uint8Array): void {
   visitRecords({ bytes, first: 0, next: 0 }, check, () => assert.fail('a batch is malformed'))
 }
 
-test('what a token may append to __cursors moves only its own groups in its own topics', () =>
+test("a token's appends to __cursors can only move the cursors of its own groups and topics", () =>
   fuzz({
     file: 'commits',
     make(random) {

@@ -17,16 +17,16 @@ const NAMES = ['a', 'billing', 'Eu-west_1', 'x'.repeat(64)]
 const anyToken = (random: Random): string =>
   makeToken(oneOf(random, NAMES), CA_KEY, (count) => randomBytes(random, count))
 
-/** The refusal of a user's input, which repeats no piece of its random part. */
-function requireDiscreet(error: unknown, valid: string): 'refused' {
+/** Asserts that the error is INVALID_ARGUMENT, and leaks no fragment of the credential's random part. */
+function requireNoLeak(error: unknown, valid: string): 'refused' {
   assert.ok(isWalrusError(error) && error.code === 'INVALID_ARGUMENT', error as Error)
-  const told = inspect(error)
+  const text = inspect(error)
   for (let at = valid.lastIndexOf('.') + 1; at + 8 <= valid.length; at += 4)
-    assert.ok(!told.includes(valid.slice(at, at + 8)), error)
+    assert.ok(!text.includes(valid.slice(at, at + 8)), error)
   return 'refused'
 }
 
-test('a token is parsed to the parts that it was made of, and anything else to nothing', () =>
+test('a valid token parses into its parts, and malformed input is rejected', () =>
   fuzz({
     file,
     make(random) {
@@ -45,7 +45,7 @@ test('a token is parsed to the parts that it was made of, and anything else to n
       try {
         checked = checkToken(changed)
       } catch (error) {
-        return requireDiscreet(error, valid)
+        return requireNoLeak(error, valid)
       }
       assert.deepEqual(checked, { ...parseToken(changed.trim()), token: changed.trim() })
       return 'a token'
@@ -53,7 +53,7 @@ test('a token is parsed to the parts that it was made of, and anything else to n
     outcomes: ['no text', 'refused', 'a token'],
   }))
 
-test('a secret file gives its lines or is refused, and the error shows none of them', () =>
+test('a secret file is parsed into its lines, or rejected without leaking them', () =>
   fuzz({
     file,
     make(random) {
@@ -67,7 +67,7 @@ test('a secret file gives its lines or is refused, and the error shows none of t
       try {
         secrets = parseSecrets(changed)
       } catch (error) {
-        for (const line of lines) requireDiscreet(error, line)
+        for (const line of lines) requireNoLeak(error, line)
         return 'refused'
       }
       assert.ok(secrets.length >= 1 && secrets.length <= SECRETS_MAX)
@@ -77,7 +77,7 @@ test('a secret file gives its lines or is refused, and the error shows none of t
     outcomes: ['refused', 'secrets'],
   }))
 
-test('a text request is parsed to what it says, or refused without being repeated', () =>
+test('a text request is parsed correctly, or rejected without being echoed', () =>
   fuzz({
     file,
     make(random) {

@@ -16,7 +16,7 @@ const file = 'frames'
 
 function anyMessage(random: Random): NodeMessage {
   const number = (): number => below(random, oneOf(random, [2, 1000, 2 ** 53]))
-  // The largest are written in place.
+  // Large batches are written without being copied.
   const batches = Buffer.alloc(random() < 0.01 ? 20_000 : 8 * below(random, 8), below(random, 256))
   const partition = oneOf(random, ['trips/0', 'grüße~12/255', `${'x'.repeat(200)}/1`])
   const both = { epoch: number(), session: number(), next: number(), committed: number() }
@@ -45,21 +45,21 @@ function framed(message: NodeMessage): Buffer {
   return Buffer.concat(pieces)
 }
 
-/** The checksum of a short form covers only its head. */
+/** Mutates a message's frame, and usually fixes the checksum. In the short form, the checksum covers only the header. */
 function mutateMessage(random: Random, message: NodeMessage): Buffer {
   const frame = mutateFrame(random, framed(message))
   if (frame[8] === SHORT && random() < 0.8) frame.writeUInt32LE(crc32(frame.subarray(8, shortHeadEnd(frame, 8))), 4)
   return frame
 }
 
-/** With one type for all bytes. */
+/** Converts all byte arrays to hex, so that a Buffer and a Uint8Array compare equal. */
 function comparable(value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('hex')
   if (typeof value !== 'object' || value === null) return value
   return Object.fromEntries(Object.entries(value).map(([key, part]) => [key, comparable(part)]))
 }
 
-/** At least what a value takes in memory: a word for each part, and a byte for each character. */
+/** A lower bound for a value's size in memory: one word per element, and one byte per character. */
 function bytesOf(value: unknown): number {
   if (typeof value === 'string') return 8 + value.length
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return 8
@@ -81,7 +81,7 @@ test('messages arrive as they were sent, however their bytes are split', () =>
     outcomes: ['arrived'],
   }))
 
-test('a frame reader finds the frames that the lengths describe, and none above its limit', () =>
+test('a frame reader splits frames by their length prefixes, and rejects those above its limit', () =>
   fuzz({
     file,
     make(random) {
@@ -110,7 +110,7 @@ test('a frame reader finds the frames that the lengths describe, and none above 
     outcomes: ['some refused', 'all taken'],
   }))
 
-test('a changed frame is a message or is refused as none, and never takes more memory than was measured', () =>
+test('a mutated frame is decoded or rejected, and never uses more memory than was estimated', () =>
   fuzz({
     file,
     make(random) {
@@ -126,7 +126,7 @@ test('a changed frame is a message or is refused as none, and never takes more m
         message = decodeMessage(body)
       } catch (error) {
         const { message } = error as Error
-        // Only unpacking finds a key that is no string.
+        // Non-string keys are only detected during unpacking.
         if (!message.includes('non-string keys')) assert.equal(message, notAMessage().message)
         return 'no message'
       }

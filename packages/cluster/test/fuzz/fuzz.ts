@@ -7,9 +7,9 @@ export interface Fuzzer<Input> {
   /** The test file's name, for the command that replays a seed. */
   file: string
   make(random: Random): Input
-  /** Throws where a property is broken. Returns what became of the input. */
+  /** Throws if a property is violated. Otherwise returns the input's outcome. */
   check(input: Input, random: Random): string
-  /** What has to become of some input, so that a fuzzer whose inputs all fail the first check does not pass. */
+  /** Each of these outcomes must occur, so that a fuzzer cannot pass if all its inputs fail the first check. */
   outcomes: readonly string[]
 }
 

@@ -1,4 +1,4 @@
-// Changed greetings, calls and text requests at all listeners of a simulated node that has a secret.
+// Sends mutated greetings, calls and text requests to every listener of a simulated, secured node.
 
 import assert from 'node:assert/strict'
 import { encodeCursor, UNNAMED_PRODUCER_ID_MIN } from '@walrus-log/core'
@@ -25,14 +25,14 @@ import { mutateBatch, mutateBytes, mutateFrame, mutateValue, split } from './mut
 
 const SEEDS = 10
 const CASES_PER_SEED = 200
-/** For the answers to one input. Also keeps the handshakes within the node's allowance. */
+/** How long to wait for the replies to one input. Also keeps the handshakes within the node's rate limit. */
 const CASE_MS = 30
-/** What a caller may be told about its input. Any other code is a failure that the node did not foresee. */
-const STATED = [
+/** The error codes that bad input may cause. Any other code indicates an unhandled failure in the node. */
+const EXPECTED_CODES = [
   ...['UNAUTHENTICATED', 'FORBIDDEN', 'INVALID_ARGUMENT', 'UNKNOWN_MESSAGE', 'UNKNOWN_TOPIC', 'ASK_TIMEOUT'],
   ...['OFFSET_OUT_OF_RANGE', 'RECORD_TOO_LARGE', 'RESOURCE_EXHAUSTED', 'TOPIC_MISMATCH'],
   ...['GROUP_ACTIVE', 'UNKNOWN_GROUP'],
-  // For a request to schedule whose number is older than its client's last one.
+  // Returned for a schedule request with a lower number than its client's last request.
   'UNKNOWN_OUTCOME',
 ]
 const OUTCOMES = ['stranger: turned away', 'text: OK', 'text: ERR', 'call: answer', 'call: FORBIDDEN', 'peer: ignored']
@@ -103,7 +103,7 @@ class FuzzedNode {
     return encodeMessage({ to: 'answerer', call: ['call', 1, name, args] })
   }
 
-  /** Sends the bytes on a new connection, and returns all that comes back. */
+  /** Sends the frames on a new connection, and returns all bytes received. */
   async #exchange(port: number, tls: TlsClientSettings | undefined, frames: Uint8Array[]): Promise<Buffer> {
     const { world } = this
     const bytes = Buffer.concat(frames)
@@ -125,7 +125,7 @@ class FuzzedNode {
     return random() < 0.6 ? encodeMessage(mutateValue(random, message)) : mutateFrame(random, encodeMessage(message))
   }
 
-  /** A damaged token, or a right one without TLS or at the port for nodes. */
+  /** Connects with a corrupt token, or with a valid token either without TLS or on the Raft port. */
   readonly #stranger = async (): Promise<void> => {
     const { random } = this.world
     const port = oneOf(random, [CLIENT_PORT, CLIENT_PORT, this.#route!.port, RAFT_PORT])
@@ -143,7 +143,7 @@ class FuzzedNode {
     this.outcomes.push('stranger: turned away')
   }
 
-  /** A peer that has the secret, and an odd greeting. */
+  /** Connects as a peer that has the secret, and sends a mutated greeting. */
   readonly #peer = async (): Promise<void> => {
     const hello = { ...CLIENT_HELLO, node: 2, generation: 1, disk: 'other', at: { host: '10.0.0.99', port: RAFT_PORT } }
     await this.#exchange(RAFT_PORT, { secret: this.#secret }, [this.#change(hello)])
@@ -161,7 +161,7 @@ class FuzzedNode {
     assert.equal(String(frames.next()), 'OK')
     for (let body = frames.next(); body !== undefined; body = frames.next()) {
       const [, code] = /^ERR ([A-Z_]{4,}):/.exec(String(body)) ?? []
-      assert.ok(code === undefined || STATED.includes(code), String(body))
+      assert.ok(code === undefined || EXPECTED_CODES.includes(code), String(body))
       this.outcomes.push(String(body).startsWith('ERR ') ? 'text: ERR' : 'text: OK')
     }
   }
@@ -182,7 +182,7 @@ class FuzzedNode {
       if (message.to !== 'asker') continue
       const [kind, , value] = message.answer
       const outcome = kind === 'answer' ? kind : String((value as { code?: string }).code)
-      assert.ok(kind === 'answer' || STATED.includes(outcome), `a call is answered with ${show(value)}`)
+      assert.ok(kind === 'answer' || EXPECTED_CODES.includes(outcome), `a call is answered with ${show(value)}`)
       this.outcomes.push(`call: ${outcome}`)
     }
   }
@@ -250,7 +250,7 @@ class FuzzedNode {
 
 const messagesOf = (bytes: Buffer): NodeMessage[] => new MessageReader(false).add(bytes) as NodeMessage[]
 
-test('no input gets further than its credentials allow, each error is a stated one, and the node serves afterwards', {
+test('no input exceeds the rights of its credentials or causes an unexpected error, and the node keeps serving', {
   timeout: 0,
 }, async () => {
   const usual = { from: 1, seeds: SEEDS, only: 'fuzz/listeners' }

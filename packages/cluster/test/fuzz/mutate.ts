@@ -1,11 +1,11 @@
-// Makes a fuzzer's inputs from valid ones. Most changes are small, so that an input passes the first checks and reaches the later ones.
+// Derives fuzzer inputs from valid ones. Most mutations are small, so that an input passes the first checks and reaches the later ones.
 
 import { crc32 } from 'node:zlib'
 import { BATCH_HEADER_BYTES, batchProducerId, batchRecordCount, closeBatch, Region, stampBatch } from '@walrus-log/core'
 import { below, type Random, randomBytes } from '../../../core/test/support/random.js'
 import { oneOf } from '../world/events.js'
 
-/** Separators, the ends of ranges, and the tags of msgpack that announce a length or an extension. */
+/** Separators, boundary values, and the msgpack tags that introduce a length or an extension. */
 const BYTES = [
   0x00, 0x01, 0x0a, 0x20, 0x2a, 0x2e, 0x2f, 0x3d, 0x7f, 0x80, 0x81, 0x91, 0xc0, 0xc1, 0xc6, 0xc7, 0xcf, 0xd4, 0xd6,
   0xdb, 0xdd, 0xdf, 0xff,
@@ -27,7 +27,7 @@ const NUMBERS = [
 ]
 const NAMES = ['', '*', '/', '..', '\0', '\n', 'é', '__proto__', 'constructor', 'toString', 'then', 'length', 'refused']
 
-/** One to three changes. Returns a copy. */
+/** Returns a copy with one to three mutations. */
 export function mutateBytes(random: Random, valid: Uint8Array): Buffer {
   let bytes = Buffer.from(valid)
   for (let count = oneOf(random, [1, 1, 2, 3]); count > 0; count--) {
@@ -49,7 +49,7 @@ export function mutateBytes(random: Random, valid: Uint8Array): Buffer {
 export const mutateText = (random: Random, valid: string): string =>
   mutateBytes(random, Buffer.from(valid)).toString(oneOf(random, ['utf8', 'latin1'] as const))
 
-/** Any value that msgpack can carry. An object's own `toString` is no function here, so converting it to a string throws. */
+/** A random value that msgpack can encode. An object may get a `toString` property that is not a function, so that string conversion throws. */
 export function anyValue(random: Random, depth = 2): unknown {
   const kind = below(random, depth === 0 ? 5 : 7)
   if (kind === 0) return oneOf(random, [null, undefined, true, false])
@@ -76,7 +76,7 @@ export function mutateValue(random: Random, valid: unknown): unknown {
   return Array.isArray(valid) ? entries.map(([, value]) => value) : Object.fromEntries(entries)
 }
 
-/** A frame of the binary protocol with a changed message. Its length and checksum are mostly right. */
+/** Mutates the message in a binary protocol frame. The length and checksum usually remain valid. */
 export function mutateFrame(random: Random, valid: Uint8Array): Buffer {
   if (random() < 0.2) return mutateBytes(random, valid)
   const message = mutateBytes(random, valid.subarray(8))
@@ -85,7 +85,7 @@ export function mutateFrame(random: Random, valid: Uint8Array): Buffer {
   return Buffer.concat([head, message])
 }
 
-/** A batch with changed records or properties. Its length and checksums are mostly right. */
+/** Mutates the records or header fields of a batch. The length and checksums usually remain valid. */
 export function mutateBatch(random: Random, valid: Uint8Array): Uint8Array {
   if (random() < 0.2) return mutateBytes(random, valid)
   const records = mutateBytes(random, valid.subarray(BATCH_HEADER_BYTES))
@@ -107,7 +107,7 @@ export function mutateBatch(random: Random, valid: Uint8Array): Uint8Array {
   return region.u8.subarray(0, length)
 }
 
-/** The chunks in which a socket might deliver the bytes. Each has memory of its own, which a reader may free. */
+/** Splits the bytes into chunks as a socket might. Each chunk has its own buffer, which a reader may free. */
 export function split(random: Random, bytes: Uint8Array): Buffer[] {
   const sizeMax = Math.max(oneOf(random, [1, 7, 100, 2 * bytes.length]), bytes.length / 16)
   const chunks: Buffer[] = []

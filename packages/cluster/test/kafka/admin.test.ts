@@ -17,7 +17,7 @@ async function lookUp(client: KafkaClient, name: string, allowAutoTopicCreation 
 
 const resource = { resourceType: 2, resourceName: TOPIC }
 
-test('a topic gets the replicas that are asked for, and no promise beyond their majority', async () => {
+test('a topic gets the requested replication factor, and min.insync.replicas cannot exceed a majority', async () => {
   const { world, connect, done } = await kafkaScene()
   const client = connect(world.nodes[0])
   for (const [factor, replicas] of [
@@ -34,11 +34,11 @@ test('a topic gets the replicas that are asked for, and no promise beyond their 
   expect(await done(create(client, 'three-of-three', 3, '3'))).toBe('INVALID_CONFIG')
 })
 
-test('a node that lags shows and keeps the changes that were made through another one', async () => {
+test('a lagging node reports and preserves changes made through another node', async () => {
   const { world, connect, done } = await kafkaScene()
   const [first, , lagging] = world.nodes
   const [one, other] = [connect(first), connect(lagging)]
-  /** The second call reaches the lagging node before it has heard of the first. */
+  /** The second call reaches the lagging node before the first change has been replicated to it. */
   const inTurn = async <Result>(change: () => Promise<unknown>, next: () => Promise<Result>): Promise<Result> => {
     const way = `${first.host}>${lagging.host}`
     world.net.cut.add(way)
@@ -65,7 +65,7 @@ test('a node that lags shows and keeps the changes that were made through anothe
   expect(results[0].configs.map(({ value }) => value)).toEqual(['5000', '5000', '5000'])
 })
 
-test('a node without a quorum still names its brokers, and reports no change as made', async () => {
+test('a node without a quorum still serves metadata, but reports no change as successful', async () => {
   const { world, connect, done, create: createTopic } = await kafkaScene()
   await createTopic()
   const client = connect(world.nodes[0])

@@ -9,28 +9,28 @@ import type { Load } from '../world/world-story.js'
 import { KAFKA_PORT } from './scene.js'
 
 const RECORDS = 2000
-/** After that the Kafka client gives up its connection, as it does for a node that stands still. */
-const PATIENCE_MS = 3000
+/** The Kafka client closes its connection after this time, as a real one does when a node hangs. */
+const REQUEST_TIMEOUT_MS = 3000
 const TURNS_MIN = 80
-const NOT_NOW = ['GROUP_ACTIVE', 'NO_QUORUM', 'NOT_CONNECTED', 'UNKNOWN_OUTCOME', 'CONSUMER_FENCED']
+const RETRIABLE_CODES = ['GROUP_ACTIVE', 'NO_QUORUM', 'NOT_CONNECTED', 'UNKNOWN_OUTCOME', 'CONSUMER_FENCED']
 
 /**
- * A native consumer and a Kafka member compete for one group, beside all that happens to the nodes. Each handles one record, and leaves.
+ * A native consumer and a Kafka member compete for one group while faults hit the nodes. Each handles one record and leaves.
  *
- * What has to hold: neither begins before an acknowledged commit of Kafka's, nor before a record that either has begun at earlier. So no
- * commit is lost, no fetch is outdated, and no commit of one kind undoes the progress of the other. Neither skips a record.
+ * Invariant: neither starts before an acknowledged Kafka commit, or before an offset at which either has started earlier. So no commit is
+ * lost, no offset fetch is stale, and neither kind of commit undoes the other's progress. Neither skips a record.
  */
 export class AlternatingGroup implements Load {
   readonly outcomes: string[] = []
   readonly #setting: Setting
   readonly #worker: ConnectedProgram
   readonly #done: Promise<unknown>
-  /** The cursor is at least here. */
+  /** A lower bound for the group's cursor. */
   #floor = 0
   /** One past the last record that either has handled. */
   #handled = 0
   #isRunning = true
-  /** The node that has answered last. It is asked until it refuses, so also when it has been replaced. */
+  /** The node that answered last. It is used until it refuses, even if it is no longer the coordinator. */
   #coordinator: WorldNode | undefined
 
   constructor(world: World) {
@@ -59,10 +59,10 @@ export class AlternatingGroup implements Load {
     }
   }
 
-  /** `floor`: as it was before the consumer asked. */
+  /** `floor` is the lower bound from before the consumer's request. */
   #begins(who: string, offset: number, floor: number): void {
     if (offset < floor || offset > this.#handled)
-      throw new Error(`${who} begins at ${offset}, and should begin from ${floor} to ${this.#handled}`)
+      throw new Error(`${who} starts at ${offset}, but should start between ${floor} and ${this.#handled}`)
     this.#floor = Math.max(this.#floor, offset)
     this.#handled = Math.max(this.#handled, offset + 1)
   }
@@ -71,7 +71,7 @@ export class AlternatingGroup implements Load {
     const floor = this.#floor
     const consumer = topic.consumer('audit', { checkpoint: 'manual' })
     const refused = (error: unknown): string => {
-      if (!NOT_NOW.includes(systemErrorCode(error))) throw error
+      if (!RETRIABLE_CODES.includes(systemErrorCode(error))) throw error
       return `native ${systemErrorCode(error)}`
     }
     const handle = async (): Promise<string> => {
@@ -93,7 +93,7 @@ export class AlternatingGroup implements Load {
     const node = this.#coordinator ?? oneOf(world.random, world.nodes)
     this.#coordinator = undefined
     const socket = machine.net.connect({ host: addressOf(node.host), port: KAFKA_PORT })
-    const patience = machine.after(PATIENCE_MS, () => socket.destroy())
+    const timer = machine.after(REQUEST_TIMEOUT_MS, () => socket.destroy())
     try {
       const outcome = await this.#asMember(groupRequests(new KafkaClient(socket), 'audit', 'ledger'))
       if (outcome !== 'NOT_COORDINATOR') this.#coordinator = node
@@ -102,7 +102,7 @@ export class AlternatingGroup implements Load {
       if (error instanceof Disconnected) return 'kafka disconnected'
       throw error
     } finally {
-      patience.cancel()
+      timer.cancel()
       socket.destroy()
     }
   }

@@ -42,7 +42,7 @@ async function scene(size: number) {
 }
 
 test.each([1, 3])(
-  'a consumer that stays up through a cold restore is sent back to its cursor: %i nodes',
+  'a consumer that stays up through a cold restore is rewound to its restored cursor: %i nodes',
   async (size) => {
     const { world, done, connect, leader, append, billing, epoch, endOfEpoch, restart, commit } = await scene(size)
     const first = await epoch()
@@ -54,7 +54,7 @@ test.each([1, 3])(
     const lost = await epoch()
     await restart(world.nodes, () => {
       for (const node of world.nodes) node.disk = copies[node.id - 1]
-      // The rules would take the restore for a loss of acknowledged records.
+      // The invariant checker would report the restore as a loss of acknowledged records.
       world.rules = undefined
     })
     expect(await append(80)).toBe(10)
@@ -66,13 +66,13 @@ test.each([1, 3])(
     expect(restored).toBeGreaterThan(lost)
     expect([await endOfEpoch(first), await endOfEpoch(lost), await endOfEpoch(restored)]).toEqual([10, 10, 90])
 
-    // A client that slept through a further start is still told of the loss, and no other client of one.
+    // After another restart, a client with the lost epoch still detects the truncation, and other clients do not see one.
     await restart()
     expect([await endOfEpoch(lost), await endOfEpoch(restored)]).toEqual([10, 90])
   },
 )
 
-test('records have the leader epoch under which they were stored, also after a start of the whole cluster', async () => {
+test('records keep the leader epoch in which they were stored, even after a full cluster restart', async () => {
   const { done, connect, leader, append, epoch, endOfEpoch, restart } = await scene(3)
   const first = await epoch()
   await restart()
@@ -85,7 +85,7 @@ test('records have the leader epoch under which they were stored, also after a s
   const client = connect(await leader())
   const epochs = (await done(fetch(client, 0))).records.map(({ leaderEpoch }) => leaderEpoch)
   expect(epochs).toEqual([...Array(10).fill(first), ...Array(5).fill(second), await epoch()])
-  // A lower end would send Java's consumer back, to read those records twice.
+  // A lower end offset would rewind the Java consumer, which would read those records twice.
   expect([await endOfEpoch(epochs[9]), await endOfEpoch(epochs[14])]).toEqual([10, 15])
   const { topics } = await done(client.send('ListOffsets', { topics: [{ name: TOPIC, partitions: [{ timestamp }] }] }))
   expect(topics[0].partitions[0]).toMatchObject({ offset: 10, leaderEpoch: second })
@@ -116,7 +116,7 @@ test('a partition that is added again after a cold restore has none of its lost 
   expect(topics[0].partitions[0]).toMatchObject({ errorCode: 0, endOffset: 0 })
 })
 
-test('a member keeps its group while the nodes restart one by one, also after a start of the whole cluster', async () => {
+test('a member stays in its group during a rolling restart, even after a full cluster restart', async () => {
   const { world, done, billing, epoch, restart, commit } = await scene(3)
   await restart()
   const member = (await done((await billing()).join())) as Member
@@ -143,7 +143,7 @@ function metadata() {
   return { registers, catalog, starts, set, register }
 }
 
-test('a lease keeps its leader epoch when a pruning marks it after a later start', () => {
+test('a lease keeps its leader epoch when pruning marks it after a later cluster restart', () => {
   const { registers, catalog, starts, set, register } = metadata()
   register(true)
   set([leaseKey('orders/0', 2), { holder: 1 }])
@@ -154,7 +154,7 @@ test('a lease keeps its leader epoch when a pruning marks it after a later start
   }
 })
 
-test('leader epochs are plain lease numbers once a node is rolled back, and stay so when it is upgraded again', () => {
+test('leader epochs revert to lease numbers when a node is rolled back, even if it is upgraded again', () => {
   const { starts, set, register } = metadata()
   register(true)
   set([leaseKey('orders/0', 2), { holder: 1 }])
@@ -170,7 +170,7 @@ test('leader epochs stay plain lease numbers when the last node of an earlier re
   register(true)
   set([leaseKey('orders/0', 2), { holder: 1 }], [nodeKey(2), {}])
   set(...starts.removal(2))
-  // The whole cluster starts again before the removal has taken effect.
+  // The whole cluster restarts before the removal takes effect.
   register(true, 3)
   set([leaseKey('orders/0', 3), { holder: 1 }], [nodeKey(2), null])
   expect([2, 3].map((lease) => starts.leaderEpochOf('orders/0', lease))).toEqual([2, 3])

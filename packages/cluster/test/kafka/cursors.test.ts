@@ -20,7 +20,9 @@ import { KAFKA_PORT, kafkaScene } from './scene.js'
 
 const ACTIVE = { code: 'GROUP_ACTIVE' }
 
-test("native consumers and Kafka's members continue from each other, whatever fails", { timeout: 0 }, async () => {
+test("native consumers and Kafka members resume from each other's commits under random faults", {
+  timeout: 0,
+}, async () => {
   const { failed, counts } = await runSeeds(
     { from: 1, seeds: 4, only: 'kafka/cursors' },
     async (seed, counts, trace) => {
@@ -52,7 +54,7 @@ async function scene() {
     return world.nodes[coordinators[0].nodeId - 1]
   }
   const at = (node: WorldNode, group = 'g') => groupRequests(connect(node), group, 'jobs')
-  /** Resolves to the next coordinator, as soon as it answers. */
+  /** Kills the coordinator, and resolves to its successor as soon as that node responds. */
   const failover = async (): Promise<WorldNode> => {
     world.kill(await coordinator(), false)
     const answers = async (node?: WorldNode) =>
@@ -69,7 +71,7 @@ async function scene() {
   return { world, done, connect, worker, topic, first, coordinator, at, failover, cut }
 }
 
-test("Kafka's member keeps its group through a failover, before it has reached the new coordinator", async () => {
+test('a Kafka member keeps its group through a failover, even before it contacts the new coordinator', async () => {
   const { world, done, topic, first, at, failover } = await scene()
   const member = (await done(at(first).join())) as Member
   expect(await done(at(first).commit({ offset: 1 }, member))).toBe('NONE')
@@ -87,7 +89,7 @@ test("Kafka's member keeps its group through a failover, before it has reached t
   expect((await done(topic.consumer('g').read())).map(({ value }) => value)).toEqual(['c'])
 })
 
-test("Kafka's member that stays away after a failover loses its group for good", async () => {
+test('a Kafka member that does not reconnect after a failover permanently loses its group', async () => {
   const { world, done, topic, first, coordinator, at } = await scene()
   const member = (await done(at(first).join())) as Member
   world.kill(first, false)
@@ -101,7 +103,7 @@ test("Kafka's member that stays away after a failover loses its group for good",
   expect(await done(next.fetch())).toMatchObject({ offset: 3 })
 })
 
-test('a new coordinator admits no Kafka client to a group whose native member has not reached it yet', async () => {
+test('a new coordinator keeps Kafka clients out of a group whose native member has not reconnected yet', async () => {
   const { world, done, worker, topic, at, failover, cut } = await scene()
   await done(topic.consumer('g', { checkpoint: 'manual' }).read())
   cut(worker.program.host, world.nodes)
@@ -129,11 +131,11 @@ test('a coordinator that is cut off from the other nodes neither commits nor ser
   ])
 })
 
-test("Kafka's commits shorten the cursor log, and their metadata survives that and a failover", async () => {
+test('Kafka commits trigger compaction of the cursor log, and their metadata survives compaction and failover', async () => {
   const { world, done, topic, first, at, failover } = await scene()
   const name = 'any/"text" ✓'
   expect(await done(at(first, name).commit({ offset: 1, metadata: 'kept' }))).toBe('NONE')
-  // Three of these are more than the 8 MiB after which the log is shortened.
+  // Three of these exceed the 8 MiB at which the cursor log is compacted.
   const large = Array.from({ length: 800 }, () => ({ offset: 2, metadata: 'x'.repeat(4096) }))
   for (let round = 0; round < 4; round++) await done(at(first).commitAll(large))
   await world.pass(2000)
@@ -144,11 +146,11 @@ test("Kafka's commits shorten the cursor log, and their metadata survives that a
   expect(await done(next.fetch())).toEqual({ offset: -1, metadata: '' })
 })
 
-test("the nodes' metrics show the lag of Kafka's groups", async () => {
+test('node metrics include the lag of Kafka groups', async () => {
   const { world, done, first, at } = await scene()
   await done(at(first).commit({ offset: 1 }))
   await done(at(first, 'ahead').commit({ offset: 1000 }))
-  // It also asks the real file system, for which no simulated time passes.
+  // `measure` also calls the real file system, which does not advance simulated time.
   const [metrics] = await Promise.all([first.node!.measure(), world.pass(100)])
   expect(metrics.find(({ name }) => name === 'walrus_group_lag_records')?.values).toEqual([
     { labels: { topic: 'jobs', group: 'ahead' }, value: 0 },
@@ -156,13 +158,13 @@ test("the nodes' metrics show the lag of Kafka's groups", async () => {
   ])
 })
 
-test("a native cursor past the last record is lowered to the end that Kafka's clients are told, whichever node leads", async () => {
+test('a native cursor past the last record is clamped to the end offset that Kafka clients see, whichever node leads', async () => {
   const { world, done, worker, first, connect } = await scene()
   const leaders = new Set<number>()
   for (const name of ['one', 'two', 'three']) {
     const topic = await done(worker.open(name))
     await done(topic.producer().appendBatch(['a', 'b']))
-    // Opening a named producer leaves a mark, which takes an offset.
+    // Opening a named producer writes a marker, which occupies an offset.
     await done(worker.destination.openProducer('p', [{ topic: name, createdMs: topic.config.createdMs, partition: 0 }]))
     const group = groupRequests(connect(first), 'g', name)
     await done(group.commit({ offset: 0 }))
@@ -174,7 +176,7 @@ test("a native cursor past the last record is lowered to the end that Kafka's cl
   expect(leaders.size).toBeGreaterThan(1)
 })
 
-test("a cluster that adopts a log has its Kafka clients' cursors", async () => {
+test('a cluster that adopts a log keeps the cursors of its Kafka clients', async () => {
   const world = new World(1)
   world.flags.kafkaPort = KAFKA_PORT
   const { disk: fs, host } = world.add()
@@ -204,7 +206,7 @@ test("a cluster that adopts a log has its Kafka clients' cursors", async () => {
   expect(fetched).toEqual({ offset: 1, metadata: 'kept' })
 })
 
-test("Kafka's member that goes away while the coordinator has no quorum loses its group", async () => {
+test('a Kafka member that leaves while the coordinator has no quorum loses its group', async () => {
   const { world, done, topic, first, at } = await scene()
   const client = at(first)
   const member = (await done(client.join())) as Member

@@ -6,9 +6,9 @@ import { Disconnected } from '../../../kafka/test/support/client.js'
 import { addressOf } from '../world/world.js'
 import { describeTopic, KAFKA_PORT, kafkaScene } from './scene.js'
 
-// Which nodes serve Kafka's clients, and what they say about each other.
+// Which nodes serve Kafka clients, and the broker metadata that they report.
 
-test('every node names all brokers at their advertised addresses, and the lease holder as the leader', async () => {
+test('every node lists all brokers at their advertised addresses, and the leaseholder as the leader', async () => {
   const { world, done, connect, create, lease } = await kafkaScene()
   const [, second, third] = world.nodes
   third.flags.kafkaAdvertise = { host: 'third.example.com', port: 19_092 }
@@ -29,7 +29,7 @@ test('every node names all brokers at their advertised addresses, and the lease 
   }
 })
 
-test('a partition has no leader while a node without a Kafka port leads it, and the log says so', async () => {
+test('a partition has no Kafka leader while its leader has no Kafka port, and the problem is logged', async () => {
   const { world, done, connect, create, linesWith } = await kafkaScene(1, {}, (world) => {
     world.flags.kafkaPort = undefined
   })
@@ -63,7 +63,7 @@ test('clients are disconnected and refused while a node of an earlier version is
   expect((await done(describeTopic(connect(first)))).error).toBe('NONE')
 })
 
-test('a connection that comes before its node has registered waits, and is answered', async () => {
+test('a connection that arrives before its node has registered is served after the registration', async () => {
   const { world, done, connect } = await kafkaScene()
   const [, , third] = world.nodes
   await done(world.stop(third))

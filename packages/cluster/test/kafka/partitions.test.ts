@@ -9,7 +9,7 @@ import type { World, WorldNode } from '../world/world.js'
 import { WorldStore } from '../world/world-store.js'
 import { fetch, kafkaScene, PARTITION, produce, TOPIC } from './scene.js'
 
-// Kafka's producers and consumers while replicas, leases and nodes come and go.
+// Kafka producers and consumers during changes of replicas, leases and nodes.
 
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index)
 
@@ -25,14 +25,14 @@ async function stream(world: World, client: KafkaClient, isOver: () => boolean, 
     answers.push(produce(client, [String(answers.length)]).catch(() => 'disconnected'))
     await world.pass(stepMs)
   }
-  return world.settled('all is answered', Promise.all(answers))
+  return world.settled('all requests are answered', Promise.all(answers))
 }
 
 function isolate(world: World, { host }: WorldNode): void {
   for (const other of world.nodes) world.net.cut.add(`${host}>${other.host}`).add(`${other.host}>${host}`)
 }
 
-test('only the lease holder serves a partition, and the others name it', async () => {
+test('only the leaseholder serves a partition, and other nodes redirect to it', async () => {
   const { world, done, connect, create, lease } = await kafkaScene()
   const leader = await create()
   const waiting = fetch(connect(leader), 0, 30_000)
@@ -48,7 +48,7 @@ test('only the lease holder serves a partition, and the others name it', async (
   })
 })
 
-test("a new leader applies Kafka's rule to the batches of the one that was killed", async () => {
+test('a new leader checks Kafka sequences and epochs against the batches stored by the killed leader', async () => {
   const { world, done, connect, create, leader, lease, readAll } = await kafkaScene()
   const first = await create()
   const at = idempotent(world)
@@ -73,12 +73,12 @@ test("a new leader applies Kafka's rule to the batches of the one that was kille
 test.each([
   { between: [], offset: 0 },
   { between: ['x'], offset: -1 },
-])('a split batch of which a failover kept one part gets offset $offset', async ({ between, offset }) => {
+])('a retried split batch that partly survived a failover gets offset $offset', async ({ between, offset }) => {
   const { world, done, connect, create, leader, readAll } = await kafkaScene()
   const first = await create()
   const at = idempotent(world)
   const records = [{ value: 'a' }, { value: 'b', timestamp: TIMESTAMP_DEFAULT + 2 ** 32 }]
-  // This leaves the replicas with what they would have if only the first part had reached them.
+  // Simulates a split batch whose first part alone reached the replicas.
   expect(await done(produce(connect(first), records.slice(0, 1), at(0)))).toBe(0)
   first.isWanted = false
   world.kill(first, true)
@@ -89,7 +89,7 @@ test.each([
   expect(await readAll()).toEqual(['a', ...between, 'b'])
 })
 
-test('a replica that was filled after the records went to the object store knows their producer, and serves them', async () => {
+test('a replica created after records moved to the object store has their producer state, and serves them', async () => {
   const { world, done, connect, create, leader, readAll } = await kafkaScene(1, {}, (world) => new WorldStore(world))
   const first = await create({ copies: 1, segmentEntries: 8, localRetention: { bytes: 0 } })
   const at = idempotent(world)
@@ -106,7 +106,7 @@ test('a replica that was filled after the records went to the object store knows
   expect(await readAll()).toEqual(numbers(42).map(String))
 })
 
-test.each(['with', 'without'])('a full lease stays where Kafka clients write: %s idempotence', async (kind) => {
+test.each(['with', 'without'])('a full lease is not rotated while Kafka clients write %s idempotence', async (kind) => {
   const { world, done, connect, create, lease } = await kafkaScene(3, { leaseEntriesMax: 5 })
   const client = connect(await create())
   const before = await lease()
@@ -115,7 +115,7 @@ test.each(['with', 'without'])('a full lease stays where Kafka clients write: %s
   expect(await lease()).toMatchObject({ lease: before.lease, next: 20 })
 })
 
-test('a producer without idempotence notices nothing when the leader moves to another thread', async () => {
+test('a producer without idempotence sees no errors when the leader moves to another thread', async () => {
   const { world, connect, create, lease, readAll } = await kafkaScene(3, { threads: 2 })
   const leader = await create()
   const before = await lease()
@@ -131,7 +131,7 @@ test('a producer without idempotence notices nothing when the leader moves to an
   expect(await readAll()).toEqual(answers.map(String))
 })
 
-test('a node that stops stores what it has accepted, and refuses only what comes after that', async () => {
+test('a stopping node stores the records that it has accepted, and rejects only later ones', async () => {
   const { world, connect, create, readAll } = await kafkaScene()
   const leader = await create()
   const client = connect(leader)
@@ -144,7 +144,7 @@ test('a node that stops stores what it has accepted, and refuses only what comes
 })
 
 test.each([1, 2])(
-  'balancing leaves a leader in place until producers without idempotence are silent: %i replicas',
+  'balancing does not move a leader until its producers without idempotence are idle: %i replicas',
   async (copies) => {
     const { world, done, connect, create, statusOf } = await kafkaScene(1)
     const first = await create({ partitions: 2, copies })
@@ -162,7 +162,7 @@ test.each([1, 2])(
   },
 )
 
-test('the replica of such a leader goes to another zone all the same', async () => {
+test("a leader's replica moves to another zone even if it has producers without idempotence", async () => {
   const { world, done, connect, create, statusOf } = await kafkaScene(2, {}, (world) => {
     world.zoneOf = (id) => (id <= 2 ? 'a' : 'b')
   })
@@ -177,7 +177,7 @@ test('the replica of such a leader goes to another zone all the same', async () 
   expect(after.some(({ copies }, index) => !copies.includes(before[index].holder))).toBe(true)
 })
 
-test('a leader that was replaced without knowing it calls no offset out of range, and no outcome certain', async () => {
+test('a stale leader does not report an offset as out of range, or an in-flight write as failed', async () => {
   const { world, done, connect, create } = await kafkaScene()
   const old = await create()
   const [reader, writer] = [connect(old), connect(old)]
@@ -190,7 +190,7 @@ test('a leader that was replaced without knowing it calls no offset out of range
   expect(await done(produce(writer, ['c']))).toBe('NOT_LEADER_OR_FOLLOWER')
 })
 
-test('a partition ends after its last record, and a fetch from the high watermark is valid', async () => {
+test('the high watermark excludes trailing producer markers, and a fetch from after them is valid', async () => {
   const { world, done, connect, create } = await kafkaScene()
   const leader = await create()
   await done(produce(connect(leader), ['a', 'b']))
@@ -198,7 +198,7 @@ test('a partition ends after its last record, and a fetch from the high watermar
   expect(await done(fetch(connect(leader), 3))).toMatchObject({ error: 'NONE', highWatermark: 2 })
 })
 
-test("the coordinator lowers a cursor to the end that another node's leader reports", async () => {
+test('the coordinator clamps a cursor to the end offset reported by a leader on another node', async () => {
   const { world, done, connect, create, statusOf } = await kafkaScene()
   await create({ partitions: 3 })
   await done(connect(world.nodes[0]).send('FindCoordinator', { key: 'billing' }, 3))
@@ -216,7 +216,7 @@ test("the coordinator lowers a cursor to the end that another node's leader repo
   expect(topics[0].partitions).toMatchObject([{ errorCode: 0, committedOffset: 2 }])
 })
 
-test("a consumer that has caught up skips nothing when a trim passes producers' marks, also under a new leader", async () => {
+test('a caught-up consumer skips no records when a trim removes producer markers, even after a failover', async () => {
   const { world, done, connect, create, leader } = await kafkaScene()
   const first = await create()
   await done(produce(connect(first), ['a', 'b']))
@@ -231,7 +231,7 @@ test("a consumer that has caught up skips nothing when a trim passes producers' 
   expect(await done(fetch(client, 1))).toMatchObject({ error: 'OFFSET_OUT_OF_RANGE' })
 })
 
-test('a consumer that has caught up skips nothing at a replica that was filled after such a trim', async () => {
+test('a caught-up consumer skips no records on a replica created after a trim removed producer markers', async () => {
   const { world, done, connect, create, leader } = await kafkaScene(1)
   const first = await create({ copies: 1 })
   await done(produce(connect(first), ['a', 'b']))

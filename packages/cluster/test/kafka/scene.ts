@@ -74,7 +74,7 @@ export async function produce(
   return errorCode === 0 ? baseOffset : errorName(errorCode)
 }
 
-/** Names no leader epoch, as KafkaJS does. */
+/** Fetches without a leader epoch, like KafkaJS. */
 export async function fetch(client: KafkaClient, fetchOffset: number, maxWaitMs = 0) {
   const partitions = [{ partition: 0, fetchOffset, partitionMaxBytes: 1_000_000 }]
   const request = { maxWaitMs, minBytes: 1, maxBytes: 1_000_000, topics: [{ topic: TOPIC, partitions }] }

@@ -30,7 +30,7 @@ async function securedScene(allowPlain = false) {
 }
 
 test.each(['plain', 256, 512] as const)(
-  'both tokens of a name log in, until one is revoked with its connections: %s',
+  'both tokens of a name can log in, and revoking one closes its connections: %s',
   async (how) => {
     const { world, done, operator, create, logIn, linesWith } = await securedScene()
     const tokens = [await create('till', { produce: [TOPIC] }), await create('till', {}, true)]
@@ -78,7 +78,7 @@ test('each right permits only its requests, and a grant applies to an open conne
   expect([await find('billing'), await find('audit')]).toEqual(['NONE', 'GROUP_AUTHORIZATION_FAILED'])
 })
 
-test('a client without a token has the rights of anonymous, and no token is taken without TLS', async () => {
+test('a client without a token has the rights of anonymous, and tokens are rejected without TLS', async () => {
   const { done, connect, node, create, grant, secured } = await securedScene()
   const token = await create('till', { produce: [TOPIC] })
   await expect(done(describeTopic(await secured()))).rejects.toThrow(Disconnected)

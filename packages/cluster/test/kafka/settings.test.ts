@@ -28,7 +28,7 @@ test("a node's zone is its broker's rack", async () => {
   expect((await done(client.send('DescribeCluster', { endpointType: 1 }))).brokers).toMatchObject([{ rack: 'north' }])
 })
 
-test("a group's offsets expire after kafkaOffsetsRetentionMs, although its coordinator restarts", async () => {
+test("a group's offsets expire after kafkaOffsetsRetentionMs, even if its coordinator restarts", async () => {
   const { world, connect, done, create } = await sceneWith({ kafkaOffsetsRetentionMs: 60_000 })
   const node = await create()
   const billing = () => groupRequests(connect(node), 'billing', TOPIC)
@@ -45,7 +45,7 @@ test("a group's offsets expire after kafkaOffsetsRetentionMs, although its coord
   expect(await done(billing().fetch())).toMatchObject({ offset: -1 })
 })
 
-test("brokers that change a topic's settings at the same moment keep each other's changes", async () => {
+test("concurrent changes to a topic's settings through different brokers are all kept", async () => {
   const { world, connect, done, create } = await kafkaScene()
   await create()
   const changes = { 'max.message.bytes': '5000', 'segment.jitter.ms': '7', 'retention.ms': '9000000' }

@@ -1,4 +1,4 @@
-// The journaled actor whose events and snapshots each release's data holds.
+// The journaled actor whose events and snapshots are in each release's data.
 import { defineJournaledActor } from '@walrus-log/actors'
 
 /**

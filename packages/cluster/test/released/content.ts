@@ -6,19 +6,19 @@ export interface PartitionContent {
   records: number
   first: number
   last: number
-  /** Of every record: offset, time, key, headers and value. */
+  /** A hash of every record's offset, timestamp, key, headers and value. */
   digest: string
 }
 
 export interface TopicContent {
   codec: Codec
-  /** Of a compacted topic, by key: when compaction ran decides which other records are there. */
+  /** For a compacted topic, the newest record of each key. Which older records remain depends on when compaction ran. */
   newest?: Record<string, string>
   partitions: PartitionContent[]
   groups: { group: string; cursors: number[] }[]
 }
 
-/** What a program finds in a log: each topic's records, and where its groups are. */
+/** The content of a log as a client sees it: each topic's records and group cursors. */
 export async function contentOf(walrus: Walrus): Promise<Record<string, TopicContent>> {
   const topics: Record<string, TopicContent> = {}
   for (const { name } of await walrus.topics()) {
@@ -71,10 +71,10 @@ async function partitionsOf(topic: Topic<unknown>): Promise<PartitionContent[]> 
     .map(({ hash, ...content }) => ({ ...content, digest: hash.digest('hex') }))
 }
 
-/** The digests in `content.json` are of this text: it never changes. */
+/** The digests in `content.json` are computed from this text, so its format must not change. */
 const textOf = (record: unknown[]): string =>
   JSON.stringify(record, function (this: Record<string, unknown>, name, given) {
-    // As it was before its toJSON().
+    // Use the value from before toJSON() was applied.
     const value = name === '' ? given : this[name]
     if (value instanceof Uint8Array) return `bytes ${Buffer.from(value).toString('hex')}`
     if (value instanceof Date) return `date ${value.getTime()}`

@@ -5,7 +5,7 @@ import * as cluster from '#cluster/index.js'
 import { walrus as runWalrus } from '../../../command/test/support/walrus-command.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
-/** The names that programs and scripts rely on: exports, members of what a program holds, and the command's flags. */
+/** The public names that applications and scripts rely on: exports, members of API objects, and command flags. */
 export async function faceOf(): Promise<Set<string>> {
   return new Set([
     ...exportsOf('actors', actors),
@@ -51,7 +51,7 @@ function membersOf(objects: Record<string, object>): string[] {
   return names
 }
 
-/** Of a command, and of the commands below it. */
+/** The flags of a command and its subcommands. */
 async function flagsOfCommand(...words: string[]): Promise<string[]> {
   const { stdout } = await runWalrus([...words, '--help'])
   const [, below = ''] = stdout.split('Commands:')

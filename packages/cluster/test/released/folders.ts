@@ -1,4 +1,4 @@
-/** By version: the folder here with what that release wrote. */
+/** The folder that contains each release's data, by version. */
 export const FOLDERS: Record<string, string> = {
   '0.1.0': '6f5e68b',
   '0.2.0': '260a758',

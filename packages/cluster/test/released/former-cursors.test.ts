@@ -12,9 +12,10 @@ import { Client } from '../world/clients.js'
 import { oneOf } from '../world/events.js'
 import { World } from '../world/world.js'
 
-// The archive has the directories of three nodes of commit 097a3404, the last one with `__shared_cursors`. Entry n of a topic is "TOPIC n".
-// `GET` had given out four of the nine entries of `trips`, and none of `unread`. `gone` was read and deleted. So was `again`, after five
-// entries, and two entries of its successor were read. The group `billing` had committed seven records of `trips`.
+// The archive contains three node directories written by commit 097a3404, the last with `__shared_cursors`. Entry n of a topic is "TOPIC
+// n".
+// `GET` had returned four of the nine entries of `trips`, and none of `unread`. `gone` was read and deleted. `again` was deleted after five
+// entries and recreated, and two of its new entries were read. The group `billing` had committed seven records of `trips`.
 const ARCHIVE = fileURLToPath(new URL('former-cursors.tar.gz', import.meta.url))
 
 function copyTo(disk: SimulatedDisk, from: string, to: string): void {
@@ -27,7 +28,7 @@ function copyTo(disk: SimulatedDisk, from: string, to: string): void {
   disk.syncDirectory(path.dirname(to))
 }
 
-test('GET goes on where an earlier version was, though nodes lose their power while they move its cursors', {
+test("GET resumes from an earlier version's cursors, even if nodes lose power while migrating them", {
   timeout: 0,
 }, async () => {
   const directory = temporaryDirectory()
@@ -43,7 +44,7 @@ test('GET goes on where an earlier version was, though nodes lose their power wh
       disk.syncDirectory('/')
       copyTo(disk, path.join(directory, `data/node-${id}`), `/data/node-${id}`)
     }
-    // In some stories the former cursors cannot be read until the first GET has waited for long.
+    // In some stories, the old cursors stay unreadable until the first GET has waited for a long time.
     const readableMs = seed % 3 === 1 ? 15_000 : 0
     reads.mockImplementation(function (this: ReadApi, partition, ...rest) {
       const isEarly = partition === '__shared_cursors/0' && world.clock.nowMs() < readableMs

@@ -10,13 +10,13 @@ import { temporaryDirectory } from '../support/temporary.js'
 import { contentOf } from './content.js'
 import { FOLDERS } from './folders.js'
 
-// `programs.tar.gz` has what one program of the release left on one host (`host`) and on three nodes (`nodes`), and `programs.json` what
-// it then found in its topics. Of 20 mails, number 3 is a dead letter and number 7 awaits its second attempt. Customer n has paid n + 1
-// cents four times, and the customer `once` 500 cents with a message id.
+// `programs.tar.gz` contains the data that an application of the release wrote on one host (`host`) and on three nodes (`nodes`).
+// `programs.json` lists the content of its topics. Of 20 mails, number 3 is a dead letter and number 7 awaits its second attempt.
+// Customer n has paid n + 1 cents four times, and the customer `once` has paid 500 cents with a message id.
 const RELEASES = ['0.3.0', '0.4.0']
 const CUSTOMERS = Array.from({ length: 50 }, (_, number) => `c${number}@example.org`)
 
-const places = {
+const openers = {
   host: (directory: string) => Walrus.open(path.join(directory, 'host')),
   async cluster(directory: string) {
     const nodes = new NodeProcesses()
@@ -25,16 +25,16 @@ const places = {
   },
 }
 
-const cases = RELEASES.flatMap((release) => (['host', 'cluster'] as const).map((place) => [release, place] as const))
+const cases = RELEASES.flatMap((release) => (['host', 'cluster'] as const).map((target) => [release, target] as const))
 
-test.each(cases)('a program continues where release %s stopped: %s', async (release, place) => {
+test.each(cases)('an application resumes from the data of release %s: %s', async (release, target) => {
   const folder = fileURLToPath(new URL(FOLDERS[release], import.meta.url))
   const directory = temporaryDirectory()
   execFileSync('tar', ['-xzf', path.join(folder, 'programs.tar.gz'), '-C', directory])
-  const walrus = await places[place](directory)
+  const walrus = await openers[target](directory)
   onTestFinished(() => walrus.close())
 
-  const expected = JSON.parse(fs.readFileSync(path.join(folder, 'programs.json'), 'utf8'))[place]
+  const expected = JSON.parse(fs.readFileSync(path.join(folder, 'programs.json'), 'utf8'))[target]
   const content = JSON.parse(JSON.stringify(await contentOf(walrus)))
   for (const name of ['orders', 'mails', 'mails.dead']) expect(content[name], name).toEqual(expected[name])
 

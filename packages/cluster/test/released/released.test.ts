@@ -12,23 +12,23 @@ import { contentOf, type TopicContent } from './content.js'
 import { faceOf } from './face.js'
 import { FOLDERS } from './folders.js'
 
-// Each folder here is a release: `data.tar.gz` is a data directory that it wrote, `content.json` what a program found in
-// it, and `face.json` the names that it offered. Of a release with a cluster, `nodes.tar.gz` has the directories of three
-// nodes, and `nodes.json` what clients found there. A released folder never changes; the next release gets one beside it.
+// Each folder here belongs to a release: `data.tar.gz` is a data directory that it wrote, `content.json` describes its content, and
+// `face.json` lists its public names. For a release with clustering, `nodes.tar.gz` contains three node directories, and `nodes.json`
+// describes their content. Never change a released folder; add a new one for the next release.
 const FOLDER = fileURLToPath(new URL('.', import.meta.url))
 const FOUND = fs
   .readdirSync(FOLDER, { withFileTypes: true })
   .filter((entry) => entry.isDirectory())
   .map(({ name }) => name)
 
-/** The journaled actor has taken 1, 2, 3 … cents, so many times. */
+/** The number of deposits made to the journaled actor, of 1, 2, 3 … cents. */
 const DEPOSITS_COUNT = 230
 const VALUES = { bytes: new TextEncoder().encode('new'), utf8: 'new', json: { is: 'new' }, msgpack: { is: 'new' } }
 
 const readRelease = (release: string, file: string) =>
   JSON.parse(fs.readFileSync(path.join(FOLDER, release, file), 'utf8'))
 
-/** Entries of each topic, and how many of `rolled` clients had been given by the shared cursor. */
+/** The entries of each topic, and how many entries of `rolled` had been read through the shared cursor. */
 interface NodesContent {
   topics: Record<string, string[]>
   given: number
@@ -45,13 +45,13 @@ async function entriesOf(client: TextConnection, topic: string): Promise<string[
   }
 }
 
-/** By partition. A compacted topic has a single one here, whose last record is never dropped. */
+/** The last offset of each partition. Compacted topics here have one partition, whose last record is never removed. */
 const lastOffsets = ({ newest, partitions }: TopicContent): number[] =>
   newest ? [Math.max(...Object.values(newest).map((text) => JSON.parse(text)[0]))] : partitions.map(({ last }) => last)
 
-it('all releases are here', () => expect(FOUND).toEqual(Object.values(FOLDERS).sort()))
+it('every release has a data folder', () => expect(FOUND).toEqual(Object.values(FOLDERS).sort()))
 
-describe.each(Object.entries(FOLDERS))('of release %s', (_version, release) => {
+describe.each(Object.entries(FOLDERS))('release %s', (_version, release) => {
   const content: Record<string, TopicContent> = readRelease(release, 'content.json').topics
 
   function unpack(archive = 'data.tar.gz'): string {
@@ -66,17 +66,17 @@ describe.each(Object.entries(FOLDERS))('of release %s', (_version, release) => {
     return walrus
   }
 
-  it('every record is there, and nothing that verify would mend', async () => {
+  it('all records are readable, and verify finds no problems', async () => {
     const directory = unpack()
     const verified = await runWalrus(['verify', '--dir', directory])
     expect(verified).toMatchObject({ code: 0 })
     expect(await contentOf(await open(directory))).toEqual(content)
   })
 
-  it('partitions take new records behind the old ones', async () => {
+  it('new records are appended after the existing ones', async () => {
     const directory = unpack()
     const walrus = await open(directory)
-    // A journal is written by its actor alone.
+    // Only its actor may write to a journal.
     const names = Object.keys(content).filter((name) => !name.startsWith('journal.'))
     const places: { name: string; partition: number; offset: number }[] = []
     for (const name of names) {
@@ -104,7 +104,7 @@ describe.each(Object.entries(FOLDERS))('of release %s', (_version, release) => {
     }
   })
 
-  it('groups go on where they were', async () => {
+  it('groups resume from their cursors', async () => {
     const walrus = await open(unpack())
     for (const [name, { groups, partitions }] of Object.entries(content)) {
       const topic = await walrus.topic(name)
@@ -115,14 +115,14 @@ describe.each(Object.entries(FOLDERS))('of release %s', (_version, release) => {
           next[partition] ??= offset
           left++
         }
-        // A group that has read all of a partition gets nothing from it.
+        // A group that has consumed a whole partition receives no records from it.
         expect(partitions.map(({ last }, index) => next[index] ?? last + 1)).toEqual(cursors)
         expect(left).toBe(partitions.reduce((sum, { last }, index) => sum + last + 1 - cursors[index], 0))
       }
     }
   })
 
-  it('a named producer has its sequences, and a record that it sends again is stored once', async () => {
+  it('a named producer keeps its sequence, and a resent record is deduplicated', async () => {
     const walrus = await open(unpack())
     const topic = await walrus.topic('named')
     const [{ last }] = content['named'].partitions
@@ -133,7 +133,7 @@ describe.each(Object.entries(FOLDERS))('of release %s', (_version, release) => {
     expect((await producer.append('new', { sequence: last + 1 })).offset).toBe(last + 1)
   })
 
-  it('a journaled actor has its state, and goes on', async () => {
+  it('a journaled actor recovers its state and accepts new commands', async () => {
     const walrus = await open(unpack())
     const account = await walrus.spawn<typeof import('./account.actor.js')>(
       new URL('./account.actor.js', import.meta.url),
@@ -145,7 +145,7 @@ describe.each(Object.entries(FOLDERS))('of release %s', (_version, release) => {
   })
 
   it.runIf(fs.existsSync(path.join(FOLDER, release, 'nodes.tar.gz')))(
-    'three nodes start, at other ports, with every entry and the shared cursor, and take new ones',
+    'three nodes start on new ports with all entries and the shared cursor, and accept new entries',
     async () => {
       const { topics, given }: NodesContent = readRelease(release, 'nodes.json')
       const nodes = new NodeProcesses()
@@ -162,7 +162,7 @@ describe.each(Object.entries(FOLDERS))('of release %s', (_version, release) => {
     },
   )
 
-  it('every export, method and flag is still offered', async () => {
+  it('every export, method and flag still exists', async () => {
     const face = await faceOf()
     const gone = readRelease(release, 'face.json').filter((name: string) => !face.has(name))
     expect(gone).toEqual([])

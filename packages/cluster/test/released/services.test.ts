@@ -15,9 +15,9 @@ import { freePorts, NodeProcesses } from '../nodes/node-processes.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { FOLDERS } from './folders.js'
 
-// `services.tar.gz` has what one service of the release left in three places: on a killed host (`host`), on three killed nodes
-// (`nodes`, with `made-up-secret`), and in a bucket (`objects.json`). `host.json`, `nodes.json` and `bucket.json` have the id of a
-// record that is scheduled for 2126, and `nodes.json` also has tokens.
+// `services.tar.gz` contains the data that a service of the release left in three places: on a killed host (`host`), on three killed nodes
+// (`nodes`, with `made-up-secret`), and in a bucket (`objects.json`). `host.json`, `nodes.json` and `bucket.json` contain the id of a
+// record that is scheduled for 2126, and `nodes.json` also contains tokens.
 //
 // | topic      | state |
 // | ---------- | ----- |
@@ -25,7 +25,7 @@ import { FOLDERS } from './folders.js'
 // | `mails`    | one record, an added partition and a deleted group; an overdue, a cancelled and a pending scheduled record |
 // | `seats`    | entities: `old` of version 1, `a` with an overdue reminder, `b` with a pending one, and `deleted` |
 // | `clicks`   | on the host: a Kafka group at offset 7 |
-// | `cold`     | in the bucket: 0 to 39, in segments that had left the disk |
+// | `cold`     | in the bucket: 0 to 39, in segments that were offloaded from the disk |
 const RELEASES = ['0.4.0']
 const SENSORS = Array.from({ length: 12 }, (_, n) => `sensor-${n}`)
 const NUMBERS = numbers(0, 40)
@@ -67,7 +67,7 @@ async function expectService(walrus: Walrus, pendingId: string): Promise<void> {
   expect(await historyOf('deleted')).toEqual([])
 }
 
-describe.each(RELEASES)('a service continues where release %s stopped', (release) => {
+describe.each(RELEASES)('a service written by release %s', (release) => {
   function unpack() {
     const directory = temporaryDirectory()
     execFileSync('tar', [
@@ -80,7 +80,7 @@ describe.each(RELEASES)('a service continues where release %s stopped', (release
     return { inside, readJson: (name: string) => JSON.parse(fs.readFileSync(inside(name), 'utf8')) }
   }
 
-  test("on a host that was killed, with Kafka's offsets", async () => {
+  test('resumes on a killed host, and keeps its Kafka offsets', async () => {
     const { inside, readJson } = unpack()
     const walrus = await closedAtEnd(Walrus.open(inside('host')))
     await expectService(walrus, readJson('host.json').id)
@@ -94,7 +94,7 @@ describe.each(RELEASES)('a service continues where release %s stopped', (release
     expect(offsets).toMatchObject([{ partitions: [{ offset: '7' }] }])
   })
 
-  test('in a secured cluster that was killed, with the same tokens and rights', async () => {
+  test('resumes in a killed secured cluster, and keeps its tokens and rights', async () => {
     const { inside, readJson } = unpack()
     const { id, tokens } = readJson('nodes.json')
     const nodes = new NodeProcesses()
@@ -115,7 +115,7 @@ describe.each(RELEASES)('a service continues where release %s stopped', (release
     await expect(connect(tokens.revoked)).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
   })
 
-  test('on a new host that restores the bucket', async () => {
+  test('resumes on a new host that restores from the bucket', async () => {
     const { inside, readJson } = unpack()
     const { options: store } = await testStore()
     const bucket = openStore(storeSettings(store, {}))

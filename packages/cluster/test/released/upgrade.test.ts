@@ -15,12 +15,13 @@ import { NodeProcesses, type StartNodeOptions, until } from '../nodes/node-proce
 import { reservePort } from '../support/ports.js'
 import { TextConnection } from '../support/text-connection.js'
 
-// Real nodes and programs of two builds, beside each other. `npm run test:full` and `npm run faults -- --upgrades N` build the last release, and name it here.
+// Runs real nodes and clients of two builds together. `npm run test:full` and `npm run faults -- --upgrades N` build the last release and
+// set this variable.
 
 const EARLIER = process.env['WALRUS_EARLIER_BUILD']
 const ROUNDS = Number(process.env['WALRUS_UPGRADES'] ?? 1)
 const PAUSE_MS = 20
-/** Of each kind of client, between two restarts. */
+/** The number of records that each kind of client handles between two restarts. */
 const RECORDS_BETWEEN = 30
 const COUNTERS = 8
 const DELAY_MS = 200
@@ -47,7 +48,7 @@ interface Workload {
   end(): Promise<void>
 }
 
-/** Close it before the test ends: the hooks kill the nodes first. */
+/** Close the client before the test ends, because the cleanup hooks kill the nodes first. */
 async function connect({ Cluster }: Build, nodes: NodeProcesses, token?: string): Promise<Walrus> {
   const walrus = await Cluster.connect(nodes.addresses(), { timeoutMs: 120_000, token })
   onTestFinished(() => walrus.close())
@@ -58,8 +59,8 @@ const addressOf = (nodes: NodeProcesses, id: number): string => `127.0.0.1:${nod
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, number) => number)
 
 /**
- * A program with a named producer that appends 0, 1, 2 …, a member of a group that reads them, and entities that count them. Programs of both
- * builds share the entities' partitions. No call may fail.
+ * An application with a named producer that appends 0, 1, 2 …, a group member that reads them, and entities that count them. Applications
+ * of both builds share the entities' partitions. No call may fail.
  */
 async function startProgram({ defineJournaledActor }: Build, walrus: Walrus, name: string): Promise<Workload> {
   const topic = await walrus.topic<number>(name, { codec: 'json' })
@@ -107,9 +108,9 @@ async function startProgram({ defineJournaledActor }: Build, walrus: Walrus, nam
   }
 }
 
-/** A client that takes entries by `GET`, at one node after the other. `end` takes the rest. */
+/** Starts a client that reads entries with `GET` from each node in turn. The returned function reads the rest and checks the result. */
 function startGetting(nodes: NodeProcesses, topic: string) {
-  const given: string[] = []
+  const received: string[] = []
   let unanswered = 0
   let isOver = false
   let isAbandoned = false
@@ -122,7 +123,7 @@ function startGetting(nodes: NodeProcesses, topic: string) {
       let [answer] = await connection.ask(`STATE ${topic}`)
       for (let count = 0; answer !== undefined && answer !== 'EMPTY' && count < RECORDS_BETWEEN; count++) {
         ;[answer] = await connection.ask(`GET ${topic}`)
-        if (answer?.startsWith('OK ')) given.push(answer.slice('OK '.length))
+        if (answer?.startsWith('OK ')) received.push(answer.slice('OK '.length))
         else if (answer === undefined || answer.startsWith('ERR UNKNOWN_OUTCOME')) unanswered++
       }
       connection.socket.destroy()
@@ -134,16 +135,16 @@ function startGetting(nodes: NodeProcesses, topic: string) {
   return async (stored: string[]): Promise<void> => {
     isOver = true
     await running
-    const once = new Set(given)
-    expect(given).toEqual(stored.filter((value) => once.has(value)))
-    // A request without an answer may have taken an entry with it.
-    expect(stored.length - given.length).toBeLessThanOrEqual(unanswered)
+    const once = new Set(received)
+    expect(received).toEqual(stored.filter((value) => once.has(value)))
+    // An unanswered request may have consumed an entry.
+    expect(stored.length - received.length).toBeLessThanOrEqual(unanswered)
   }
 }
 
 /**
- * Schedules 0, 1, 2 … and sets a reminder for each number. Each must fall due once. At every step it also cancels the record that it
- * scheduled one step earlier, so an id must stay valid when the nodes change their build.
+ * Schedules 0, 1, 2 … and sets a reminder for each number. Each must fire exactly once. Every step also cancels the record scheduled in the
+ * previous step, to check that ids stay valid across builds.
  */
 async function startTimers({ defineJournaledActor }: Build, walrus: Walrus, name: string): Promise<Workload> {
   const topic = await walrus.topic<number>(`${name}.due`, { codec: 'json' })
@@ -190,7 +191,7 @@ async function startTimers({ defineJournaledActor }: Build, walrus: Walrus, name
   }
 }
 
-/** A KafkaJS group that reads 0, 1, 2 … from `topic`. It may get a record again, but must skip none. */
+/** A KafkaJS group that reads 0, 1, 2 … from the topic. Records may be redelivered, but not skipped. */
 async function startKafkaGroup(kafka: Kafka, walrus: Walrus, name: string): Promise<Workload> {
   const topic = await walrus.topic(name)
   const consumer = kafka.consumer({ groupId: 'kafka', maxWaitTimeInMs: 100, heartbeatInterval: 500 })
@@ -218,7 +219,7 @@ async function startKafkaGroup(kafka: Kafka, walrus: Walrus, name: string): Prom
   }
 }
 
-/** An operator who asks, at each restart until the last node is upgraded, for what an earlier coordinator would ignore. */
+/** Until the last node is upgraded, checks after each restart that requests that an older coordinator would ignore are rejected. */
 async function startTooEarly(walrus: Walrus): Promise<Workload> {
   const letters = await walrus.topic<number>('letters', { codec: 'json' })
   const headers = { 'walrus-dead-letter': { topic: 'letters', partition: 0, group: 'held' } }
@@ -261,7 +262,7 @@ async function startNodes(
 
   /** Upgrades the nodes one by one and rolls them back, as docs/operating/upgrading.md describes. */
   async function upgradeAndRollBack(workloads: Pick<Workload, 'more'>[]): Promise<void> {
-    const goOn = (): Promise<unknown> => Promise.all(workloads.map(({ more }) => more()))
+    const awaitProgress = (): Promise<unknown> => Promise.all(workloads.map(({ more }) => more()))
     for (let round = 0; round < ROUNDS; round++) {
       for (const build of [present, earlier]) {
         for (const id of [1, 2, 3]) {
@@ -269,9 +270,9 @@ async function startNodes(
           const [{ code, stderr }] = await nodes.stop(id)
           expect(code, stderr).toBe(0)
           expect(stderr).not.toMatch(/refuses this one|what cannot be|impossible Raft message| error node/)
-          await goOn()
+          await awaitProgress()
           await start(id, build)
-          await goOn()
+          await awaitProgress()
         }
       }
     }
@@ -281,7 +282,7 @@ async function startNodes(
 }
 
 test.runIf(EARLIER !== undefined)(
-  'three nodes are upgraded one by one under load and rolled back, and nothing is lost or doubled',
+  'a rolling upgrade and rollback of three nodes under load loses and duplicates no records',
   { timeout: ROUNDS * 600_000 },
   async () => {
     const nodes = new NodeProcesses()
@@ -304,7 +305,10 @@ test.runIf(EARLIER !== undefined)(
     load.check(stored, 'the holder')
     await endGetting(stored)
     for (const id of [1, 2, 3])
-      await until(`node ${id} has the same`, async () => (await nodes.valuesAt(id, topic)).join() === stored.join())
+      await until(
+        `node ${id} has the same records`,
+        async () => (await nodes.valuesAt(id, topic)).join() === stored.join(),
+      )
   },
 )
 
@@ -343,7 +347,7 @@ test.runIf(EARLIER !== undefined)(
     })
     workloads.push(await startKafkaGroup(kafka, await connect(present, nodes, token), 'earlier'))
 
-    // Records leave the disks at every step, so each build reads segments that the other has uploaded.
+    // Records are offloaded at every step, so each build reads segments that the other has uploaded.
     const firstOnDisk = (id: number): number =>
       loadState(thisMachine.fs, path.join(nodes.folderOf(id), 'present/0')).offsetFirst
     const moreInTier = async (): Promise<void> => {

@@ -5,7 +5,7 @@ import { walrus } from '../../../command/test/support/walrus-command.js'
 import { temporaryDirectory } from '../../../core/test/support/temporary.js'
 import { BlockingFileSystem, WalFixture } from '../../../core/test/support/wal-fixture.js'
 
-// What the last release makes of a log that has used the write-ahead log. See upgrade.test.ts for where its build comes from.
+// Checks that the last release can open a log that has used the write-ahead log. See upgrade.test.ts for how that release is built.
 
 const EARLIER = process.env['WALRUS_EARLIER_BUILD']
 
@@ -17,7 +17,7 @@ const APPEND = `
   console.log(await append().catch((error) => error.code ?? error))
   await walrus.close()`
 
-/** The offset that the release gives a new record, or the code with which it refuses. */
+/** Appends a record with the last release, and returns its offset or the error code. */
 function appendWithRelease(dir: string, recovery = 'strict'): string {
   const program = `(async () => {${APPEND}})()`
   const { stdout, stderr } = spawnSync(process.execPath, ['-e', program, EARLIER!, dir, recovery], { encoding: 'utf8' })
@@ -27,7 +27,7 @@ function appendWithRelease(dir: string, recovery = 'strict'): string {
 const filled = (dir: string) => new WalFixture(new BlockingFileSystem(), path.join(dir, 'default')).fill()
 
 test.runIf(EARLIER !== undefined).each(['strict', 'tail', 'skip'])(
-  'the release replays the write-ahead log that a crash of this build has left, with recovery %s',
+  'the last release replays the write-ahead log after a crash of this build, with recovery %s',
   async (recovery) => {
     const dir = temporaryDirectory()
     filled(dir).abandon()
@@ -36,7 +36,7 @@ test.runIf(EARLIER !== undefined).each(['strict', 'tail', 'skip'])(
   },
 )
 
-test.runIf(EARLIER !== undefined)('the release opens a log that was closed cleanly', () => {
+test.runIf(EARLIER !== undefined)('the last release opens a log that was closed cleanly', () => {
   const dir = temporaryDirectory()
   const { wal, partitions } = filled(dir)
   expect(wal.tickets).toBe(3)

@@ -1,4 +1,4 @@
-// The workload as a process of its own, which a test can kill or freeze. It answers each message with the result of that method of `Workload`.
+// Runs the workload in a separate process, which a test can kill or freeze. Each message calls a method of `Workload`, and gets its result.
 
 import { Walrus } from '@walrus-log/actors'
 import { Cluster } from '#cluster/index.js'

@@ -23,7 +23,7 @@ onClusters((procedure, variant) => {
       await backUp(nodes)
       const later = await nodes.work()
 
-      // The interrupted backup has left the previous one, which opens as a log on one host.
+      // The interrupted backup leaves the previous backup intact, which opens as an embedded log.
       await nodes.run(BACK_UP_CLUSTER, null, { WALRUS_TEST_KILL_AT: 'incoming/\\.plan' })
       site.shell('cp -a copy previous')
       site.revertTo(earlier)
@@ -42,7 +42,8 @@ onClusters((procedure, variant) => {
       await adopt(restored)
       await restored.expectIntact()
 
-      // The new cluster is backed up over the old one's backup, and its node is told to join the old cluster, but stays in its own.
+      // Two operator mistakes: backing up the new cluster over the old cluster's backup, and pointing a new node's --join at the old
+      // cluster.
       await site.expectUnchanged(['copy'], async () => {
         expect((await restored.run(BACK_UP_CLUSTER, 2)).stderr).toContain('another cluster')
       })
@@ -60,7 +61,7 @@ onClusters((procedure, variant) => {
 
   procedure(
     [cold, notUploading],
-    'a cold backup is refused beside its original, harmless in a trial, and restores the cluster as it was',
+    'a cold backup cannot start while the original runs, is safe in a trial, and restores the cluster',
     async (nodes) => {
       const { site } = nodes
       const backedUp = await nodes.work()
@@ -101,7 +102,7 @@ onClusters((procedure, variant) => {
 
   procedure(
     [row("`SEGMENT_CORRUPT` in a topic's only replica"), restoring, oneTopic],
-    "a topic whose only replica is damaged is restored once, and not from another log's backup",
+    'a topic whose only replica is corrupt is restored without duplicates, and only from its own backup',
     async (nodes) => {
       const { site } = nodes
       site.isSpent = true

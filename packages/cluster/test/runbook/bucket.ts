@@ -15,7 +15,7 @@ export class Bucket {
   readonly requests: { accessKey: string; method: string; url: string }[] = []
   /** Answers every request with 503. */
   isDown = false
-  /** The variables with which a process reaches it. */
+  /** The environment variables that point a process at this server. */
   env: NodeJS.ProcessEnv = {}
 
   async listen(atEnd: AtEnd): Promise<this> {

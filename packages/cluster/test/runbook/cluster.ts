@@ -1,4 +1,4 @@
-// Nodes that are started and operated with the manual's commands. Only its addresses are replaced, by ports that the test has reserved.
+// Starts and operates nodes with the commands from the manual. Only the addresses are replaced, with ports that the test has reserved.
 
 import fs from 'node:fs'
 import { loadState } from '@walrus-log/core'
@@ -29,15 +29,15 @@ const FIRST_TOKEN = section('security.md', 'Give each application a token').comm
   'walrus token create billing --consume',
 )
 
-/** The manual's line for one of the first three nodes, and a similar one for any other. */
+/** The manual's command line for one of the first three nodes, or a similar line for any other node. */
 export const serveLine = (id: number): string =>
   FIRST_NODES[id - 1] ?? FIRST_NODES[2].replace(/(--node-id |disk|600|808)3/g, `$1${id}`)
 
 export class Nodes {
   readonly running = new Map<number, RunningCommand>()
-  /** How each node was last started. */
+  /** The command line with which each node was last started. */
   readonly lines = new Map<number, string>()
-  /** The real ports for those of the manual: 600N for node N's peers, and 808N for its clients. */
+  /** Maps the manual's ports to real ones. Node N uses 600N for peers and 808N for clients. */
   readonly #ports = new Map<string, number>()
   #application: Application | undefined
   #tokenFile = 'billing.token'
@@ -48,7 +48,7 @@ export class Nodes {
     public store = STORE,
   ) {}
 
-  /** Three nodes with the workload's first round. */
+  /** Starts three nodes, and runs the first round of the workload. */
   static async create(site: Site, variant: Variant): Promise<Nodes> {
     const nodes = new Nodes(site, variant)
     if (variant.hasSecret) await site.run('walrus secret create ./secret')
@@ -91,7 +91,7 @@ export class Nodes {
     await ready(await this.spawn(id, line))
   }
 
-  /** Expects that a node exits without becoming ready. Returns its message. */
+  /** Expects the node to exit without becoming ready. Returns its error output. */
   async expectRefused(id: number, line = this.lines.get(id)!, env?: NodeJS.ProcessEnv): Promise<string> {
     const before = this.lines.get(id) ?? line
     const command = await this.spawn(id, line, env)
@@ -122,7 +122,7 @@ export class Nodes {
     return `127.0.0.1:${this.#ports.get(`600${id}`)}`
   }
 
-  /** From now on, every node gets other ports. */
+  /** Makes every node use new ports from its next start. */
   changeAddresses(): void {
     this.#ports.clear()
   }
@@ -133,7 +133,7 @@ export class Nodes {
     return [...this.running.keys()].map((id) => `127.0.0.1:${this.#ports.get(`808${id}`)}`)
   }
 
-  /** Adds what the manual says to pass to every command, and time for a busy machine. */
+  /** Adds the flags that the manual requires for every command, and a longer timeout for busy machines. */
   complete(line: string): string {
     const flags = [`--cluster ${this.addresses()[0]}`]
     if (this.variant.hasSecret && !line.includes('--token-file')) flags.push('--secret-file ./secret')
@@ -155,7 +155,7 @@ export class Nodes {
 
   async createToken(): Promise<void> {
     if (!this.variant.hasSecret) return
-    // A second cluster of the site leaves the first one's token in its place.
+    // A second cluster on the same site must not overwrite the first cluster's token file.
     if (fs.existsSync(this.site.path(this.#tokenFile))) this.#tokenFile = 'restored.token'
     await this.run(FIRST_TOKEN.replace('billing.token', this.#tokenFile))
     await this.run("walrus token grant billing --admin '*' --group '*'")
@@ -173,20 +173,20 @@ export class Nodes {
     this.#application = undefined
   }
 
-  /** Works a round, and waits until every replica has it. Returns a copy of the ledger. */
+  /** Runs a round of the workload, and waits until every replica has it. Returns a copy of the ledger. */
   async work(): ReturnType<Application['work']> {
     const ledger = await (await this.application()).work()
     await this.wait()
     return ledger
   }
 
-  /** All nodes and replicas are up, and the application finds exactly what was acknowledged. */
+  /** Expects that all nodes and replicas are up, and that the application reads exactly the acknowledged data. */
   async expectIntact(): Promise<void> {
     await this.wait()
     await (await this.application()).expectIntact()
   }
 
-  /** A node's folder, by its path in the site. */
+  /** A node's directory, relative to the site. */
   folderOf(id: number): string {
     return `${/--data-dir (\S+)/.exec(this.lines.get(id)!)![1]}/node-${id}`
   }
@@ -198,16 +198,18 @@ export class Nodes {
   /** Waits until the node's own files have the newest trips, and expects them to be intact. */
   async expectReplica(id: number): Promise<void> {
     const [dir, namespace] = this.folderOf(id).split('/')
-    const place = `--dir ${dir} --namespace ${namespace}`
+    const locationFlags = `--dir ${dir} --namespace ${namespace}`
     const from = this.site.tripsEnd - 2500
     const wanted = this.site.ledger.records['trips/0'].slice(-2500).map((line) => `${line.split(' - ')[1]}\n`)
     await until(`node ${id} has the newest trips`, async () => {
-      return (await this.site.run(`walrus read trips --from ${from} --values ${place}`)).stdout === wanted.join('')
+      return (
+        (await this.site.run(`walrus read trips --from ${from} --values ${locationFlags}`)).stdout === wanted.join('')
+      )
     })
-    await this.site.run(`walrus verify ${place}`)
+    await this.site.run(`walrus verify ${locationFlags}`)
   }
 
-  /** Appends more trips than a disk keeps, and waits until they have left the running nodes' disks. */
+  /** Appends more trips than local retention keeps, and waits until the running nodes have offloaded the earlier ones. */
   async expectUploads(): Promise<void> {
     const end = this.site.tripsEnd
     await (await this.application()).call('appendTrips', 12_000)
@@ -219,7 +221,7 @@ export class Nodes {
     await until(`the trips before ${offset} have left the disks`, hasLeft)
   }
 
-  /** Of the running nodes. */
+  /** The log output of the running nodes. */
   log(): string {
     return [...this.running.values()].map(({ output }) => output.stderr).join('')
   }
@@ -239,7 +241,7 @@ export class Nodes {
     const pattern = /\b(?:600|808)\d\b/g
     for (const [port] of line.matchAll(pattern)) {
       const reserved = this.#ports.get(port) ?? (await reservePort())
-      // Another node's line may have named it meanwhile.
+      // Another node that is starting may have reserved this port in the meantime.
       this.#ports.set(port, this.#ports.get(port) ?? reserved)
     }
     return line.replace(pattern, (port) => String(this.#ports.get(port)))

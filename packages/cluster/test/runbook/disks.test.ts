@@ -8,7 +8,7 @@ const full = section('runbook.md', 'A disk is full')
 
 const TRIM_CLUSTER = full.command('walrus trim trips --before 20000 --cluster')
 
-/** Fills a node's disk, and appends until it has noticed. */
+/** Fills a node's disk, and appends until the node reports ENOSPC. */
 async function fill(nodes: Nodes, id: number): Promise<void> {
   nodes.fill(id)
   await until(`node ${id} finds its disk full`, async () => {
@@ -18,7 +18,7 @@ async function fill(nodes: Nodes, id: number): Promise<void> {
 }
 
 onClusters((procedure, variant) => {
-  procedure([row('`DISK_FULL`'), full], 'a full node moves to a larger disk', async (nodes) => {
+  procedure([row('`DISK_FULL`'), full], 'a node with a full disk moves to a larger one', async (nodes) => {
     const { site } = nodes
     site.isSpent = true
     await nodes.work()
@@ -31,7 +31,7 @@ onClusters((procedure, variant) => {
     await nodes.expectIntact()
     await nodes.expectReplica(3)
 
-    // The next restart has the old --data-dir.
+    // The operator restarts the node with the old --data-dir by mistake.
     await nodes.stop(3)
     site.shell('rm disk3.full')
     expect(await nodes.expectRefused(3, serveLine(3))).toContain('older copy')
@@ -54,7 +54,7 @@ onClusters((procedure, variant) => {
     await nodes.expectReplica(2)
   })
 
-  procedure([row('`DISK_FULL`'), full], 'trims by hand free the full disks of a majority', async (nodes) => {
+  procedure([row('`DISK_FULL`'), full], 'offline trims free the full disks of a majority', async (nodes) => {
     const { site } = nodes
     site.isSpent = true
     await nodes.work()

@@ -1,7 +1,8 @@
-// Loaded before the code of every process of these tests, in each of its threads. It imitates two faults:
+// Preloaded into every process and thread of these tests. It simulates two faults:
 //
-// - The directory `NAME` is a full disk while the file `NAME.full` exists beside it, whose size is the free space. As on a real disk, a write
-//   fails only if it needs more blocks than that, and removing a file frees its blocks. Removing a full segment ends the fault.
+// - The directory `NAME` is a full disk while the file `NAME.full` exists next to it. That file's size is the free space. As on a real
+// disk,
+//   a write fails only if it needs more blocks, and removing a file frees its blocks. Removing a full segment ends the fault.
 // - The process is killed when it is about to open or rename a file whose path matches WALRUS_TEST_KILL_AT.
 
 import fs from 'node:fs'
@@ -15,7 +16,7 @@ const SEGMENT_BYTES_MIN = 12_000
 const { openSync, closeSync, renameSync, unlinkSync, writeSync, writevSync } = fs
 const site = process.cwd()
 const killAt = process.env['WALRUS_TEST_KILL_AT']
-/** By descriptor. @type {Map<number, string>} */
+/** The marker file of each descriptor. @type {Map<number, string>} */
 const markers = new Map()
 
 /** @param {unknown} file */
@@ -26,7 +27,7 @@ function maybeKill(file) {
   if (killAt !== undefined && new RegExp(killAt).test(String(file))) process.kill(process.pid, 'SIGKILL')
 }
 
-/** Adds to the free space, or takes from it. @param {string} marker @param {number} bytes */
+/** Increases or decreases the free space. @param {string} marker @param {number} bytes */
 function changeSpace(marker, bytes) {
   const free = fs.statSync(marker, { throwIfNoEntry: false })?.size
   if (free === undefined) return

@@ -13,7 +13,7 @@ const trimming = section('single-host.md', 'Trim or delete a topic')
 const BACK_UP = taking.command('walrus backup ./copy --dir ./data')
 const VERIFY = damaged.command('walrus verify --dir').replace('DIR', './data')
 
-/** Kills the application while its last trip is synced only in the write-ahead log, and takes that trip out of its segment. */
+/** Kills the application while its last trip is synced only in the write-ahead log, and erases that trip from its segment. */
 async function losePower(host: Host): Promise<void> {
   const { site } = host
   for (let attempt = 0; ; attempt++) {
@@ -26,7 +26,7 @@ async function losePower(host: Host): Promise<void> {
   }
 }
 
-/** Puts the backup in the log's place. */
+/** Replaces the log with the backup. */
 async function restore(host: Host): Promise<void> {
   host.site.shell(`rm -rf replaced; ${restoring.command('mv data')}; ${restoring.command('cp -a copy')}`)
   host.url += '-restored'
@@ -34,7 +34,7 @@ async function restore(host: Host): Promise<void> {
 }
 
 onHosts((procedure, hasStore) => {
-  procedure([row('`LOCKED`')], 'a second process is refused, reads, or waits for the lock', async (host) => {
+  procedure([row('`LOCKED`')], 'a second process is locked out, but can read or wait for the lock', async (host) => {
     const { site } = host
     await host.application.work()
     await expect(host.open('./data')).rejects.toMatchObject({ code: 'LOCKED' })
@@ -51,7 +51,7 @@ onHosts((procedure, hasStore) => {
 
   procedure(
     [row('After a power failure'), row('A log or node does not start')],
-    'records that only the write-ahead log has are replayed, also if their disk is mounted late',
+    'records that are only in the write-ahead log are replayed, even if their disk is mounted late',
     async (host) => {
       const { site } = host
       await host.application.work()
@@ -69,46 +69,50 @@ onHosts((procedure, hasStore) => {
     },
   )
 
-  procedure([taking, restoring], 'a backup restores the log as it was, and belongs to that log alone', async (host) => {
-    const { site } = host
-    const earlier = await host.application.work()
-    await site.run(BACK_UP)
-    await host.application.call('appendTrips', 2000)
-    const backedUp = await host.application.work()
+  procedure(
+    [taking, restoring],
+    'a backup restores the log, and cannot be overwritten by another log',
+    async (host) => {
+      const { site } = host
+      const earlier = await host.application.work()
+      await site.run(BACK_UP)
+      await host.application.call('appendTrips', 2000)
+      const backedUp = await host.application.work()
 
-    // An interrupted backup leaves the previous one.
-    await site.run(BACK_UP, null, { WALRUS_TEST_KILL_AT: 'copy/.*trips.*0+2[3-9]\\d{3}\\.log' })
-    site.shell('cp -a copy previous')
-    site.revertTo(earlier)
-    const previous = await site.application({ dir: 'previous', options: {} })
-    await previous.expectIntact()
-    await previous.stop()
-    site.ledger = structuredClone(backedUp)
+      // An interrupted backup leaves the previous one.
+      await site.run(BACK_UP, null, { WALRUS_TEST_KILL_AT: 'copy/.*trips.*0+2[3-9]\\d{3}\\.log' })
+      site.shell('cp -a copy previous')
+      site.revertTo(earlier)
+      const previous = await site.application({ dir: 'previous', options: {} })
+      await previous.expectIntact()
+      await previous.stop()
+      site.ledger = structuredClone(backedUp)
 
-    if (hasStore) {
-      await host.application.call('stored')
-      await site.run(taking.command('walrus backup ./copy --dir s3://'))
-    } else await site.run(BACK_UP)
-    await site.run(taking.command('walrus verify'))
-    await host.application.work()
-    await host.application.stop()
+      if (hasStore) {
+        await host.application.call('stored')
+        await site.run(taking.command('walrus backup ./copy --dir s3://'))
+      } else await site.run(BACK_UP)
+      await site.run(taking.command('walrus verify'))
+      await host.application.work()
+      await host.application.stop()
 
-    await site.run('walrus topic create trips --dir ./other')
-    await site.expectUnchanged(['copy', 'data'], async () => {
-      await site.run(BACK_UP.replace('./data', './other'), 2)
-      // The two directories are swapped.
-      await site.run('walrus backup ./data --dir ./copy', 2)
-    })
-    if (hasStore) {
-      site.shell('cp -a copy trial')
-      const before = site.bucket.keys('')
-      await expect(host.open('./trial')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
-      expect(site.bucket.keys('')).toEqual(before)
-    }
-    site.revertTo(backedUp)
-    await restore(host)
-    await host.application.expectIntact()
-  })
+      await site.run('walrus topic create trips --dir ./other')
+      await site.expectUnchanged(['copy', 'data'], async () => {
+        await site.run(BACK_UP.replace('./data', './other'), 2)
+        // The source and target are swapped by mistake.
+        await site.run('walrus backup ./data --dir ./copy', 2)
+      })
+      if (hasStore) {
+        site.shell('cp -a copy trial')
+        const before = site.bucket.keys('')
+        await expect(host.open('./trial')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+        expect(site.bucket.keys('')).toEqual(before)
+      }
+      site.revertTo(backedUp)
+      await restore(host)
+      await host.application.expectIntact()
+    },
+  )
 
   if (!hasStore) {
     procedure([restoring], 'one topic is restored, and its groups are rewound', async (host) => {
@@ -135,7 +139,7 @@ onHosts((procedure, hasStore) => {
     site.shell('touch data.full')
     await expect(host.application.call('appendTrips', 100_000)).rejects.toMatchObject({ code: 'DISK_FULL' })
     await host.application.kill()
-    // Only a log whose segments leave the disk has a reserve, and an earlier shortage may have used it up.
+    // Only a log that offloads segments has a reserve file, and an earlier full disk may have used it up.
     site.shell(`mv ${LOG}/.reserve . || true`)
     const trim = trimming.command('walrus trim').replace('access', 'trips').replace('200000', String(TRIMMED))
     await site.run(trim)
@@ -150,7 +154,7 @@ onHosts((procedure, hasStore) => {
     const backedUp = await host.application.work()
     await site.run(BACK_UP)
     const before = await host.application.work()
-    // The batch of the offsets from 21,250 to 21,499.
+    // Corrupt the batch with offsets 21,250 to 21,499.
     site.damage(host.segmentWith(21_000).file, 'trip 21300')
     await expect(host.application.call('read', 'trips')).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT' })
     await site.expectUnchanged(['data/default/trips'], async () => {
@@ -180,7 +184,7 @@ onHosts((procedure, hasStore) => {
     await host.application.expectIntact()
   })
 
-  procedure([damaged], 'a damaged partition.state is deleted', async (host) => {
+  procedure([damaged], 'deleting a damaged partition.state repairs the log', async (host) => {
     const { site } = host
     await host.application.work()
     await host.application.stop()

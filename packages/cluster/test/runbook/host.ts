@@ -18,7 +18,7 @@ export class Host {
     readonly hasStore: boolean,
   ) {}
 
-  /** A running application with the workload's first round. */
+  /** Starts the application, and runs the first round of the workload. */
   static async create(site: Site, hasStore: boolean): Promise<Host> {
     const host = new Host(site, hasStore)
     await host.start()

@@ -47,7 +47,7 @@ onClusters((procedure) => {
     },
   )
 
-  procedure([row("Every node's address")], 'nodes whose addresses have all changed find each other', async (nodes) => {
+  procedure([row("Every node's address")], 'nodes reconnect after all their addresses have changed', async (nodes) => {
     await nodes.work()
     await nodes.stopApplication()
     await nodes.stop(1, 2, 3)
@@ -80,13 +80,13 @@ onClusters((procedure) => {
 
   procedure(
     [row('A node ends with `mount'), row('A node ends with `was started from an older copy`')],
-    'a node is refused before its disk is mounted, from an older copy, and beside its original',
+    'a node refuses to start without its disk, or from an older copy whether or not the original runs',
     async (nodes) => {
       const { site, variant } = nodes
       await nodes.work()
       await nodes.stop(1)
       site.shell('cp -a disk1 older1; mv disk1 unmounted1; mkdir disk1')
-      // It has no --join, so it may begin a cluster of its own before a member reaches it.
+      // The node has no --join, so it may bootstrap its own cluster before a member reaches it.
       const { code, stderr } = await (await nodes.spawn(1)).ended
       expect([code, stderr]).toEqual([2, expect.stringMatching(/mount (that|its) disk/)])
       site.shell('rm -r disk1; mv unmounted1 disk1')
@@ -104,7 +104,7 @@ onClusters((procedure) => {
 
   procedure(
     [row("A node's directory is lost"), replace],
-    'a node without its directory is refused under its id, and is replaced',
+    'a node that lost its directory cannot rejoin under its id, and is replaced',
     async (nodes) => {
       const { site } = nodes
       site.isSpent = true
@@ -115,14 +115,14 @@ onClusters((procedure) => {
       site.shell('rm -r disk3')
       expect(await nodes.expectRefused(3, serveLine(3))).toContain('mount that disk')
 
-      // The wrong node.
+      // Removing the wrong node is refused.
       await nodes.run('walrus cluster remove 2', 2)
       await nodes.serve(4, replace.command('walrus serve'))
       await nodes.run(replace.command('walrus cluster remove 3'))
       await nodes.run(replace.command('walrus cluster remove 3'))
       await nodes.run(replace.command('walrus cluster wait'))
       await nodes.expectReplica(4)
-      // The old disk turns up again.
+      // The old disk reappears.
       expect(await nodes.expectRefused(3, serveLine(3).replace('disk3', 'found3'))).toContain('removed')
       await nodes.expectIntact()
     },

@@ -7,7 +7,7 @@ import { section } from './pages.js'
 const reminders = section('runbook.md', 'Reminders fail or are overdue')
 const letters = section('runbook.md', 'Records went to the dead letters')
 
-test('the commands name the errors of a reminder and of dead letters, which succeed after the fix', async () => {
+test('the commands show why a reminder and dead letters failed, and both succeed after the fix', async () => {
   const { walrus: log, dir } = await openLog()
   const { billing, stored, invoiced, settled } = await startIncident(log)
   await using _console = await listenConsole(log)

@@ -17,7 +17,7 @@ export class Passage {
     return lines.map((line) => line.replace(/ #.*/, '').trim()).filter((line) => line !== '')
   }
 
-  /** Its command, in a code block or inline, that equals `start`, or else the only one that begins with it. */
+  /** Returns the command, inline or in a code block, that equals `start`, or else the only one that begins with `start`. */
   command(start: string): string {
     const inline = [...this.text.replace(CODE_BLOCK, '').matchAll(/`([^`]+)`/g)].map(([, code]) => code)
     const found = new Set([...this.blockCommands, ...inline].filter((line) => line.startsWith(start)))

@@ -10,7 +10,7 @@ const replace = section('cluster.md', 'Replace a node')
 
 const PREVIEW = rescue.command('walrus cluster rescue')
 
-/** Steps 2 and 4. Returns what the preview has said, and the command that it has printed. */
+/** Runs steps 2 and 4. Returns the preview's output, and the command that it printed. */
 async function rescuePartition(nodes: Nodes, topic: string, partition: number): Promise<[string, string]> {
   const preview = PREVIEW.replace('trips', topic).replace(/--partition \d+/, `--partition ${partition}`)
   const { stdout } = await nodes.run(preview, 2)
@@ -64,7 +64,7 @@ onClusters((procedure) => {
         for (const { partition } of partitions) await rescuePartition(nodes, name, partition)
 
       site.revertTo(remaining)
-      // Step 6 comes late.
+      // The operator delays step 6.
       await application.expectIntact()
       await nodes.stopApplication()
 
@@ -93,7 +93,7 @@ onClusters((procedure) => {
 
       const copySurvivor = twoLost.command('walrus backup copy --dir disk2')
       const env = variant.hasSecret ? { WALRUS_SECRET_FILE: 'secret' } : {}
-      // Step 1 is forgotten.
+      // The operator forgets step 1.
       expect((await site.run(copySurvivor, 2, env)).stderr).toContain('no consistent cut')
       await nodes.stop(2)
       await site.expectUnchanged(['disk2'], async () => {

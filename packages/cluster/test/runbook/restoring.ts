@@ -14,7 +14,7 @@ export async function backUp(nodes: Nodes, target = 'copy'): Promise<void> {
   await nodes.site.run(taking.command('walrus verify').replace('copy', target))
 }
 
-/** Starts `count` nodes of a new cluster from the backup `copy`. The adoption is interrupted once, and repeated once too often. */
+/** Starts `count` nodes of a new cluster from the backup `copy`. The adoption is interrupted, rerun, and then repeated needlessly. */
 export async function adopt(nodes: Nodes, { flags = '', count = 3 } = {}): Promise<void> {
   const { site } = nodes
   const line = `${adopting.command('walrus cluster adopt')} ${flags}`.trim()
@@ -24,10 +24,10 @@ export async function adopt(nodes: Nodes, { flags = '', count = 3 } = {}): Promi
   await site.run(line)
   const serve = adopting.command('walrus serve')
   if (nodes.variant.hasStore) {
-    // The old cluster's prefix.
+    // The operator uses the old cluster's prefix by mistake.
     const { store } = nodes
     nodes.store = STORE
-    // That cluster may be running, and adds and deletes objects meanwhile. A key of its own tells this node's requests apart.
+    // The old cluster may still be adding and deleting objects. A separate access key identifies this node's requests.
     const before = site.bucket.requests.length
     expect(await nodes.expectRefused(1, serve, { AWS_ACCESS_KEY_ID: 'adopted' })).toContain(STORE)
     const requests = site.bucket.requests.slice(before).filter(({ accessKey }) => accessKey === 'adopted')

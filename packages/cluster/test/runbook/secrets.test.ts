@@ -57,7 +57,7 @@ onClusters(
         await nodes.work()
         site.shell('cp secret leaked.secret; cp billing.token leaked.token')
         await site.run(changing.command('walrus secret add'))
-        // Step 3 before step 2.
+        // The operator runs step 3 before step 2.
         expect((await nodes.run(RENEW)).stderr).toContain('until its secret file has the key')
         await copySecret(nodes, 2)
         await nodes.run(RENEW)

@@ -13,7 +13,7 @@ import { Bucket } from './bucket.js'
 import type { Passage } from './pages.js'
 import { emptyLedger, type Ledger, offsetOf, type Workload } from './workload.js'
 
-/** Only against what never ends. A procedure has many steps, each of which may wait for a busy machine. */
+/** Only guards against a hang. A procedure has many steps, and each may be slow on a busy machine. */
 const PROCEDURE_MS_MAX = 900_000
 /** A record that is scheduled just before a procedure usually falls due during it. */
 const DUE_MS = 1000
@@ -43,7 +43,7 @@ export class Application {
     site.atEnd(() => this.kill())
   }
 
-  /** One call at a time. What it gets acknowledged is added to the site's ledger, even if it fails afterwards. */
+  /** Make only one call at a time. Acknowledged writes are added to the site's ledger, even if the call then fails. */
   async call<Name extends keyof Methods>(
     method: Name,
     ...args: Parameters<Methods[Name]>
@@ -57,7 +57,7 @@ export class Application {
     return result
   }
 
-  /** Gets new state of every kind acknowledged. Returns a copy of the ledger. */
+  /** Writes every kind of state, and waits for the acknowledgements. Returns a copy of the ledger. */
   async work(): Promise<Ledger> {
     await this.call('round', DUE_MS)
     return structuredClone(this.#site.ledger)
@@ -67,7 +67,7 @@ export class Application {
     expectRecords(await this.call('read', topic), this.#site.ledger.records)
   }
 
-  /** The log has exactly the ledger's records, groups, scheduled records and entities. */
+  /** Expects the log to have exactly the ledger's records, groups, scheduled records and entities. */
   async expectLedger(): Promise<void> {
     const { records, ...rest } = await this.call('contents')
     const { records: wanted, rounds, cursors, pending, mails, accounts } = this.#site.ledger
@@ -75,7 +75,7 @@ export class Application {
     expect(rest).toEqual({ rounds, cursors, pending: pending.length, mails, accounts })
   }
 
-  /** The same, and also after a further round, in which producers, groups, schedule ids and message ids must continue. */
+  /** Checks the ledger before and after another round, in which producers, groups, schedule ids and message ids must still work. */
   async expectIntact(): Promise<void> {
     await this.expectLedger()
     await this.call('round')
@@ -104,14 +104,14 @@ function expectRecords(found: Ledger['records'], wanted: Ledger['records']): voi
 }
 
 export class Site {
-  readonly #cleaning: Parameters<AtEnd>[0][] = []
-  readonly atEnd: AtEnd = (clean) => void this.#cleaning.push(clean)
+  readonly #cleanups: Parameters<AtEnd>[0][] = []
+  readonly atEnd: AtEnd = (clean) => void this.#cleanups.push(clean)
   readonly directory = fs.realpathSync(temporaryDirectory(this.atEnd))
   readonly bucket = new Bucket()
   ledger = emptyLedger()
   /** Set by a procedure that leaves the site unfit for the next one. */
   isSpent = false
-  /** What was done, for the report of a failure. */
+  /** The actions so far, for the failure report. */
   readonly #history: (() => string)[] = []
 
   get env(): NodeJS.ProcessEnv {
@@ -126,7 +126,7 @@ export class Site {
     return path.join(this.directory, ...names)
   }
 
-  /** Starts a line that begins with `walrus`. It may have words in single quotes. */
+  /** Starts a command line that begins with `walrus`. Words may be in single quotes. */
   start(line: string, env: NodeJS.ProcessEnv = {}): RunningCommand {
     const [program, ...words] = line.split(/ +/).map((word) => word.replaceAll("'", ''))
     expect(program).toBe('walrus')
@@ -135,7 +135,7 @@ export class Site {
     return command
   }
 
-  /** Runs a line that begins with `walrus` and may redirect its output, and expects this exit code; null if it is killed. */
+  /** Runs a `walrus` command line, which may redirect its output, and expects the exit code `code`. Pass null if it will be killed. */
   async run(line: string, code: number | null = 0, env: NodeJS.ProcessEnv = {}): Promise<CommandResult> {
     const [redirection = '', file] = / > (\S+)/.exec(line) ?? []
     const result = await this.start(line.replace(redirection, ''), env).ended
@@ -159,7 +159,7 @@ export class Site {
     return application
   }
 
-  /** Expects that `action` leaves every file below these directories as it is. */
+  /** Expects `action` to leave every file under these directories unchanged. */
   async expectUnchanged<Result>(directories: string[], action: () => Promise<Result>): Promise<Result> {
     const checksums = (): string[] =>
       directories
@@ -172,7 +172,7 @@ export class Site {
     return result
   }
 
-  /** The files below a directory, sorted, by their paths in the site. */
+  /** The sorted paths of the files under a directory, relative to the site. */
   files(directory: string, pattern = /./): string[] {
     const entries = fs.readdirSync(this.path(directory), { recursive: true, withFileTypes: true })
     const files = entries.filter((entry) => entry.isFile() && pattern.test(entry.name))
@@ -187,7 +187,7 @@ export class Site {
     fs.writeFileSync(this.path(file), bytes.fill('#', position, position + value.length))
   }
 
-  /** Imitates a power failure: takes a trip out of its segment if the write-ahead log of that folder has it. Returns whether it has. */
+  /** Simulates a power failure by erasing a trip from its segment. Returns false, and does nothing, if the trip is not in the write-ahead log. */
   loseUnsynced(folder: string, value: string): boolean {
     const files = this.files(folder).filter((file) => fs.readFileSync(this.path(file)).includes(value))
     if (!files.some((file) => file.includes('/.wal/'))) return false
@@ -201,7 +201,7 @@ export class Site {
     records['trips/0'] = records['trips/0'].filter((line) => offsetOf(line) < from || offsetOf(line) >= to)
   }
 
-  /** Expects the log to be at an earlier ledger. Positions and schedule ids that were issued since must not match its new records. */
+  /** Reverts to an earlier ledger. Positions and schedule ids that were issued since then must not match the log's new records. */
   revertTo(earlier: Ledger): void {
     const { position, pending } = this.ledger
     this.ledger = structuredClone(earlier)
@@ -223,7 +223,7 @@ export class Site {
   }
 
   async close(): Promise<void> {
-    for (const clean of this.#cleaning.splice(0).reverse()) await clean()
+    for (const clean of this.#cleanups.splice(0).reverse()) await clean()
   }
 }
 

@@ -9,7 +9,7 @@ const unavailable = row('`STORE_UNAVAILABLE`')
 const damagedObject = row('`SEGMENT_CORRUPT` names an object')
 
 const checkOf = (url: string): string => unavailable.command('walrus store check').replace('URL', url)
-/** So that the next host need not wait for 30 s. */
+/** Saves the next host from waiting 30 s for the lease. */
 const SHORT_LEASE = { leaseMs: 1000 }
 const STANDBY = { lockWaitMs: 600_000 }
 
@@ -32,7 +32,7 @@ const expectCorrupt = (application: Application): Promise<void> =>
 
 onHosts(
   (procedure) => {
-    procedure([unavailable], 'the directory keeps what the bucket lacks during an outage', async (host) => {
+    procedure([unavailable], 'records stay on disk during a store outage', async (host) => {
       const { site } = host
       await site.run(checkOf(host.url))
       await host.application.expectLedger()
@@ -48,7 +48,7 @@ onHosts(
       await (await host.start()).expectIntact()
     })
 
-    procedure([row('A host with an')], 'an empty directory continues the log of a lost host', async (host) => {
+    procedure([row('A host with an')], 'an empty directory restores the log of a lost host', async (host) => {
       const { site } = host
       await host.application.stop()
       await (await host.start({}, SHORT_LEASE)).work()
@@ -64,21 +64,25 @@ onHosts(
       await (await host.start()).expectIntact()
     })
 
-    procedure([row('A host with an')], 'a copy of the directory is refused beside its original', async (host) => {
-      const { site } = host
-      await host.application.stop()
-      site.shell('cp -a data twin')
-      await host.start()
-      let isAnswered = false
-      const refusal = host.open('./twin').catch((error) => error)
-      void refusal.then(() => (isAnswered = true))
-      while (!isAnswered) {
-        await host.application.call('appendTrips', 1)
-        await host.application.call('stored')
-      }
-      expect(await refusal).toMatchObject({ code: 'LOCKED' })
-      await host.application.expectIntact()
-    })
+    procedure(
+      [row('A host with an')],
+      'a copy of the directory is locked out while the original runs',
+      async (host) => {
+        const { site } = host
+        await host.application.stop()
+        site.shell('cp -a data twin')
+        await host.start()
+        let isAnswered = false
+        const refusal = host.open('./twin').catch((error) => error)
+        void refusal.then(() => (isAnswered = true))
+        while (!isAnswered) {
+          await host.application.call('appendTrips', 1)
+          await host.application.call('stored')
+        }
+        expect(await refusal).toMatchObject({ code: 'LOCKED' })
+        await host.application.expectIntact()
+      },
+    )
 
     procedure(
       [row('`STORE_FENCED`')],
@@ -136,7 +140,7 @@ onClusters(
       restore()
       await nodes.expectIntact()
 
-      // Nodes keep what they have read.
+      // Restart the nodes, because they cache the objects that they have read.
       await nodes.stopApplication()
       await nodes.stop(1, 2, 3)
       damageObjects(site)
@@ -147,7 +151,7 @@ onClusters(
       await nodes.expectIntact()
     })
 
-    procedure([unavailable], 'the nodes keep what the bucket lacks during an outage', async (nodes) => {
+    procedure([unavailable], 'nodes offload no new records during a store outage', async (nodes) => {
       const { site } = nodes
       await nodes.work()
       const end = site.tripsEnd

@@ -1,4 +1,4 @@
-// The application of all these tests. It uses every kind of state, and notes what was acknowledged in a ledger:
+// The application used by all runbook tests. It uses every kind of state, and records acknowledged writes in a ledger:
 //
 // trips      one long partition, read by the group `reports`, and by a reader that keeps its own position
 // orders     two partitions, written by an idempotent producer, read by the group `billing`, and subscribed to by the accounts
@@ -18,10 +18,10 @@ import { defineJournaledActor } from '@walrus-log/actors'
  * @property {string[]} pending The ids of scheduled records that fall due long after the test.
  * @property {string[]} mails The values of the other scheduled records, sorted.
  * @property {Record<string, { cents: number, reminders: string[] }>} accounts
- * @property {number[]} sequences Of the idempotent producer.
- * @property {number} answer To the last round's message with an id.
- * @property {{ text: string, next: number } | null} position In `trips`, of a reader that keeps it outside the log.
- * @property {{ position: string, offset: number, pending: string[] } | null} lost What was issued for records that a procedure has discarded.
+ * @property {number[]} sequences The idempotent producer's last sequences.
+ * @property {number} answer The reply to the last round's message with an id.
+ * @property {{ text: string, next: number } | null} position A reader's position in `trips`, stored outside the log.
+ * @property {{ position: string, offset: number, pending: string[] } | null} lost The position and ids issued for discarded records.
  *
  * @typedef {Pick<Ledger, 'rounds' | 'records' | 'cursors' | 'mails' | 'accounts'> & { pending: number | undefined }} Contents
  * @typedef {{ deposit(cents: number, reminder: string): number, balance(): number, onRecords(records: { value: number }[]): void }} Account
@@ -31,7 +31,7 @@ const KEYS = ['ada', 'bob', 'eve']
 const YEAR_MS = 365 * 86_400_000
 /** The runbook trims `trips` before this offset. */
 export const TRIMMED = 20_000
-/** Only against what never ends. */
+/** Only guards against a hang. */
 export const PATIENCE_MS = 120_000
 const PATIENT = { timeout: PATIENCE_MS }
 
@@ -76,7 +76,7 @@ export const offsetOf = (line) => Number.parseInt(line, 10)
 /** @param {{ offset: number, timestamp: number, key: string | Uint8Array | null, value: unknown }} record */
 const lineOf = ({ offset, timestamp, key, value }) => `${offset} ${timestamp} ${Buffer.from(key ?? '-')} ${value}`
 
-/** Gives up in silence, because the comparison that follows shows what is missing. @param {() => Promise<boolean>} isDone */
+/** Times out without an error, because the comparison that follows shows what is missing. @param {() => Promise<boolean>} isDone */
 async function settle(isDone) {
   for (const endMs = Date.now() + PATIENCE_MS; !(await isDone()) && Date.now() < endMs; ) await sleep(50)
 }
@@ -93,7 +93,7 @@ export class Workload {
     this.#walrus = walrus
   }
 
-  /** With a store, most segments of both topics leave the disk. @param {boolean} hasStore */
+  /** With a store, most segments of `trips` and `orders` are offloaded. @param {boolean} hasStore */
   async create(hasStore) {
     const local = (/** @type {number} */ bytes) => (hasStore ? { localRetention: { bytes } } : {})
     await this.#walrus.topic('trips', { codec: 'utf8', segmentEntries: 1000, ...local(150_000) })
@@ -116,14 +116,14 @@ export class Workload {
     ledger.mails = [...ledger.mails, `mail ${round}`].sort()
     await this.follow()
     if (ledger.lost === null) return
-    // New records have the lost ones' offsets by now.
+    // New records have reused the lost offsets by now.
     const { position, offset, pending } = ledger.lost
     for (const id of pending) assert(!(await mails.unschedule(id)), 'the id of a lost schedule matches another one')
     await assert.rejects(this.#tripsAfter([position]), { code: 'LOG_DIVERGED', offset })
     ledger.lost = null
   }
 
-  /** Reads the trips after the ledger's position, which must be exactly those that it has not seen. */
+  /** Reads the trips after the ledger's position, and asserts that none is skipped or repeated. */
   async follow() {
     const { position, records } = this.ledger
     const { lines, text } = await this.#tripsAfter(position === null ? [] : [position.text])
@@ -143,7 +143,10 @@ export class Workload {
     await producer.close()
   }
 
-  /** Handles and commits so many records, which must be those that follow the group's cursors. @param {string} name @param {string} group @param {number} count */
+  /**
+   * Consumes and commits `count` records, which must directly follow the group's cursors.
+   * @param {string} name @param {string} group @param {number} count
+   */
   async consume(name, group, count) {
     const topic = await this.#topic(name)
     const before = this.ledger.cursors[group]
@@ -203,7 +206,7 @@ export class Workload {
     const producers = [trips.producer(), orders.producer({ partition: 0 }), orders.producer({ partition: 1 })]
     for (let left = 50; left >= 0; left--) {
       const appends = producers.map(async (producer, index) => {
-        // Orders of no cents leave the balances as they are.
+        // Orders of zero cents do not change the balances.
         const record = index === 0 ? { key: null, value: `${value} ${left || 'last'}` } : { key: 'zoe', value: '0' }
         const receipt = await producer.append(record.value, { key: record.key })
         this.ledger.records[index === 0 ? 'trips/0' : `orders/${index - 1}`].push(lineOf({ ...receipt, ...record }))
@@ -239,7 +242,7 @@ export class Workload {
 
     const till = (await this.#topic('orders')).producer({ producerId: 'till' })
     await till.ready()
-    assert.deepEqual([...till.lastSequences], ledger.sequences, 'the producer has other sequences')
+    assert.deepEqual([...till.lastSequences], ledger.sequences, 'the sequences of the producer differ from the ledger')
     for (const key of KEYS) {
       const values = Array.from({ length: 10 }, (_, at) => String(at + 1))
       for (const [at, receipt] of (await till.appendBatch(values, { key })).entries()) {

@@ -24,7 +24,7 @@ const stateOf = (names: Record<string, NameAccess>, rest: Partial<AccessState> =
   ...rest,
 })
 
-/** An authenticator in virtual time. A refresh brings it `decided`, or hangs while that is undefined. */
+/** An authenticator on virtual time. A refresh loads `decided`, or hangs if `decided` is undefined. */
 class Node {
   readonly clock = new VirtualClock()
   readonly authenticator: Authenticator
@@ -59,7 +59,7 @@ class Node {
     return outcome
   }
 
-  /** A client that is known at once. Its label and code go to `ended`. */
+  /** Connects a client that authenticates without a refresh. When it is disconnected, its label and error code are added to `ended`. */
   connect(label: string, presented: Partial<Presented>): TokenCaller {
     const caller = this.authenticator.authenticate({ isTls: true, ...presented }) as TokenCaller
     expect(caller).not.toBeInstanceOf(Promise)
@@ -68,7 +68,7 @@ class Node {
   }
 }
 
-test('a token, a certificate and no credentials have the rights of their names', () => {
+test('token, certificate and anonymous clients get the rights of their names', () => {
   const node = new Node(stateOf({ billing: nameWith([TOKEN]), anonymous: nameWith([]) }))
   expect(node.connect('', { token: TOKEN })).toEqual({ kind: 'token', name: 'billing', rights: RIGHTS })
   expect(node.connect('', { certificateName: 'billing' })).toEqual({ kind: 'token', name: 'billing', rights: RIGHTS })
@@ -77,37 +77,40 @@ test('a token, a certificate and no credentials have the rights of their names',
 })
 
 test.each<[string, Partial<Presented>]>([
-  ['nothing', {}],
+  ['no credentials', {}],
   ['a token without TLS', { token: TOKEN, isTls: false }],
-  ['another token of the name', { token: SECOND }],
+  ['an unknown token for a known name', { token: SECOND }],
   ['a token under another name', { token: TOKEN.replace('billing', 'other') }],
   ['a guessed secret', { token: makeToken('secret', caKey) }],
-  ['no text', { token: [TOKEN] }],
-  ['a certificate of an unknown name', { certificateName: 'nobody' }],
+  ['a token that is not a string', { token: [TOKEN] }],
+  ['a certificate with an unknown name', { certificateName: 'nobody' }],
   ['a rejected certificate', { certificateFault: 'CERT_HAS_EXPIRED' }],
-  ['a certificate for the secret', { certificateName: 'secret' }],
-])('a client is refused for good, and not quoted, with: %s', async (_, presented) => {
-  const node = new Node(stateOf({ billing: nameWith([TOKEN]), other: nameWith([TOKEN]) }))
-  expect(await node.outcome(presented)).toBe('UNAUTHENTICATED')
-  const refusal = (async () => node.authenticator.authenticate({ isTls: true, ...presented }))().catch(String)
-  await node.pass(REFRESH_PAUSE_MS + 1)
-  expect(await refusal).not.toContain('wtk1')
-})
+  ['a certificate with the reserved name secret', { certificateName: 'secret' }],
+])(
+  'a client is rejected permanently, without its credentials being echoed, if it presents %s',
+  async (_, presented) => {
+    const node = new Node(stateOf({ billing: nameWith([TOKEN]), other: nameWith([TOKEN]) }))
+    expect(await node.outcome(presented)).toBe('UNAUTHENTICATED')
+    const refusal = (async () => node.authenticator.authenticate({ isTls: true, ...presented }))().catch(String)
+    await node.pass(REFRESH_PAUSE_MS + 1)
+    expect(await refusal).not.toContain('wtk1')
+  },
+)
 
-test('the secret needs neither registers nor a majority', () => {
+test('the secret authenticates without metadata or a majority', () => {
   const node = new Node(stateOf({}, { isCurrent: false }, [NEXT_SECRET, SECRET]))
   node.decided = undefined
   for (const secret of [SECRET, NEXT_SECRET])
     expect(node.connect('', { token: secretTokenOf(secret) })).toEqual({ kind: 'secret' })
 })
 
-test('a new token works on a node that has not heard of it yet', async () => {
+test('a new token works on a node that has not received it yet', async () => {
   const node = new Node(stateOf({}))
   node.decided = stateOf({ billing: nameWith([TOKEN]) })
   expect(await node.outcome({ token: TOKEN })).toBe('done')
 })
 
-test('wrong tokens share few refreshes', async () => {
+test('attempts with invalid tokens share rate-limited refreshes', async () => {
   const node = new Node(stateOf({}))
   const outcomes: Promise<string>[] = []
   for (let sent = 0; sent < 100; sent++, await node.pass(10))
@@ -117,7 +120,7 @@ test('wrong tokens share few refreshes', async () => {
   expect(node.refreshes).toBe(1 + 1000 / REFRESH_PAUSE_MS)
 })
 
-test('without a majority a known token works, and an unknown one is told to retry', async () => {
+test('without a majority, a known token works and an unknown token gets a retryable error', async () => {
   const node = new Node(stateOf({ billing: nameWith([TOKEN]) }))
   node.decided = undefined
   expect([await node.outcome({ token: TOKEN }), await node.outcome({ token: SECOND })]).toEqual([
@@ -126,7 +129,7 @@ test('without a majority a known token works, and an unknown one is told to retr
   ])
 })
 
-test('a starting node does not trust the tokens that it remembers', async () => {
+test('a starting node does not trust its cached tokens', async () => {
   const node = new Node(stateOf({ billing: nameWith([TOKEN]) }, { isCurrent: false }))
   node.decided = undefined
   expect([await node.outcome({ token: TOKEN }), await node.outcome({})]).toEqual(['NOT_CONNECTED', 'NOT_CONNECTED'])
@@ -134,7 +137,7 @@ test('a starting node does not trust the tokens that it remembers', async () => 
   expect(await node.outcome({ token: TOKEN })).toBe('UNAUTHENTICATED')
 })
 
-test('a grant reaches open connections, and a revocation ends them', () => {
+test('a grant applies to open connections, and a revocation closes them', () => {
   const node = new Node(stateOf({ billing: nameWith([TOKEN, SECOND]) }))
   const [first, second] = [node.connect('first', { token: TOKEN }), node.connect('second', { token: SECOND })]
   node.connect('certificate', { certificateName: 'billing' })
@@ -145,7 +148,7 @@ test('a grant reaches open connections, and a revocation ends them', () => {
   expect(node.ended).toEqual(['second UNAUTHENTICATED', 'certificate UNAUTHENTICATED'])
 })
 
-test('a token that is revoked before its watch begins is ended at once', () => {
+test('a connection is closed immediately if its token was revoked before it was watched', () => {
   const { authenticator, ended } = new Node(stateOf({ billing: nameWith([TOKEN]) }))
   const caller = authenticator.authenticate({ isTls: true, token: TOKEN }) as TokenCaller
   authenticator.update(stateOf({}))
@@ -153,7 +156,7 @@ test('a token that is revoked before its watch begins is ended at once', () => {
   expect(ended).toEqual(['UNAUTHENTICATED'])
 })
 
-test('a token expires by the date, also on an open connection', async () => {
+test('a token expires on time, even on an open connection', async () => {
   const node = new Node(stateOf({ billing: nameWith([TOKEN], 150_000) }))
   node.connect('token', { token: TOKEN })
   await node.pass(149_999)
@@ -164,7 +167,7 @@ test('a token expires by the date, also on an open connection', async () => {
   expect(await node.outcome({ certificateName: 'billing' })).toBe('UNAUTHENTICATED')
 })
 
-test('removing a line of the secret ends its tokens', async () => {
+test('removing a line from the secret closes the connections that use its tokens', async () => {
   const names = { billing: nameWith([TOKEN]) }
   const node = new Node(stateOf(names, {}, [NEXT_SECRET, SECRET]))
   node.connect('token', { token: TOKEN })
@@ -177,21 +180,21 @@ test('removing a line of the secret ends its tokens', async () => {
 test.each([
   [{}, 'UNAUTHENTICATED'],
   [{ anonymous: nameWith([]) }, 'NOT_CONNECTED'],
-])('securing the cluster ends plain connections: %#', (names, code) => {
+])('securing the cluster closes plain connections: %#', (names, code) => {
   const node = new Node(stateOf(names, { isPlainAllowed: true }))
   expect(node.connect('plain', { isTls: false })).toEqual({ kind: 'plain' })
   node.authenticator.update(stateOf(names))
   expect(node.ended).toEqual([`plain ${code}`])
 })
 
-test('the advice has --again where the name still exists', async () => {
+test("the error message suggests --again if the token's name still exists", async () => {
   const presented = { isTls: true, token: TOKEN }
   const refusal = async (state: AccessState) => new Node(state).authenticator.authenticate(presented)
   await expect(refusal(stateOf({ billing: nameWith([TOKEN], 0) }))).rejects.toThrow('create billing --again --expires')
   await expect(refusal(stateOf({ billing: nameWith([TOKEN]) }, {}, [NEXT_SECRET]))).rejects.toThrow('billing --again')
 })
 
-test("a certificate's name may contain dots, but is never a secret", async () => {
+test("a certificate's name may contain dots, but cannot be a secret", async () => {
   const name = 'app.example.com'
   const node = new Node(stateOf({ [name]: nameWith([]), [SECRET]: nameWith([]) }))
   expect(node.connect('', { certificateName: name })).toEqual({ kind: 'token', name, rights: RIGHTS })

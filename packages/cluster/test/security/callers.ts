@@ -25,18 +25,18 @@ export async function outcomeOf(act: () => unknown): Promise<string> {
 export const CURSOR = { group: 'g', topic: 'trips', createdMs: 1, partition: 0, offset: 5, generation: 1 }
 export const ORIGIN = { producerId: UNNAMED_PRODUCER_ID_MIN + 1, producerEpoch: 0, sequenceFirst: 0, timestampMs: 1 }
 
-/** A batch with one commit for each change of `CURSOR`. */
+/** A batch with one commit per argument, each overriding fields of `CURSOR`. */
 export const commits = (...changes: Partial<CursorEntry>[]): Uint8Array =>
   batchOf(
     changes.map((change) => ({ value: encodeCursor({ ...CURSOR, ...change }, change.version) })),
     ORIGIN,
   )
 
-/** Metadata that decides at once. */
+/** Metadata that commits changes immediately. */
 export class InstantMetadata {
   readonly registers = new Registers()
   onChange: (keys: string[]) => void = () => {}
-  /** Runs once, between the next change's proposal and its decision. */
+  /** Runs once, between the proposal and the commit of the next change. */
   meanwhile: (() => unknown) | undefined
 
   async refresh(): Promise<void> {}

@@ -47,7 +47,7 @@ test("a node's certificate names its CA, loopback and its hosts, and never expir
   ])
 })
 
-test('the printed CA and the trust anchor from a token both vouch for a node', () => {
+test("both the printed CA and a token's trust anchor verify a node's certificate", () => {
   const node = new X509Certificate(makeNodeCertificate(secret, []).cert)
   for (const pem of [caCertificateOf(secret), trustAnchorOf(caKey)]) {
     const ca = new X509Certificate(pem)
@@ -55,7 +55,7 @@ test('the printed CA and the trust anchor from a token both vouch for a node', (
   }
 })
 
-test('the most and longest names fit a certificate', () => {
+test('a certificate can hold the maximum number of names at their maximum length', () => {
   const names = Array.from({ length: 64 }, (_, index) => `${`${'a'.repeat(60)}.`.repeat(4)}n${index}`)
   checkTlsNames(names)
   expect(new X509Certificate(makeNodeCertificate(secret, names).cert).checkHost(names[63])).toBe(names[63])
@@ -63,7 +63,7 @@ test('the most and longest names fit a certificate', () => {
 })
 
 test.each(['', 'a b', 'host:6000', 'https://host', 'host/path', 'a..b', 'a.*.b', '300.1.1.1', 'a'.repeat(64)])(
-  '%j is no TLS name',
+  '%j is not a valid TLS name',
   (name) => {
     expect(() => checkTlsNames([name])).toThrow(/INVALID_ARGUMENT: --tls-name \(tlsName\)/)
   },

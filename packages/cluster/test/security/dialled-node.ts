@@ -19,7 +19,7 @@ export const greetingOf = (node: number, generation = 1): Hello => ({
   cluster: 'c',
 })
 
-/** A node's links alone, with all that they report. */
+/** Starts only a node's links, and records everything that they report. */
 export async function linkedNode(
   machine: NodeMachine,
   at: Address,
@@ -44,7 +44,7 @@ export async function linkedNode(
   return { links, security, address, seen }
 }
 
-/** A real client port of node 1, which knows these tokens. It answers `nodes`, and leaves every other call open. */
+/** A real client port for node 1 that accepts these tokens. It answers `nodes`, and leaves all other calls pending. */
 export async function clientPort(machine: NodeMachine, at: Address, secrets: string[], tokens: string[] = []) {
   const hashOf = (token: string) => ({ caKey: parseToken(token)!.caKey, sha256: hashToken(token), expiresMs: null })
   const stateOf = (valid: string[], lines: string[]): AccessState => ({

@@ -30,7 +30,7 @@ async function port(secrets: string[]) {
   return started
 }
 
-test('nodes link by the line that they share, and a silent link is reset without a crash', async () => {
+test('nodes connect with the secret line that they share, and a silent link is reset without a crash', async () => {
   let laterMs = 0
   const one = await node(1, [other, secret], false, { ...thisMachine, nowMs: () => thisMachine.nowMs() + laterMs })
   const two = await node(2, [secret])
@@ -52,7 +52,7 @@ test('a node cannot join with another secret, or without one', async () => {
   await expect(CLIENTS.binary(member.address, { secret })).rejects.toThrow('connect to its client port')
 })
 
-test('a node falls back to plain for a peer without a secret, also one of a release that greets before it reads', async () => {
+test('a node falls back to plain TCP for a peer without a secret, including an older release that sends its greeting first', async () => {
   const released = createServer((socket: Socket) => {
     socket.on('error', () => {}).resume()
     socket.write(encodeMessage(greetingOf(3)))
@@ -75,12 +75,12 @@ const CLIENTS = {
   },
 }
 
-test.each(Object.entries(CLIENTS))('a %s client verifies the node before it shows a token', async (_name, ask) => {
+test.each(Object.entries(CLIENTS))('a %s client verifies the node before it sends a token', async (_name, ask) => {
   const [{ address }, plain] = [await port([secret]), await port([])]
   const tls = { ca: caCertificateOf(secret) }
   for (const credentials of [{ token }, { token, tls }, { secret: `${other}\n${secret}` }])
     await ask(address, credentials)
-  // With ordinary verification, only the node's refusal leads to the next line.
+  // With standard verification, the client only tries the secret's next line after the node rejects one.
   await ask(address, { secret: `${other}\n${secret}`, tls })
   await expect(ask(address, { secret: other, tls })).rejects.toThrow(/^UNAUTHENTICATED: .* does not have that secret/)
   await expect(ask(address, { token: makeToken('app', caKeyOf(secret)) })).rejects.toThrow(/^UNAUTHENTICATED/)
@@ -93,7 +93,7 @@ test.each(Object.entries(CLIENTS))('a %s client verifies the node before it show
   await expect(ask(plain.address, { token })).rejects.toThrow(/^UNTRUSTED_NODE: .* does not speak TLS/)
 })
 
-test('a text client whose token is revoked while it is idle says so', async () => {
+test('an idle text client reports that its token was revoked', async () => {
   const { address, setTokens } = await port([secret])
   const client = await TextClient.connect(address, { token })
   setTokens([])

@@ -40,7 +40,7 @@ test("a token, a secret, and a secret's later line are accepted", async () => {
     expect(await ask(credentials)).toEqual([])
 })
 
-test('each wrong credential fails at once, says what to do, and quotes nothing', async () => {
+test('each invalid credential fails immediately, with advice and without leaking the credential', async () => {
   const { other, renewed, node, ask } = await scene()
   const cases: [Credentials | undefined, string, RegExp][] = [
     [undefined, 'UNAUTHENTICATED', /needs a token.*WALRUS_TOKEN_FILE or --token-file \(tokenFile\)$/],
@@ -62,7 +62,7 @@ test('each wrong credential fails at once, says what to do, and quotes nothing',
   expect(node.calls).toEqual([])
 })
 
-test('a node without a secret is not trusted, and gets no token even if plain is allowed', async () => {
+test('a node without a secret is not trusted, and is sent no token even with allowPlain', async () => {
   const { token, client, ask } = await scene(false)
   const written: string[] = []
   const { net } = client.machine
@@ -79,7 +79,7 @@ test('a node without a secret is not trusted, and gets no token even if plain is
   expect(written.join()).not.toContain(token)
 })
 
-test('a call that was sent before a revocation keeps an unknown outcome', async () => {
+test('a call that is in flight during a revocation has an unknown outcome', async () => {
   const { world, token, node, client, connect } = await scene()
   const links = await connect({ token })
   const single = clusterAt(AT, client.machine, undefined, undefined, { token })
@@ -90,7 +90,7 @@ test('a call that was sent before a revocation keeps an unknown outcome', async 
   expect(links.denialAt(AT)).toMatchObject(denial('UNAUTHENTICATED', /revoked/))
 })
 
-test('a refused token is rarely tried again, and a renewed file heals the client', async () => {
+test('a rejected token is retried with backoff, and the client recovers when the token file is renewed', async () => {
   const { world, token, renewed, node, connect, dials } = await scene()
   world.files.set(TOKEN_FILE, token)
   const links = await connect({ tokenFile: TOKEN_FILE })
@@ -104,7 +104,7 @@ test('a refused token is rarely tried again, and a renewed file heals the client
   expect([links.isConnected(1), links.isConnected(1, true)]).toEqual([true, true])
 })
 
-test('a client whose file was renewed before the revocation is never denied', async () => {
+test('a client whose token file was renewed before the revocation is never denied', async () => {
   const { world, token, renewed, node, connect } = await scene()
   world.files.set(TOKEN_FILE, token)
   const links = await connect({ tokenFile: TOKEN_FILE })
@@ -117,7 +117,7 @@ test('a client whose file was renewed before the revocation is never denied', as
   expect(links.counts).toEqual({ secure: 2, plain: 0 })
 })
 
-test('a denial ends when the node accepts the same token after all', async () => {
+test('a denial is cleared when the node later accepts the same token', async () => {
   const { world, renewed, node, connect } = await scene()
   const links = await connect({ token: renewed })
   await world.pass(60_000)
@@ -126,7 +126,7 @@ test('a denial ends when the node accepts the same token after all', async () =>
   expect([links.denialAt(AT), links.isConnected(1)]).toEqual([undefined, true])
 })
 
-test('an untrusted address says nothing about the others', async () => {
+test('an untrusted address does not affect the other addresses', async () => {
   const { world, other, token, connect } = await scene()
   const stranger = await clientPort(world.program(3).machine, { ...AT, host: addressOf(3) }, [other])
   const links = await connect({ token })

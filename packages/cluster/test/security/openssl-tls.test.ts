@@ -17,7 +17,7 @@ const own = root.issue('node', { hosts: ['walrus.example.com'] })
 const withOwn = { ...derived, own: { cert: own.cert, key: own.key, clientCa: root.cert } }
 const ordinary = { host: 'walrus.example.com', ca: root.cert }
 
-/** What a server makes of a client that is not ours, and verifies nothing. */
+/** Accepts a connection from a third-party TLS client that does not verify the server. */
 async function acceptOther(settings: TlsServerSettings, options: ConnectionOptions): Promise<[Outcome, TLSSocket]> {
   const rig = realRig()
   const [socket, accepted] = await rig.pair()
@@ -31,7 +31,7 @@ test('connections use TLS 1.3 with AES-128-GCM, whatever the client prefers', as
   expect((await acceptOther(derived, { maxVersion: 'TLSv1.2' }))[0].failure).toBe('lost')
 })
 
-test('ordinary verification accepts the printed CA for the advertised names only', async () => {
+test('standard verification with the printed CA accepts only the advertised names', async () => {
   const ca = caCertificateOf(secret)
   for (const host of ['node-1.example.com', 'localhost', '127.0.0.1', '::1'])
     await realRig().secure({ host, ca }, derived)
@@ -48,7 +48,7 @@ test('a client with a CA file still connects after a secret was added', async ()
   }
 })
 
-test.each([false, true])('tokens and links work beside an own certificate (RSA: %s)', async (isRsa) => {
+test.each([false, true])("tokens and node links work alongside an operator's certificate (RSA: %s)", async (isRsa) => {
   const middle = root.issue('Intermediate', { isCa: true })
   const { cert, key } = middle.issue('node', { hosts: [ordinary.host], isRsa })
   const settings = { ...derived, own: { cert: cert + middle.cert, key } }
@@ -66,7 +66,7 @@ test("a client certificate's CN is its identity, if the client CA has issued it 
   expect(await peerOf(root.issue('billing'), withoutClientCa)).toEqual({ kind: 'unknown' })
 })
 
-test("only the derived CA's signature makes a node, whatever a certificate's names are", async () => {
+test('only a certificate signed by the derived CA identifies a node, regardless of its names', async () => {
   const servername = serverNameOf(caKey)
   const lookalike = new OperatorCertificate(`Walrus CA ${keyIdOf(caKey)}`)
   for (const issuer of [root, lookalike]) {
@@ -78,7 +78,7 @@ test("only the derived CA's signature makes a node, whatever a certificate's nam
   expect(secured(outcome).peer.kind).toBe('rejected')
 })
 
-test('no session is resumed', async () => {
+test('TLS sessions are not resumed', async () => {
   const [, first] = await acceptOther(derived, makeNodeCertificate(secret, []))
   const [session] = await once(first, 'session')
   const { socket, peer } = secured((await acceptOther(derived, { session }))[0])
@@ -95,12 +95,12 @@ test('the environment cannot turn verification off', async () => {
   expect((await realRig().handshake({ caKey: caKeyOf(makeSecret()) }, derived))[0].failure).toBe('untrusted')
 })
 
-test("a client's unusable key fails the handshake, and throws nothing", async () => {
+test('an unusable client key fails the handshake without throwing', async () => {
   const [outcome] = await realRig().handshake({ ...ordinary, cert: own.cert, key: root.key }, withOwn)
   expect(outcome).toMatchObject({ failure: 'untrusted', reason: 'key values mismatch' })
 })
 
-test('a renewed certificate is served to new connections, and old ones go on', async () => {
+test('a renewed certificate is served to new connections, and existing ones stay open', async () => {
   const [before, node] = await realRig().secure(ordinary, withOwn)
   const { cert, key } = root.issue('renewed', { hosts: [ordinary.host] })
   const [after] = await realRig().secure(ordinary, { ...derived, own: { cert, key } })
@@ -109,7 +109,7 @@ test('a renewed certificate is served to new connections, and old ones go on', a
   expect(await nextText(node.socket)).toBe('still here')
 })
 
-test('a server can answer a client that has ended its side', async () => {
+test('a server can reply to a client that has half-closed the connection', async () => {
   const [client, node] = await realRig().secure({ caKey }, derived)
   client.socket.end('last request')
   await once(node.socket.resume(), 'end')

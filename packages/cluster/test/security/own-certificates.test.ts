@@ -26,7 +26,7 @@ function write(texts: Texts, directory = temporaryDirectory()): CertificateFiles
   return Object.fromEntries(Object.keys(texts).map((field) => [field, join(directory, field)]))
 }
 
-/** The date begins at 1970. */
+/** Watches the files on a virtual clock that starts in 1970. */
 function watch(texts: Texts) {
   const directory = temporaryDirectory()
   const clock = new VirtualClock()
@@ -38,7 +38,7 @@ function watch(texts: Texts) {
     onChange: (own) => changes.push(own),
     onWarning: (message) => warnings.push(message),
   })
-  /** Runs the next comparison, not before that day. */
+  /** Advances the clock to `day`, and runs the next comparison. */
   const compare = (day = 0): void => {
     clock.moveTo(day * DAY_MS)
     clock.take().action?.()
@@ -55,7 +55,7 @@ test.each<[RegExp, Texts]>([
   [/\(tlsCert\) .* damaged in certificate 2/, { tlsCert: node.cert + root.cert.slice(0, 200), tlsKey: node.key }],
   [/\(tlsClientCa\) .* holds no certificate/, { tlsClientCa: '' }],
   [/\(tlsClientCa\) .* damaged in certificate 1/, { tlsClientCa: root.cert.replace('\nM', '\nA') }],
-])('unusable files are refused at the start: %s', (reason, texts) => {
+])('unusable files are rejected at startup: %s', (reason, texts) => {
   expect(() => readOwnCertificates(fs, write(texts))).toThrow(reason)
   expect(() => watch(texts)).toThrow(reason)
 })
@@ -70,7 +70,7 @@ test('without files nothing is watched', () => {
   expect([watcher.current, watcher.expiries(), clock.nextMs]).toEqual([undefined, [], Number.POSITIVE_INFINITY])
 })
 
-test('a half-renewed pair leaves the old one in use and is reported once, and the whole pair is taken', () => {
+test('a half-renewed pair is reported once and ignored, and the fully renewed pair is loaded', () => {
   const { watcher, clock, changes, warnings, directory, compare } = watch({ tlsCert: node.cert, tlsKey: node.key })
   const old = watcher.current
   compare()
@@ -92,7 +92,7 @@ test('a half-renewed pair leaves the old one in use and is reported once, and th
   expect(clock.nextMs).toBe(Number.POSITIVE_INFINITY)
 })
 
-test('a file that goes missing is reported each time it does', () => {
+test('a file is reported each time it goes missing', () => {
   const { watcher, changes, warnings, directory, compare } = watch({ tlsClientCa: root.cert })
   for (const count of [1, 2]) {
     rmSync(join(directory, 'tlsClientCa'))
@@ -105,7 +105,7 @@ test('a file that goes missing is reported each time it does', () => {
   expect([watcher.current, changes]).toEqual([{ clientCa: root.cert }, []])
 })
 
-test('the first expiry in each file counts, and is warned of daily from 14 days before', () => {
+test('the earliest expiry in each file causes daily warnings from 14 days before', () => {
   const middle = root.issue('Intermediate', { ...lasting(80), isCa: true })
   const { cert, key } = middle.issue('node', lasting(90))
   const { watcher, warnings, compare } = watch({ tlsCert: cert + middle.cert, tlsKey: key, tlsClientCa: root.cert })
@@ -121,7 +121,7 @@ test('the first expiry in each file counts, and is warned of daily from 14 days 
   expect(watcher.expiries()[0].seconds).toBe(-86_400)
 })
 
-test('a short-lived certificate is warned of only in the last fifth of its life', () => {
+test('a short-lived certificate causes warnings only in the last fifth of its lifetime', () => {
   const { cert, key } = root.issue('node', lasting(5))
   const { warnings, compare } = watch({ tlsCert: cert, tlsKey: key })
   compare(3.9)

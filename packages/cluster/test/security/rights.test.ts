@@ -18,19 +18,19 @@ import { CURSOR, commits, InstantMetadata, ORIGIN, outcomeOf, rightsOf, tokenWit
 const SECRET: Caller = { kind: 'secret' }
 const ALL = tokenWith({ admin: ['*'], group: ['*'], operate: true })
 
-/** Runs a call whose method gives that answer. */
+/** Runs a call against a stub method that returns `answer`. */
 const call = (caller: Caller, name: string, args: unknown[], answer: unknown = null): unknown =>
   runCall(caller, { [name]: () => answer }, name, args)
 const tried = (caller: Caller, name: string, ...args: unknown[]) => outcomeOf(() => call(caller, name, args))
 
-describe('the table', () => {
-  test('a refused opening offers each right that may be meant', async () => {
+describe('the rights table', () => {
+  test('a denied open suggests each right that would allow it', async () => {
     await expect(async () => call(tokenWith({}), 'sizeOf', ['trips~1/0'])).rejects.toThrow(
       /--consume trips to read, or instead with --produce trips to write$/,
     )
   })
 
-  test('gives each call the right that the manual names', () => {
+  test('requires the documented right for each call', () => {
     const byNeed: Record<string, string> = {}
     for (const [name, { needs }] of Object.entries(RIGHTS_TABLE))
       byNeed[needs] = `${byNeed[needs] ?? ''} ${name}`.trim()
@@ -49,7 +49,7 @@ describe('the table', () => {
     })
   })
 
-  test('no client makes a call of nodes, and only the secret manages tokens', async () => {
+  test('clients cannot make node-only calls, and managing tokens requires the secret', async () => {
     const callers = [PLAIN_CALLER, ALL, SECRET, NODE_CALLER]
     const outcomes = (name: string) => Promise.all(callers.map((caller) => tried(caller, name)))
     expect(await outcomes('readIndex')).toEqual(['FORBIDDEN', 'FORBIDDEN', 'FORBIDDEN', 'done'])
@@ -57,14 +57,14 @@ describe('the table', () => {
     expect(await outcomes('status')).toEqual(['done', 'done', 'done', 'done'])
   })
 
-  test('names that are no calls, and malformed arguments, are refused', async () => {
+  test('unknown call names and malformed arguments are rejected', async () => {
     for (const name of ['constructor', '__proto__', 'METRICS', 'nothing'])
       expect(await tried(ALL, name)).toBe('UNKNOWN_MESSAGE')
     expect(await tried(ALL, 'attend', null)).toBe('INVALID_ARGUMENT')
     expect(await tried(ALL, 'read', ['trips/0'], 0)).toBe('INVALID_ARGUMENT')
   })
 
-  test('a partition counts as its topic', async () => {
+  test('a partition requires the rights to its topic', async () => {
     const reader = tokenWith({ consume: ['trips', 'orders*'] })
     for (const key of ['trips/0', 'trips~3/12', 'orders/0', 'orders.eu~1/0'])
       expect(await tried(reader, 'read', key, 0)).toBe('done')
@@ -73,7 +73,7 @@ describe('the table', () => {
     expect(await tried(reader, 'read', 'trips/../fares/0', 0)).toBe('INVALID_ARGUMENT')
   })
 
-  test("no pattern covers the cluster's own topics", async () => {
+  test('no pattern matches the internal topics', async () => {
     for (const key of ['__cursors/0', '__cursors~0/0', '__shared_cursors/0']) {
       expect(await tried(ALL, 'trim', key, 1)).toBe('FORBIDDEN')
       expect(await tried(ALL, 'openProducer', key, 1, 1)).toBe('FORBIDDEN')
@@ -81,7 +81,7 @@ describe('the table', () => {
     expect(await tried(ALL, 'appendAll', '__shared_cursors/0', [true], commits({}))).toBe('FORBIDDEN')
   })
 
-  test('only a backup of everything reads the cursors, or holds writes', async () => {
+  test('reading the cursors or holding writes requires the rights for a full backup', async () => {
     const outcomes = (caller: Caller) =>
       Promise.all([tried(caller, 'read', '__cursors/0', 0), tried(caller, 'holdWrites', 1, 0)])
     expect(await outcomes(tokenWith({ operate: true, consume: ['*'] }))).toEqual(['done', 'done'])
@@ -92,7 +92,7 @@ describe('the table', () => {
       expect(await outcomes(tokenWith(rights))).toEqual(['FORBIDDEN', 'FORBIDDEN'])
   })
 
-  test('lists have only topics with a right', async () => {
+  test('listings include only topics to which the caller has a right', async () => {
     const caller = tokenWith({ produce: ['trips'] })
     expect(await call(caller, 'topicConfigs', [], [{ name: 'fares' }, { name: 'trips' }])).toEqual([{ name: 'trips' }])
     expect(await call(caller, 'groups', [null], [{ topic: 'fares' }, { topic: 'trips' }])).toEqual([{ topic: 'trips' }])
@@ -100,7 +100,7 @@ describe('the table', () => {
     expect(await call(caller, 'leaders', [keys], [1, 2, 3])).toEqual([null, 2, 3])
   })
 
-  test('a refusal names the right, and the command that grants it', () => {
+  test('a denial names the missing right and the command that grants it', () => {
     const reader = tokenWith({ consume: ['trips'] })
     expect(() => authorize(reader, { operation: 'PUT', topic: 'trips' })).toThrow(
       "FORBIDDEN: token billing lacks the right 'produce' on topic trips; grant it with: walrus token grant billing --produce trips",
@@ -110,14 +110,14 @@ describe('the table', () => {
     expect(() => call(reader, 'holdWrites', [1, 0])).toThrow(/grant billing --operate --consume '\*'$/)
   })
 
-  test('a name that a shell would interpret never reaches a command', () => {
+  test('a name with shell metacharacters never appears in a suggested command', () => {
     for (const topic of ['a;b', '$(a)', '*', '--operate', 'a\nb'])
       expect(() => authorize(tokenWith({}), { operation: 'PUT', topic })).toThrow(/^INVALID_ARGUMENT(?!.*grant)/s)
   })
 })
 
 describe('rights', () => {
-  test('patterns are names, or their beginnings before a star', () => {
+  test('a pattern is a name, or a prefix followed by a star', () => {
     for (const pattern of ['*', 'a', 'a*', 'a.*', '_*']) checkRights(rightsOf({ produce: [pattern] }))
     for (const pattern of ['', '**', '*a', 'a*b', 'a b', '-*', 'a.', 'a/0', 'a~1', '__cursors'])
       expect(() => checkRights(rightsOf({ admin: [pattern] })), pattern).toThrow(/^INVALID_ARGUMENT/)
@@ -163,9 +163,9 @@ describe('commits', () => {
     ['a receipt', batchOf([{ value, key: Buffer.from('1 1 1 0') }], ORIGIN)],
     ['a named producer', batchOf([{ value }], { ...ORIGIN, producerId: NAMED_PRODUCER_ID_MIN })],
     ['an epoch', batchOf([{ value }], { ...ORIGIN, producerEpoch: 1 })],
-    ['no cursor', batchOf([{ value: Buffer.from('text') }], ORIGIN)],
-    ['no batch', Buffer.alloc(128, 1)],
-  ])('a batch is refused with: %s', async (_, batches) => {
+    ['a value that is not a cursor', batchOf([{ value: Buffer.from('text') }], ORIGIN)],
+    ['malformed bytes', Buffer.alloc(128, 1)],
+  ])('a batch with %s is rejected', async (_, batches) => {
     expect(await outcomes(batches)).toEqual(['FORBIDDEN', 'FORBIDDEN'])
   })
 })
@@ -218,7 +218,7 @@ describe('opening a topic', () => {
     expect(outcomes).toEqual(['FORBIDDEN', 'done', 'done'])
   })
 
-  test('a sender creates the topics of its entities, and marks those of an earlier version', async () => {
+  test("a sender can create its entities' topics, and set the owner of those from an earlier version", async () => {
     const { open } = begin()
     const sender = tokenWith(entityRights({ ask: ['new', 'old'] }))
     const kind = Object.entries({ events: '', states: '.states', answers: '.answers', inbox: '.inbox' })
@@ -232,7 +232,7 @@ describe('opening a topic', () => {
   })
 })
 
-test('a member belongs to the token that it attended with', async () => {
+test('a group member is bound to the token with which it joined', async () => {
   const coordinator = new GroupCoordinator({
     machine: { after: () => ({ cancel() {} }) },
     cursors: { table: new CursorTable(), write: async () => {}, catchUp: async () => {} },

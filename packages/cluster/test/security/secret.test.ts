@@ -24,7 +24,7 @@ const caKey = caKeyOf(secret)
 const token = makeToken('billing', caKey)
 const isPosix = process.platform !== 'win32'
 
-/** The action is refused, and nothing in the error shows the secret or the token. */
+/** Expects the action to throw an error that exposes neither the secret nor the token. */
 function expectRefusal(action: () => unknown, reason: RegExp): void {
   let error: unknown
   try {
@@ -50,9 +50,11 @@ describe('a secret', () => {
     [/has a token in line 1/, token],
     [/more than 8 lines/, Array.from({ length: 9 }, (_, index) => secret + index).join('\n')],
     [/longer than 4096/, secret + '\n'.repeat(4096)],
-  ])('is refused without being quoted: %s', (reason, text) => expectRefusal(() => parseSecrets(text), reason))
+  ])('is rejected without being echoed if invalid: %s', (reason, text) =>
+    expectRefusal(() => parseSecrets(text), reason),
+  )
 
-  test('gives the same keys in every release', () => {
+  test('derives the same keys in every release', () => {
     const known = 'x'.repeat(32)
     // Computed with Python's hmac and hashlib, and `openssl ec`.
     expect(caKeyOf(known)).toBe('AmfoRlWBUuQJnbz_HtiXBFyGauw108a9Dal5YxF2Hetp')
@@ -71,7 +73,7 @@ describe('a secret file', () => {
     expectRefusal(() => createSecretFile(join(`${path}-missing`, 'secret')), /ENOENT/)
   })
 
-  test('gets each new line first, up to the limit', () => {
+  test('has new lines prepended, up to the limit', () => {
     const directory = temporaryDirectory()
     const path = join(directory, 'secret')
     const keyIds = [createSecretFile(path)]
@@ -81,7 +83,7 @@ describe('a secret file', () => {
     expect(readdirSync(directory)).toEqual(['secret'])
   })
 
-  test.runIf(isPosix)('keeps its mode and the link to it when a line is added', () => {
+  test.runIf(isPosix)('keeps its mode and its symlink when a line is added', () => {
     const directory = temporaryDirectory()
     const [path, link] = [join(directory, 'secret'), join(directory, 'link')]
     writeFileSync(path, secret)
@@ -92,7 +94,7 @@ describe('a secret file', () => {
     expect(readFileSync(path, 'utf8').split('\n')[1]).toBe(secret)
   })
 
-  test('is bounded, and a credential in place of its path is not shown', () => {
+  test('has a size limit, and a credential passed as its path is not echoed', () => {
     const path = join(temporaryDirectory(), 'secret')
     expectRefusal(() => readSecrets(fs, path), /secret: ENOENT/)
     writeFileSync(path, secret.repeat(100))
@@ -118,7 +120,7 @@ describe('a token', () => {
     expect(parseToken(token.replace('billing', name))).toBeUndefined()
   })
 
-  test('is not parsed from anything else', () => {
+  test('is rejected if it is malformed', () => {
     for (const other of [undefined, 7, [token], `${token}\n`, `${token}A`, token.slice(0, -1), token.replace('1', '2')])
       expect(parseToken(other)).toBeUndefined()
     expectRefusal(() => checkToken(token.slice(0, -1)), /is malformed/)
@@ -132,7 +134,7 @@ describe('a token', () => {
     expect(others.map((other) => isSameHash(hash, other))).toEqual([true, false, false])
   })
 
-  test("has SCRAM's keys, as for the example of RFC 7677", () => {
+  test('derives the SCRAM keys of the example in RFC 7677', () => {
     const salt = 'W22ZaJ0SNY7soEsUEjb6gQ=='
     const keysOf = (hash: 'sha256' | 'sha512') => scramKeysOf('pencil', hash, Buffer.from(salt, 'base64'))
     // Computed with Python's hmac and hashlib.
@@ -151,7 +153,7 @@ describe('a token', () => {
   })
 })
 
-test('a pipe in place of a token file is refused with the reason', () => {
+test('a token file that is a pipe is rejected with an explanation', () => {
   const read = (): never => {
     throw Object.assign(new Error('invalid seek'), { code: 'ESPIPE' })
   }

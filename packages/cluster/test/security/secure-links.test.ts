@@ -30,7 +30,7 @@ function scene() {
   const world = new World(1)
   const [old, next] = [world.makeSecret(), world.makeSecret()]
   const at = (node: number, port = RAFT_PORT) => ({ host: addressOf(node), port })
-  /** Node 1 or 2, which dials the other. */
+  /** Starts node 1 or 2, which dials the other. */
   const start = async (node: number, secrets: string[], { allowPlain = false, generation, ...more }: Start = {}) => {
     const program = world.program(node)
     const dials = watchDials(program)
@@ -43,7 +43,7 @@ function scene() {
   return { world, old, next, at, start }
 }
 
-test('nodes with one secret link over TLS, and say nothing about it', async () => {
+test('nodes with the same secret connect over TLS, and log no denials', async () => {
   const { world, old, start } = scene()
   const secure: boolean[] = []
   const one = await start(1, [old], { allowPlain: true, check: (_hello, isSecure) => void secure.push(isSecure) })
@@ -55,7 +55,7 @@ test('nodes with one secret link over TLS, and say nothing about it', async () =
   expect([one.seen.denials, two.seen.denials]).toEqual([[], []])
 })
 
-test('nodes with different secrets never link, not even in plain, and both say why once a minute', async () => {
+test('nodes with different secrets never connect, even with allowPlain, and both log the reason once a minute', async () => {
   const { world, old, next, start } = scene()
   const one = await start(1, [old], { allowPlain: true })
   const two = await start(2, [next], { allowPlain: true })
@@ -73,7 +73,7 @@ test('nodes with different secrets never link, not even in plain, and both say w
   expect(one.seen.denials).toHaveLength(4)
 })
 
-test('a node without the secret gets no link, and both sides say what to do', async () => {
+test('a node without the secret cannot connect, and both sides log how to fix it', async () => {
   const { old, start } = scene()
   const [one, two] = [await start(1, [old]), await start(2, [])]
   expect([one.links.counts, two.links.counts]).toEqual([NONE, NONE])
@@ -83,7 +83,7 @@ test('a node without the secret gets no link, and both sides say what to do', as
   }
 })
 
-test('plain links are made while they are allowed, and end at once afterwards', async () => {
+test('plain links work while they are allowed, and close immediately when they are forbidden', async () => {
   const { world, old, start } = scene()
   const [one, two] = [await start(1, [old], { allowPlain: true }), await start(2, [])]
   expect([one.links.counts, two.links.counts]).toEqual([PLAIN, PLAIN])
@@ -95,12 +95,12 @@ test('plain links are made while they are allowed, and end at once afterwards', 
   expect([one.links.counts, one.seen.messages]).toEqual([NONE, 0])
 })
 
-test('a plain connection that greets after plain links were forbidden is refused', async () => {
+test('a plain connection is rejected if its greeting arrives after plain links were forbidden', async () => {
   const { world, old, at, start } = scene()
   const one = await start(1, [old], { allowPlain: true })
   const socket = world.program(2).machine.net.connect(at(1))
   const greeting = encodeMessage(greetingOf(2))
-  // `write` would hold back a part of a frame.
+  // `write` would buffer a partial frame.
   const send = (bytes: Buffer): void =>
     (socket as unknown as { sendHandshake(bytes: Buffer): void }).sendHandshake(bytes)
   send(greeting.subarray(0, 8))
@@ -111,7 +111,7 @@ test('a plain connection that greets after plain links were forbidden is refused
   expect([one.links.counts, one.seen.messages]).toEqual([NONE, 0])
 })
 
-test('a peer that has spoken TLS is spoken to in plain only after it has restarted', async () => {
+test('a peer that has used TLS can downgrade to a plain link only after a restart', async () => {
   const { world, old, start } = scene()
   const one = await start(1, [old], { allowPlain: true })
   await (await start(2, [old], { allowPlain: true })).links.close()
@@ -126,7 +126,7 @@ test('a peer that has spoken TLS is spoken to in plain only after it has restart
   expect(one.links.counts).toEqual(SECURE)
 })
 
-test('a handshake that is cut is neither a denial nor a reason to fall back', async () => {
+test('an interrupted handshake is not a denial, and does not cause a fallback to plain TCP', async () => {
   const { world, old, at, start } = scene()
   const firstBytes = new Set<number>()
   world
@@ -142,7 +142,7 @@ test('a handshake that is cut is neither a denial nor a reason to fall back', as
   expect([[...firstBytes], one.seen.denials, one.links.denialAt(at(2))]).toEqual([[0x16], [], undefined])
 })
 
-test('a peer that loses its power during a handshake is dialled again', async () => {
+test('a peer that loses power during a handshake is dialled again', async () => {
   const { world, old, start } = scene()
   const former = world.program(2)
   former.machine.net.createServer((socket) => socket.resume()).listen(RAFT_PORT, addressOf(2), () => {})
@@ -154,7 +154,7 @@ test('a peer that loses its power during a handshake is dialled again', async ()
   expect(one.links.counts).toEqual(SECURE)
 })
 
-test.each(['secure', 'plain'])('the end of a peer is noticed within 100 ms on %s links', async (kind) => {
+test.each(['secure', 'plain'])("a peer's shutdown is detected within 100 ms on %s links", async (kind) => {
   const { world, old, start } = scene()
   const one = await start(1, [old], { allowPlain: true })
   const two = await start(2, kind === 'secure' ? [old] : [])
@@ -166,7 +166,7 @@ test.each(['secure', 'plain'])('the end of a peer is noticed within 100 ms on %s
   expect(one.seen.gone).toEqual([2])
 })
 
-test('a plain attempt that finds nobody does not make a node look gone', async () => {
+test('a refused plain connection does not mark a node as gone', async () => {
   const { world, old, at, start } = scene()
   const one = await start(1, [old], { allowPlain: true })
   const two = await start(2, [])
@@ -183,7 +183,7 @@ test('a plain attempt that finds nobody does not make a node look gone', async (
   expect([dials, one.seen.gone]).toEqual([4, []])
 })
 
-test("each line of the secret is tried in turn, the one that worked comes first, and a removed line's links end", async () => {
+test('secret lines are tried in turn, starting with the last one that worked, and removing a line closes its links', async () => {
   const { world, old, next, start } = scene()
   const two = await start(2, [old])
   const one = await start(1, [next, old])
@@ -205,14 +205,14 @@ test.each([
   ['over TLS', true, true, true],
   ['over a plain link', true, false, false],
   ['without a secret', false, false, true],
-])('a final refusal %s', async (_name, hasSecret, hasOther, isFinal) => {
+])('whether a refusal is accepted as final: %s', async (_name, hasSecret, hasOther, isFinal) => {
   const { old, start } = scene()
   await start(2, hasOther ? [old] : [], { check: () => ({ reason: 'removed', isFinal: true }) })
   const one = await start(1, hasSecret ? [old] : [], { allowPlain: true })
   expect(new Set(one.seen.refusals.map((refusal) => refusal.isFinal))).toEqual(new Set([isFinal]))
 })
 
-test("a client's credentials open no node link", async () => {
+test("a client's credentials cannot open a node link", async () => {
   const { world, old, at, start } = scene()
   const one = await start(1, [old], { allowPlain: true })
   const { machine } = world.program(2)
@@ -224,7 +224,7 @@ test("a client's credentials open no node link", async () => {
   expect([one.seen.messages, one.links.report().refusals.unauthenticated]).toEqual([0, 1])
 })
 
-test('a connection has 4 KiB and 10 s for its greeting, and a link then lasts', async () => {
+test('a greeting is limited to 4 KiB and 10 s, but an established link stays open', async () => {
   const { world, at, start } = scene()
   const [one, two] = [await start(1, []), await start(2, [])]
   const { net } = world.program(3).machine

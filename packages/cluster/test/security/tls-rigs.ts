@@ -10,7 +10,7 @@ import { simulatedTls } from '../world/tls.js'
 
 export type Outcome = Secured | HandshakeFailure
 
-/** Sockets and TLS of one host, real or simulated. Everything that it opens ends with the test. */
+/** The sockets and TLS of one real or simulated host. Everything that it opens is closed when the test ends. */
 export class Rig {
   readonly #machine: Pick<NodeMachine, 'net' | 'tls'>
   readonly #host: string
@@ -71,7 +71,7 @@ export function secured(outcome: Outcome): Secured {
 
 export const realRig = (): Rig => new Rig(thisMachine, '127.0.0.1')
 
-/** Its time passes by one event in each turn of the event loop. */
+/** A rig on a simulated network, whose clock advances by one event per event loop iteration. */
 export function simulatedRig(net = new SimulatedNet(new VirtualClock(), randomOf(1))): Rig {
   const step = (): void => {
     if (net.clock.nextMs < Number.POSITIVE_INFINITY) net.clock.take().action?.()

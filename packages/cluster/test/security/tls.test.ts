@@ -16,7 +16,7 @@ const [secret, second, foreign] = [makeSecret(), makeSecret(), makeSecret()]
 const caKey = caKeyOf(secret)
 const server = { secrets: [secret, second], names: [] }
 
-/** A client has begun its handshake, and the test plays the other end. */
+/** Starts a client's handshake, and lets the test act as the server. */
 async function dialling(rig: Rig): Promise<{ tcp: Socket; other: Socket; outcome: Promise<Outcome> }> {
   let outcome: Promise<Outcome> | undefined
   const [tcp, other] = await rig.pair((dialled) => {
@@ -36,7 +36,7 @@ describe.each([
     }
   })
 
-  test('a client recognises a node by the key in its token, and is no node itself', async () => {
+  test('a client recognises a node by the key in its token, and is not itself treated as a node', async () => {
     const [client, node] = await rigOf().secure({ caKey: caKeyOf(second) }, server)
     expect(client.peer).toEqual({ kind: 'node', caKey: caKeyOf(second) })
     expect(node.peer).toEqual({ kind: 'unknown' })
@@ -49,7 +49,7 @@ describe.each([
     }
   })
 
-  test('bytes that are written at once wait for a listener, in both directions', async () => {
+  test('bytes written right after the handshake are buffered until there is a listener, in both directions', async () => {
     const rig = rigOf()
     const { other, outcome } = await dialling(rig)
     const greet = (text: string) => (result: Outcome) => {
@@ -64,28 +64,31 @@ describe.each([
     expect(await nextText(node)).toBe('ping')
   })
 
-  test.each([1, 3, Number.POSITIVE_INFINITY])('a server may look at %d of the first bytes', async (count) => {
-    const rig = rigOf()
-    const { other, outcome } = await dialling(rig)
-    const accepted = await new Promise<Outcome>((resolve) =>
-      other.once('data', (first: Buffer) => {
-        expect([...first.subarray(0, 3)]).toEqual([0x16, 0x03, 0x01])
-        expect(mayBeTls(first.subarray(0, count))).toBe(true)
-        expect(first.readUInt32LE(0)).toBeGreaterThan(REQUEST_BYTES_MAX)
-        other.pause().unshift(first.subarray(count))
-        other.unshift(first.subarray(0, count))
-        resolve(rig.accept(other, server))
-      }),
-    )
-    secured(await outcome).socket.write('ping')
-    expect(await nextText(secured(accepted).socket)).toBe('ping')
-  })
+  test.each([1, 3, Number.POSITIVE_INFINITY])(
+    'a server can peek at the first %d bytes before the handshake',
+    async (count) => {
+      const rig = rigOf()
+      const { other, outcome } = await dialling(rig)
+      const accepted = await new Promise<Outcome>((resolve) =>
+        other.once('data', (first: Buffer) => {
+          expect([...first.subarray(0, 3)]).toEqual([0x16, 0x03, 0x01])
+          expect(mayBeTls(first.subarray(0, count))).toBe(true)
+          expect(first.readUInt32LE(0)).toBeGreaterThan(REQUEST_BYTES_MAX)
+          other.pause().unshift(first.subarray(count))
+          other.unshift(first.subarray(0, count))
+          resolve(rig.accept(other, server))
+        }),
+      )
+      secured(await outcome).socket.write('ping')
+      expect(await nextText(secured(accepted).socket)).toBe('ping')
+    },
+  )
 
   test.each([
     ['a greeting', encodeMessage({ node: 1, version: 3 })],
     ['a refusal in the text protocol', frameOf('ERR INVALID_ARGUMENT: too long')],
     ['an HTTP response', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n')],
-  ])('a peer that answers with %s is plain', async (_what, answer) => {
+  ])('a peer that answers with %s is detected as plain', async (_what, answer) => {
     const { tcp, other, outcome } = await dialling(rigOf())
     other.resume().end(answer)
     expect(await outcome).toMatchObject({ failure: 'plain' })
@@ -99,7 +102,7 @@ describe.each([
     expect(await outcome).toMatchObject({ failure: 'lost' })
   })
 
-  test('destroying the TCP socket ends a handshake at either end, also before it begins', async () => {
+  test('destroying the TCP socket fails the handshake at either end, even before it starts', async () => {
     const rig = rigOf()
     const { tcp, other, outcome } = await dialling(rig)
     await once(other, 'data')
@@ -113,7 +116,7 @@ describe.each([
   })
 
   test.each(['', 'GET / HTTP/1.1\r\n\r\n', '\x16\x03\x01'])(
-    'a server drops a client that sends %j and ends',
+    'a server drops a client that sends %j and closes',
     async (text) => {
       const rig = rigOf()
       const [tcp, accepted] = await rig.pair()
@@ -168,7 +171,7 @@ describe.each([
     },
   )
 
-  test('large and small writes arrive whole and in order, and each is reported once', async () => {
+  test('large and small writes arrive intact and in order, and each callback runs once', async () => {
     const [client, node] = await rigOf().secure({ secret }, server)
     const pieces = [300_000, 5, 131_072, 131_073, 1, 262_144, 7].map((length) => randomBytes(length))
     const reported: number[] = []
@@ -181,7 +184,7 @@ describe.each([
     expect(reported).toEqual([...pieces.keys()])
   })
 
-  test('new settings apply to new connections, and end no old one', async () => {
+  test('new settings apply to new connections, and do not close existing ones', async () => {
     const rig = rigOf()
     const [client, node] = await rig.secure({ secret }, server)
     const [refused] = await rig.handshake({ secret }, { secrets: [second], names: [] })
@@ -199,7 +202,7 @@ test('a simulated handshake takes a round trip of simulated time', async () => {
   expect(net.clock.nowMs()).toBe(40)
 })
 
-test('no request of the text protocol is taken for TLS', () => {
+test('no text protocol request is mistaken for TLS', () => {
   const length = Buffer.alloc(4)
   const taken: number[] = []
   for (let bytes = 0; bytes <= REQUEST_BYTES_MAX; bytes++) {

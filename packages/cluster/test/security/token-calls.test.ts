@@ -38,13 +38,13 @@ test('a token is listed without its hashes', async () => {
   expect(await methods.listTokens()).toEqual([{ name: 'billing', rights: RIGHTS, createdMs: 1000, tokens }])
 })
 
-test('a change is answered when the nodes that are up have it', async () => {
+test('a change resolves once all running nodes have applied it', async () => {
   const { methods, told } = begin()
   await methods.grantRights('anonymous', RIGHTS)
   expect(told).toEqual(['threads', 3])
 })
 
-test('each call can be repeated after a lost answer', async () => {
+test('each call can be retried after a lost response', async () => {
   const { metadata, tried } = begin()
   const calls: Parameters<typeof tried>[] = [
     ['createToken', 'billing', newToken()],
@@ -61,7 +61,7 @@ test('each call can be repeated after a lost answer', async () => {
   }
 })
 
-test('a revoked token never comes back', async () => {
+test('a revoked token cannot be recreated', async () => {
   const { methods, tried, clock } = begin()
   const [first, second] = [newToken(), newToken({ isAgain: true })]
   await methods.createToken('billing', first)
@@ -107,7 +107,7 @@ test('bad requests are refused, and change nothing', async () => {
   expect(metadata.registers.state()).toEqual(before)
 })
 
-test('names and their tokens are bounded, and expired tokens make room', async () => {
+test('names and tokens are limited in number, and expired tokens do not count', async () => {
   const { metadata, tried, clock } = begin()
   const create = (isAgain: boolean) => tried('createToken', 'billing', newToken({ isAgain, lifetimeMs: 10 }))
   for (let made = 0; made < TOKENS_MAX; made++) expect(await create(made > 0)).toBe('done')

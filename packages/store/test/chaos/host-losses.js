@@ -1,5 +1,5 @@
-// Runs the bank on one host whose log is in a bucket. The host is killed and its directory deleted, again and again, and each successor's
-// books are held against all that was promised before.
+// Runs the bank on one host whose log is in a bucket. The host is repeatedly killed and its directory deleted. Each successor's books are
+// checked against all earlier acknowledgements.
 
 import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
@@ -25,24 +25,24 @@ import { startFaultProxy } from '../support/fault-proxy.js'
 
 /** Small segments, so that each host seals, compacts and trims some. @type {import('../../../cluster/test/bank/bank.js').BankOptions} */
 const BANK = { accounts: 20, partitions: 2, segmentBytes: 8 * 1024, askTimeoutMs: 30_000 }
-/** A successor waits for the lease to end. The collector runs soon, so that a wrong deletion shows. */
+/** A successor waits for the lease to expire. A short grace period makes the collector run soon, which exposes wrong deletions. */
 const TIMES = { everyMs: 50, leaseMs: 1_000, graceMs: 5_000 }
-/** A host is killed after 1 to so many acknowledgements, and up to `KILL_MS_MAX` later. */
+/** A host is killed up to `KILL_MS_MAX` after a random number of acknowledgements, at most this many. */
 const ACKNOWLEDGEMENTS_MAX = 100
 const KILL_MS_MAX = 100
-/** So often a successor is killed too, within `OPENING_MS_MAX` of its start: while it waits, takes over or restores. */
+/** The probability that a successor is also killed within `OPENING_MS_MAX` of its start, while it waits, takes over or restores. */
 const LOST_WHILE_OPENING = 0.2
 const OPENING_MS_MAX = 3_000
-/** The share of the hosts' requests that get a 503, or whose answer is lost. */
+/** The fraction of requests that get a 503 or lose their response. */
 const FAULTS = 0.04
-/** Only against what never ends. */
+/** Only guards against a hang. */
 const WAIT_MS_MAX = 150_000
 
 const COMMAND = fileURLToPath(new URL('../../../command/dist/main.js', import.meta.url))
 const HOST = fileURLToPath(new URL('./host.js', import.meta.url))
 
 /**
- * Resolves to lines that say what was checked, and rejects at the first fault.
+ * Resolves to a summary of the checks, and rejects at the first fault.
  *
  * @param {HostLossesOptions} options @param {number} losses
  */
@@ -78,7 +78,7 @@ class HostLosses {
   /** @type {unknown} */
   #fault
 
-  /** @param {HostLossesOptions} options @param {string} endpoint of the hosts */
+  /** @param {HostLossesOptions} options @param {string} endpoint the store endpoint that the hosts use */
   constructor(options, endpoint) {
     const { directory, url, server, durability } = options
     const { region, credentials } = server
@@ -156,7 +156,7 @@ class HostLosses {
     return this.#shown
   }
 
-  /** Has the host stop trading, and asks it until its consumers have finished. */
+  /** Tells the host to stop trading, and polls it until its consumers have finished. */
   async #finish() {
     for (const endMs = performance.now() + WAIT_MS_MAX; ; await pause(250)) {
       const before = this.#lastShown()

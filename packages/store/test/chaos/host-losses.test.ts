@@ -5,7 +5,7 @@ import { testStore } from '../support/s3-server.js'
 import { runHostLosses } from './host-losses.js'
 
 test.for(['store', 'disk'] as const)(
-  "the bank with durability '%s' keeps its promises when its host is lost with its disk",
+  "the bank workload with durability '%s' keeps its invariants when its host and disk are lost",
   { timeout: 600_000 },
   async (durability) => {
     const { options, env } = await testStore()

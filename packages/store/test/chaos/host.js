@@ -1,5 +1,5 @@
-// One host of the bank, as a process of its own. It continues from the bucket, shows its parent the books that it found, and then trades.
-// It reports only acknowledgements that must survive the loss of its directory, and ends with 1 at the first fault.
+// One host of the bank, in a separate process. It restores from the bucket, sends its books to its parent, and then trades.
+// It reports only acknowledgements that must survive the loss of its directory, and exits with code 1 at the first fault.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { Walrus } from '@walrus-log/actors'
@@ -15,7 +15,7 @@ import { readBooks } from '../../../cluster/test/bank/oracle.js'
  * @property {string} name
  */
 
-/** Only against what never ends. */
+/** Only guards against a hang. */
 const LOCK_WAIT_MS = 150_000
 
 /** @type {HostOptions} */

@@ -1,4 +1,4 @@
-// Cold reads with real threads, from a server on loopback that serves ranges and can fall silent.
+// Cold reads with real threads, from a loopback server that serves ranges and can stop responding.
 
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -18,7 +18,7 @@ import { type Objects, stubAll } from '../support/stubbing.js'
 const RECORDS = 2000
 const OFFSETS = Array.from({ length: RECORDS }, (_, offset) => offset)
 const SECRET = 'made-up-secret'
-/** Longer than any test may take: what waits for it fails the test. */
+/** Longer than the test timeout, so that waiting for it fails the test. */
 const NEVER_MS = 3_600_000
 const disk = new NodeFileSystem()
 
@@ -42,7 +42,7 @@ async function serve(objects: Objects) {
   return { state, server, endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
 }
 
-/** The topic `old` is stubs but for its last segment, and `new` is local. */
+/** All segments of the topic `old` but the last are stubs. The topic `new` is local. */
 async function coldLog({ timeoutMs = NEVER_MS, recovery = 'strict' as 'strict' | 'skip' } = {}) {
   const root = temporaryDirectory()
   const writing = await Walrus.open(root, { durability: 'none' })
@@ -80,7 +80,7 @@ async function offsetsOf(topic: Topic<{ offset: number }>, options = {}, count =
   return offsets
 }
 
-test('opening needs no request; reading, scanning, verifying and a backup fetch each block once', async () => {
+test('opening makes no requests, and reads, scans, verification and a backup fetch each block once', async () => {
   const { walrus, topic, cold, state, root, original } = await coldLog()
   const { partitions, storedBytes } = await topic.stats()
   expect(partitions[0].localBytes).toBeLessThan(storedBytes / 4)
@@ -98,7 +98,7 @@ test('opening needs no request; reading, scanning, verifying and a backup fetch 
   expect(new Set(state.gets).size).toBe(state.gets.length)
 })
 
-test('a silent store holds up no hot read, topic, append, thread, abort or close', async () => {
+test('an unresponsive store does not block hot reads, topics, appends, threads, aborts or close', async () => {
   const { walrus, topic, state, server } = await coldLog()
   state.isSilent = true
   const thread = new Worker(new URL('./fixtures/reading-thread.js', import.meta.url), { workerData: walrus.handle() })
@@ -129,7 +129,7 @@ test('a silent store holds up no hot read, topic, append, thread, abort or close
   expect(new Set(await Promise.all(stuck))).toEqual(new Set(['CLOSED']))
 })
 
-test('in an outage a read fails, and followers and consumers wait and skip nothing', async () => {
+test('during an outage a read fails, while tailing readers and consumers wait and skip no records', async () => {
   const { topic, state } = await coldLog({ timeoutMs: 200, recovery: 'skip' })
   state.isRefusing = true
   const followed = offsetsOf(topic, { follow: true }, RECORDS)
@@ -145,7 +145,7 @@ test('in an outage a read fails, and followers and consumers wait and skip nothi
   expect(await consumed).toEqual(OFFSETS)
 })
 
-test('a damaged object is named, and does not stay in the cache', async () => {
+test('a corrupt object is named in the error, and is evicted from the cache', async () => {
   const { topic, objects, directory, cold, root } = await coldLog()
   const base = segmentBases(disk.list(directory))[2]
   const { key } = readStub(disk, path.join(directory, segmentFileName(base)))!.extents[1]
@@ -156,12 +156,12 @@ test('a damaged object is named, and does not stay in the cache', async () => {
   })
   objects.get(key)![1000] ^= 1
   expect(await offsetsOf(topic)).toEqual(OFFSETS)
-  // All is cached now, so this thread can block although it is also the server.
+  // Everything is cached now, so this thread can block even though it also runs the server.
   const file = (await cold.blocking()).open(path.join(root, 'default', 'old', '0', segmentFileName(base)), 'read')
   expect(file.read(new Uint8Array(file.size()), 0, file.size(), 0)).toBe(file.size())
 })
 
-test('a backup names the damaged object, and not its own copy', async () => {
+test("a backup's error names the corrupt object, not the backup's copy", async () => {
   const { walrus, objects, directory } = await coldLog()
   const { key } = readStub(disk, path.join(directory, segmentFileName(0)))!.extents[1]
   objects.get(key)![1000] ^= 1
@@ -171,7 +171,7 @@ test('a backup names the damaged object, and not its own copy', async () => {
   })
 })
 
-test('a thread reads from the stubs on into the local segments', async () => {
+test('a thread reads through the stubs and continues into the local segments', async () => {
   const { walrus } = await coldLog()
   const thread = new Worker(new URL('./fixtures/reading-thread.js', import.meta.url), { workerData: walrus.handle() })
   thread.postMessage('old')

@@ -1,4 +1,4 @@
-// A log with a real store, whose old segments leave the disk.
+// A log that offloads its old segments to a real store.
 
 import { readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
@@ -18,7 +18,7 @@ async function offsetsOf(topic: Topic): Promise<number[]> {
   return offsets
 }
 
-test('old segments become stubs after compression, survive a restart and a trim, and come back for compaction', async () => {
+test('old segments become stubs after compression, survive a restart and a trim, and are downloaded for compaction', async () => {
   const root = temporaryDirectory()
   const failures: WalrusEvent[] = []
   const options = {
@@ -33,7 +33,7 @@ test('old segments become stubs after compression, survive a restart and a trim,
   let topic = await walrus.topic('orders', { segmentEntries: 100, compression: 'lz4', localRetention: { bytes: 0 } })
   const producer = topic.producer()
   for (const offset of OFFSETS) {
-    // Segments of more than 1 MiB are settled at once.
+    // Segments larger than 1 MiB are settled immediately.
     const appended = producer.append(crypto.getRandomValues(new Uint8Array(12_000)), { key: `key ${offset % 10}` })
     if (offset % 10 === 9) await appended
   }

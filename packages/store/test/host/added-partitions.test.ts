@@ -10,7 +10,7 @@ async function valuesOf(topic: Topic<string>): Promise<string[]> {
   return values.sort()
 }
 
-test('added partitions reach the bucket, its readers, and a directory from before they were added', async () => {
+test('added partitions reach the bucket, its readers, and an older copy of the directory', async () => {
   const store = (await testStore()).options
   const [directory, older] = [temporaryDirectory(), temporaryDirectory()]
   {

@@ -1,4 +1,5 @@
-// The real file system. In a store thread, it ends that thread at its next look at the disk once the file `crash` in the URL exists.
+// The real file system, except that it kills a store thread at its next disk access once the file named by the URL's `crash` parameter
+// exists.
 
 import { existsSync, rmSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'

@@ -11,7 +11,7 @@ import { startFaultProxy } from '../support/fault-proxy.js'
 import { testStore } from '../support/s3-server.js'
 
 const PROGRAMS = fileURLToPath(new URL('./programs.js', import.meta.url))
-/** No commit is made for the time alone. */
+/** Long enough that the timer never triggers a commit. */
 const everyMs = 3_600_000
 const UTF8 = { codec: 'utf8' } as const
 
@@ -27,21 +27,21 @@ async function valuesOf(topic: Topic<string>): Promise<string[]> {
   return values
 }
 
-/** What another machine finds now. */
-async function inBucket<Result>(store: StoreOptions, look: (walrus: Walrus) => Promise<Result>): Promise<Result> {
+/** Inspects the bucket's current content as another machine would. */
+async function inBucket<Result>(store: StoreOptions, inspect: (walrus: Walrus) => Promise<Result>): Promise<Result> {
   const reader = await Walrus.open(store.url, { store, readOnly: true })
-  return look(reader).finally(() => reader.close())
+  return inspect(reader).finally(() => reader.close())
 }
 
 const storedValues = (store: StoreOptions, topic: string): Promise<string[]> =>
   inBucket(store, async (walrus) => valuesOf(await walrus.topic(topic)))
 
-/** A store behind a proxy that can hold all requests back. */
+/** A store behind a proxy that can stall all requests. */
 async function interruptible(options: StoreOptions = {}) {
   const direct = (await testStore()).options
   const proxy = await startFaultProxy(direct.endpoint)
   onTestFinished(() => proxy.close())
-  /** `held` resolves at the first request that is held back. */
+  /** Stalls requests until `resume`. `held` resolves when the first request arrives. */
   const interrupt = (): { held: Promise<void>; resume: () => void } => {
     let resume = (): void => {}
     const resumed = new Promise<'pass'>((resolve) => {
@@ -77,7 +77,7 @@ const counter = defineJournaledActor<{ add(): number }, number, number>({
 })
 
 test.each(['threads', 'inline'] as const)(
-  "a 'store' append is invisible until the bucket has it, and holds up no other topic (%s)",
+  "a 'store' append is invisible until it is in the bucket, and does not block other topics (%s)",
   async (writers) => {
     const { direct, store, interrupt } = await interruptible()
     const directory = temporaryDirectory()
@@ -125,7 +125,7 @@ test("in a log that is opened by its URL, only 'none' is acknowledged before the
   expect(await storedValues(direct, 'fleeting')).toEqual(['taken', 'taken'])
 })
 
-test('the next host has all that a fenced one has acknowledged, which then refuses every change', async () => {
+test('the next host has everything that the fenced host acknowledged, and the fenced host rejects all changes', async () => {
   const { direct, store, interrupt } = await interruptible({ leaseMs: 1000 })
   const events: WalrusEvent['type'][] = []
   const first = await open(store.url, { store, onEvent: ({ type }) => events.push(type) })
@@ -169,7 +169,7 @@ test('the next host has all that a fenced one has acknowledged, which then refus
   expect(events).toContain('store-fenced')
 })
 
-test('an outage ends appends and close at the time limit, and the next opening uploads their records', async () => {
+test('during an outage appends and close time out, and the next open uploads their records', async () => {
   const { direct, store, interrupt } = await interruptible({ leaseMs: 1000 })
   const directory = temporaryDirectory()
   // Checking the store and creating the topic may take longer than the limit below.
@@ -198,7 +198,7 @@ const run = (name: string, given: object, cwd: string, env: object = {}) =>
     env: { AWS_EC2_METADATA_DISABLED: 'true', ...env },
   })
 
-test('a process that ends without close makes a last commit, under require and with WALRUS_DATA_DIR', async () => {
+test('a process that exits without close makes a final commit, when loaded by require and with WALRUS_DATA_DIR', async () => {
   const { options } = await testStore()
   const { url, ...store } = options
   const cwd = temporaryDirectory()
@@ -212,7 +212,7 @@ test("a log without a store loads none of the store's code", async () => {
   expect((await run('no-store', { directory }, directory)).stdout).toBe('the store was loaded\n')
 })
 
-test("the reset and the deletion of a group are in the bucket when they resolve, if its topic has 'store'", async () => {
+test("a group reset or deletion is in the bucket when it resolves, if the topic has durability 'store'", async () => {
   const { options } = await testStore()
   const walrus = await open(temporaryDirectory(), { store: { ...options, everyMs } })
   const topic = await walrus.topic<string>('orders', { ...UTF8, durability: 'store' })

@@ -33,14 +33,14 @@ const endOf = (call: Promise<unknown>): Promise<string> =>
     (error) => `${error.message}`,
   )
 
-/** `crash` ends the next store thread that looks at the disk. */
+/** `crash` kills the next store thread that accesses the disk. */
 function crashing(): { fileSystem: string; crash(): void } {
   const file = path.join(temporaryDirectory(), 'crash')
   const url = new URL(`./crashing-file-system.js?crash=${encodeURIComponent(file)}`, import.meta.url)
   return { fileSystem: url.href, crash: () => fs.writeFileSync(file, '') }
 }
 
-test('a store thread that crashes is replaced, and what has waited for it goes on', async () => {
+test('a crashed store thread is replaced, and pending operations complete', async () => {
   const { store } = await memoryServer()
   const { fileSystem, crash } = crashing()
   const { walrus, events, types } = await open(temporaryDirectory(), {
@@ -85,7 +85,7 @@ test('a new store thread does not take the log back from another host', async ()
   await (await second.walrus.topic('orders', STORED)).producer().append('a')
 })
 
-test("a reader's store thread is replaced too", async () => {
+test("a reader's crashed store thread is replaced", async () => {
   const { store } = await memoryServer()
   const { walrus } = await open(temporaryDirectory(), { store })
   const producer = (await walrus.topic('orders', STORED)).producer()
@@ -116,14 +116,14 @@ test('a change that the store has not confirmed has an unknown outcome, and ever
   }
   await earlier.close()
   const { walrus, types } = await open(directory, { store: { ...server.store, timeoutMs: 4000 } })
-  // On a busy machine an opening may exceed the short limit.
+  // On a busy machine, opening a topic may exceed the short timeout.
   const opened = (name: string): Promise<Topic> => walrus.topic(name).catch(() => opened(name))
   const [altered, trimmed, , grouped] = await Promise.all(names.map(opened))
   server.refuse = () => [400, 'ExpiredToken']
   const alter = () => altered.alter({ retention: { ms: 1e9 } })
   const changes = [
     alter(),
-    // The settings are the same by then, and still not in the bucket.
+    // This repeat changes nothing locally, but the settings are still not in the bucket.
     alter(),
     walrus.topic('created', STORED),
     trimmed.trim({ before: 'end' }),
@@ -164,12 +164,12 @@ test('an ask or a commit that the store has not confirmed has an unknown outcome
   const commit = endOf(consumer.commit())
   const failed = { code: 'ACTOR_FAILED', cause: { code: 'UNKNOWN_OUTCOME' } }
   await Promise.all([actor, entity].map((ref) => expect(ref.ask.with(PATIENT).add()).rejects.toMatchObject(failed)))
-  // A commit outlasts the outage, until the log closes.
+  // A commit keeps waiting through the outage until the log closes.
   await walrus.close().catch(() => {})
   expect(await commit).toMatch(/^UNKNOWN_OUTCOME/)
 })
 
-test('a credentials function is asked again when its keys are refused, by the mirror and by readers', async () => {
+test('the mirror and readers call the credentials function again when its keys are rejected', async () => {
   const server = await memoryServer()
   let valid = 'first'
   server.refuse = ({ headers }) => (headers.authorization!.includes(`=${valid}/`) ? undefined : [400, 'ExpiredToken'])
@@ -186,14 +186,14 @@ test('a credentials function is asked again when its keys are refused, by the mi
 test.each([
   [() => Promise.reject(new Error('the vault is sealed')), /store.credentials has failed: "the vault is sealed"/],
   [() => ({ accessKeyId: 'id' }), /its secretAccessKey is missing/],
-])('a credentials function that fails is named (%#)', async (credentials, message) => {
+])('a failing credentials function is named in the error (%#)', async (credentials, message) => {
   const { store } = await memoryServer()
   await expect(Walrus.open(store.url, { store: { ...store, credentials: credentials as never } })).rejects.toThrow(
     message,
   )
 })
 
-test("a producer from before its topic was lowered to 'none' promises no more than that", async () => {
+test("an existing producer rejects stronger durabilities after its topic is lowered to 'none'", async () => {
   const { store } = await memoryServer()
   const topic = await (await open(store.url, { store })).walrus.topic('orders', { codec: 'utf8' })
   const producer = topic.producer()

@@ -13,7 +13,7 @@ async function countOf(topic: Topic): Promise<number> {
   return count
 }
 
-test('a vanished object is replaced before its segment leaves the disk; afterwards stored() fails until a trim', async () => {
+test('a lost object is uploaded again before its segment is offloaded; if lost later, stored() fails until a trim', async () => {
   const { store, objects } = await memoryServer()
   const root = temporaryDirectory()
   const open = () => Walrus.open(root, { store, onEvent() {} })
@@ -22,7 +22,7 @@ test('a vanished object is replaced before its segment leaves the disk; afterwar
   const settings = { segmentEntries: 2, durability: 'store' } as const
   let topic = await walrus.topic('orders', settings)
   const producer = topic.producer()
-  // Segments of more than 1 MiB are settled at once.
+  // Segments larger than 1 MiB are settled immediately.
   for (let count = 0; count < 7; count++) await producer.append(new Uint8Array(600_000))
   const keyOf = (base: number) => [...objects.keys()].find((key) => key.includes(segmentFileName(base)))
   await expect.poll(() => keyOf(0) && keyOf(2)).toBeDefined()
@@ -35,7 +35,7 @@ test('a vanished object is replaced before its segment leaves the disk; afterwar
   await expect.poll(() => stubOf(0) && stubOf(2)).toBeDefined()
   expect(await countOf(topic)).toBe(7)
 
-  // Without the cache of cold reads.
+  // Reopen to clear the cold read cache.
   await walrus.close()
   walrus = await open()
   objects.delete(keyOf(0)!)

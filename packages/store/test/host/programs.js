@@ -1,4 +1,4 @@
-// Programs that use the package as it is installed: `node programs.js NAME ARGUMENT`, or a worker thread with a handle.
+// Programs that use the installed package. Run as `node programs.js NAME ARGUMENT`, or as a worker thread with a handle.
 
 import { createRequire, register } from 'node:module'
 import { isMainThread, parentPort, workerData } from 'node:worker_threads'
@@ -26,7 +26,7 @@ const programs = {
     await (await walrus.topic('orders', { codec: 'utf8' })).producer().append('a')
     await walrus.close()
     await (await Walrus.open(directory, { readOnly: true })).close()
-    // The store's package would refuse this URL, so no request is made in any case.
+    // The store package would reject this URL, so no request is ever made.
     console.log(await Walrus.open(directory, { store: 's3://' }).catch((/** @type {Error} */ error) => error.message))
   },
 }

@@ -30,7 +30,7 @@ function flip(host: MirroredHost, { directory }: SimulatedPartition, name: strin
   file.sync()
 }
 
-/** Runs `action` before the first call of the mirror that `isDue` accepts. */
+/** Runs `action` before the mirror's first disk call that matches `isDue`. */
 function once(host: MirroredHost, isDue: (call: string, file: string) => boolean, action: () => void): void {
   host.beforeCall = (call, file) => {
     if (!isDue(call, file)) return
@@ -53,7 +53,7 @@ async function reopened(world: World, host: MirroredHost): Promise<MirroredHost>
 }
 
 describe('a cut', () => {
-  test('has the cause of each effect, although both come between two reads', async () => {
+  test('includes the cause of each effect, even if both are appended between two of its reads', async () => {
     const { world, host } = await started()
     const [causes, effects] = host.log.topic('events', { partitions: 2 })
     await host.stored()
@@ -66,7 +66,7 @@ describe('a cut', () => {
     expect([valuesOf(restored, 'events', 0), valuesOf(restored, 'events', 1)]).toEqual([['cause'], ['effect']])
   })
 
-  test('has a cause in a topic that is opened while it is taken', async () => {
+  test('includes a cause in a topic that is opened during the cut', async () => {
     const { world, host } = await started()
     const [effects] = host.log.topic('effects')
     await host.stored()
@@ -79,7 +79,7 @@ describe('a cut', () => {
     expect([valuesOf(restored, 'causes'), valuesOf(restored, 'effects')]).toEqual([['cause'], ['effect']])
   })
 
-  test('has no compaction that rests on later records', async () => {
+  test('excludes a compaction that depends on later records', async () => {
     const { world, host } = await started()
     const [states] = host.log.topic('states', { cleanup: 'compact', segmentEntries: 1 })
     put(states, 'a', '1')
@@ -99,7 +99,7 @@ describe('a cut', () => {
     expect(records.map(({ key, value }) => `${key}${value}`)).toEqual(['a1', 'c1', 'b2', 'd2', 'e2', 'f2'])
   })
 
-  test('never has a deleted value without its tombstone', async () => {
+  test('never includes a deleted value without its tombstone', async () => {
     const { world, host } = await started()
     const [states] = host.log.topic('states', { cleanup: 'compact', segmentEntries: 1 })
     put(states, 'a', '1')
@@ -107,14 +107,14 @@ describe('a cut', () => {
     for (const key of ['b', 'c', 'd']) put(states, key, '1')
     await host.stored()
     states.compact()
-    // The mirror learns of the rewritten tombstone alone, as it does if it looks during the pass.
+    // Notify the mirror of the rewritten tombstone only, as happens if it reads during the compaction pass.
     host.log.notices.splice(0, Infinity, { type: 'partition', topic: 'states', partition: 0, rewritten: 1 })
     await host.stored()
     const { records } = (await world.restore()).get('states')!.partitions[0]
     expect(records.map(({ key }) => key)).toEqual(['b', 'c', 'd'])
   })
 
-  test('has nothing that is only written', async () => {
+  test('excludes records that are written but not acknowledged', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 2 })
     events.append('0')
@@ -126,7 +126,7 @@ describe('a cut', () => {
     expect(events.committed).toEqual(events.point)
   })
 
-  test('follows a writer that has removed segments and a seal after a failed write', async () => {
+  test('stays correct after the writer removes segments and a seal following a failed write', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 4 })
     events.append('0')
@@ -139,7 +139,7 @@ describe('a cut', () => {
     expect(valuesOf(await world.restore(), 'events')).toEqual(['0', 'a'])
   })
 
-  test('has a batch that is longer than the window of the verifier', async () => {
+  test("includes a batch that is larger than the verifier's window", async () => {
     const world = new World()
     const host = await new MirroredHost(world).start('host', { dataBytes: 400_000 })
     const values = ['first', 'x'.repeat(1_200_000), 'last']
@@ -149,7 +149,7 @@ describe('a cut', () => {
     expect(lengths).toEqual(values.map(({ length }) => length))
   })
 
-  test("has a topic's other files with its next records, and at the close", async () => {
+  test("includes a topic's auxiliary files along with its next records, and on close", async () => {
     const { host } = await started()
     const [events] = host.log.topic('events')
     await host.stored()
@@ -164,7 +164,7 @@ describe('a cut', () => {
     expect(host.writer.manifest.state.get('events/ingest.json')).toBe('"done"')
   })
 
-  test('replaces a topic that was created again', async () => {
+  test('replaces a topic that was deleted and recreated', async () => {
     const { world, host } = await started()
     for (const partition of host.log.topic('events', { partitions: 2, segmentEntries: 1 }))
       appendEach(partition, ['a', 'b'])
@@ -176,20 +176,20 @@ describe('a cut', () => {
     expect([...host.writer.manifest.partitions.keys()]).toEqual(['events/0'])
   })
 
-  test('begins again if a topic is deleted while its settings are read', async () => {
+  test('restarts if a topic is deleted while its settings are read', async () => {
     const { world, host } = await started()
     host.log.topic('events')
-    let looks = 0
+    let reads = 0
     once(
       host,
-      (_, file) => file.endsWith('topic.json') && ++looks === 2,
+      (_, file) => file.endsWith('topic.json') && ++reads === 2,
       () => host.log.deleteTopic('events'),
     )
     await host.stored()
-    expect([looks, host.events, (await world.restore()).size]).toEqual([2, [], 0])
+    expect([reads, host.events, (await world.restore()).size]).toEqual([2, [], 0])
   })
 
-  test('touches no file of an idle log, and as few with many segments and topics as with one', async () => {
+  test('reads no files of an idle log, and no more files with many segments and topics than with one', async () => {
     const callsOfRounds = async (size: number): Promise<number[]> => {
       const { world, host } = await started()
       for (let topic = 0; topic < size; topic++) host.log.topic(`idle${topic}`)[0].append('0')
@@ -229,7 +229,7 @@ describe('a damaged disk', () => {
     expect(valuesOf(await world.restore(), 'events')).toEqual(['good', 'bad'])
   })
 
-  test('holds back only its topic, which the next host reports', async () => {
+  test('blocks only the affected topic, which the next host reports as incomplete', async () => {
     const { world, host } = await started()
     const [[events], [states], [others]] = ['events', 'events.states', 'others'].map((name) => host.log.topic(name))
     for (const partition of [events, states, others]) partition.append('before')
@@ -254,7 +254,7 @@ describe('a damaged disk', () => {
     expect((await new MirroredHost(world).start('third')).openingEvents).toEqual([{ type: 'store-takeover' }])
   })
 
-  test('is not uploaded again and again up to the damage, and a trim past it ends the failure', async () => {
+  test('does not cause repeated uploads, and a trim past the damage ends the failure', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 1 })
     appendEach(
@@ -282,7 +282,7 @@ describe('a damaged disk', () => {
       'a missing open segment',
       (host: MirroredHost) => host.disk.remove(path.join(DIRECTORY, 'events', '0', segmentFileName(0))),
     ],
-  ])('with %s holds back no other topic', async (_, damage) => {
+  ])('with %s does not block other topics', async (_, damage) => {
     const { world, host } = await started()
     for (const name of ['events', 'others']) host.log.topic(name)[0].append('0')
     damage(host)
@@ -291,7 +291,7 @@ describe('a damaged disk', () => {
     expect([...(await world.restore()).keys()]).toEqual(['others'])
   })
 
-  test('in the scheduled records holds back every topic, because their sequences must not get ahead', async () => {
+  test('in the scheduled records blocks every topic, because their sequences must not get ahead', async () => {
     const { world, host } = await started()
     const [[scheduled], [others]] = [SCHEDULE_TOPIC, 'others'].map((name) => host.log.topic(name))
     await host.stored()
@@ -301,7 +301,7 @@ describe('a damaged disk', () => {
     expect(valuesOf(await world.restore(), 'others')).toEqual([])
   })
 
-  test('does not replace good bytes that are merged into a larger object', async () => {
+  test('does not corrupt stored bytes when they are merged into a larger object', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events')
     events.append('good')
@@ -315,7 +315,7 @@ describe('a damaged disk', () => {
     expect(valuesOf(await world.restore(), 'events')).toEqual(['good'])
   })
 
-  test('takes no sealed segment from the bucket', async () => {
+  test('does not remove sealed segments from the bucket', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 1 })
     appendEach(events, numbers(0, 5))
@@ -329,7 +329,7 @@ describe('a damaged disk', () => {
     expect(valuesOf(await world.restore(), 'events')).toEqual(numbers(0, 6))
   })
 
-  test('does not shorten a partition that has not been recovered', async () => {
+  test('does not truncate the stored copy of a partition that has not been recovered', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events')
     events.append('0')
@@ -344,7 +344,7 @@ describe('a damaged disk', () => {
 })
 
 describe('recovery', () => {
-  test('that truncates a segment reaches the bucket, although the segment has grown again', async () => {
+  test('that truncates a segment is mirrored, even if the segment has grown again', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 4 })
     appendEach(events, ['a', 'b'])
@@ -358,7 +358,7 @@ describe('recovery', () => {
     expect(valuesOf(await world.restore(), 'events')).toEqual(['a', 'b', 'x', 'y'])
   })
 
-  test('that removes segments reaches the bucket', async () => {
+  test('that removes segments is mirrored', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 2 })
     appendEach(events, numbers(0, 7))
@@ -376,7 +376,7 @@ describe('recovery', () => {
     expect(valuesOf(await world.restore(), 'events')).toEqual(['0', 'x', 'y', 'z', 'a', 'b', 'c'])
   })
 
-  test('that leaves a gap reaches the bucket', async () => {
+  test('that leaves a gap is mirrored', async () => {
     const world = new World()
     const first = new MirroredHost(world)
     const [events] = first.log.topic('events')
@@ -395,7 +395,7 @@ describe('recovery', () => {
   })
 
   test.each(['its first segment', 'the records up to its first offset'])(
-    'decides the range of a partition that has lost %s',
+    'determines the offset range of a partition that has lost %s',
     async (loss) => {
       const { world, host } = await started()
       const [events] = host.log.topic('events', { segmentEntries: 3, durability: 'os' })
@@ -415,7 +415,7 @@ describe('recovery', () => {
     },
   )
 
-  test('after a crash uploads nothing again', async () => {
+  test('after a crash does not upload data again', async () => {
     const { world, host } = await started()
     appendEach(host.log.topic('events', { segmentEntries: 2 })[0], numbers(0, 9))
     await world.time.pass(8000)

@@ -1,5 +1,5 @@
-// What a simulated log has acknowledged, in order. Each step may have caused all later ones, so a cut is consistent exactly if it is
-// the log as it was at one moment. Only trims and compaction may be missing from it, because they cause nothing.
+// The ordered history of everything that a simulated log has acknowledged. Each step may have caused all later ones, so a cut is consistent
+// if and only if it equals the log at one moment. Only trims and compaction may be missing from it, because nothing depends on them.
 
 import assert from 'node:assert/strict'
 import type { TopicConfig } from '@walrus-log/core'
@@ -7,7 +7,7 @@ import type { Keyed } from '../../../core/test/support/keyed.js'
 import type { Restored, RestoredPartition } from './mirrored-host.js'
 
 interface PartitionHistory {
-  /** By offset. Undefined: it was gone when this history began. */
+  /** By offset. Undefined if the record was removed before this history began. */
   records: ((Keyed & { moment: number }) | undefined)[]
   /** The moment of each trim, by its first offset. */
   trims: Map<number, number>
@@ -23,9 +23,9 @@ export interface TopicHistory {
 }
 
 export class History {
-  /** Counts the steps. */
+  /** The number of steps so far. */
   moment = 0
-  /** All steps up to this one are promised to be in the bucket. */
+  /** All steps up to this one are guaranteed to be in the bucket. */
   promised = 0
   readonly #topics: TopicHistory[] = []
 
@@ -52,7 +52,7 @@ export class History {
     return topic
   }
 
-  /** Throws unless `found` has lost only records of `'os'` topics, and none that `stored` has. Returns how many it has lost. */
+  /** Throws unless `found` lacks only records of `'os'` topics that are not in `stored`. Returns the number of lost records. */
   checkSurvivors(found: Restored, stored: Restored): number {
     const live = this.#topics.filter(({ deleted }) => deleted === Infinity)
     const identities = (topics: Iterable<{ config: TopicConfig }>) =>
@@ -62,26 +62,26 @@ export class History {
     for (const topic of live) {
       const { name, createdMs, durability } = topic.config
       const inBucket = stored.get(name)?.config.createdMs === createdMs ? stored.get(name) : undefined
-      for (const [place, partition] of found.get(name)!.partitions.entries()) {
-        const { records, trims } = topic.partitions[place]
-        const offsetMin = durability === 'os' ? (inBucket?.partitions[place].offsetNext ?? 0) : records.length
+      for (const [index, partition] of found.get(name)!.partitions.entries()) {
+        const { records, trims } = topic.partitions[index]
+        const offsetMin = durability === 'os' ? (inBucket?.partitions[index].offsetNext ?? 0) : records.length
         assert(
           partition.offsetNext >= offsetMin,
-          `${name}/${place} ends at ${partition.offsetNext}, before ${offsetMin}`,
+          `${name}/${index} ends at ${partition.offsetNext}, before ${offsetMin}`,
         )
         assert.equal(
           partition.offsetFirst,
           Math.min(Math.max(...trims.keys()), partition.offsetNext),
-          `${name}/${place} has lost a trim`,
+          `${name}/${index} has lost a trim`,
         )
-        checkRecords(topic, place, partition)
+        checkRecords(topic, index, partition)
         lost += records.length - partition.offsetNext
       }
     }
     return lost
   }
 
-  /** Throws unless `restored` is the log at one moment, from `promised` on. */
+  /** Throws unless `restored` equals the log at some moment at or after `promised`. */
   check(restored: Restored, promised: number): void {
     let [from, to] = [
       { moment: promised, why: 'what was promised' },
@@ -104,19 +104,19 @@ export class History {
       lacks(topic.deleted, `the deletion of ${name}`)
       for (const [epoch, moment] of topic.epochs)
         if (epoch > found.producerEpoch) lacks(moment, `a producer of ${name}`)
-      for (const [place, partition] of found.partitions.entries()) {
-        const { records, trims } = topic.partitions[place]
+      for (const [index, partition] of found.partitions.entries()) {
+        const { records, trims } = topic.partitions[index]
         const { offsetFirst, offsetNext } = partition
-        assert(offsetNext <= records.length, `${name}/${place} has records that were never acknowledged`)
-        has(records[offsetNext - 1]?.moment ?? 0, `${name}/${place} up to ${offsetNext}`)
-        lacks(records[offsetNext]?.moment ?? Infinity, `${name}/${place} from ${offsetNext}`)
-        has(trims.get(offsetFirst) ?? Infinity, `the trim of ${name}/${place} at ${offsetFirst}`)
+        assert(offsetNext <= records.length, `${name}/${index} has records that were never acknowledged`)
+        has(records[offsetNext - 1]?.moment ?? 0, `${name}/${index} up to ${offsetNext}`)
+        lacks(records[offsetNext]?.moment ?? Infinity, `${name}/${index} from ${offsetNext}`)
+        has(trims.get(offsetFirst) ?? Infinity, `the trim of ${name}/${index} at ${offsetFirst}`)
         for (const [offset, moment] of trims)
-          assert(moment > promised || offset <= offsetFirst, `${name}/${place} lacks the promised trim at ${offset}`)
-        checkRecords(topic, place, partition)
+          assert(moment > promised || offset <= offsetFirst, `${name}/${index} lacks the promised trim at ${offset}`)
+        checkRecords(topic, index, partition)
       }
     }
-    // Oldest first: the deletion of one may show that the cut is later than the creation of the next.
+    // Oldest first, because one topic's deletion may show that the cut is later than the next topic's creation.
     const absent = this.#topics.filter((topic) => !topics.some((present) => present.topic === topic))
     for (const { config, created, deleted } of absent.sort((left, right) => left.created - right.created))
       if (created <= from.moment) has(deleted, `no ${config.name}`)
@@ -124,11 +124,14 @@ export class History {
   }
 }
 
-function checkRecords({ config, partitions }: TopicHistory, place: number, found: RestoredPartition): void {
-  const { records } = partitions[place]
-  const name = `${config.name}/${place}`
+function checkRecords({ config, partitions }: TopicHistory, index: number, found: RestoredPartition): void {
+  const { records } = partitions[index]
+  const name = `${config.name}/${index}`
   for (const { offset, key, value } of found.records)
-    assert(records[offset]?.key === key && records[offset].value === value, `${name} has another record at ${offset}`)
+    assert(
+      records[offset]?.key === key && records[offset].value === value,
+      `${name} has a different record at ${offset}`,
+    )
   if (config.cleanup !== 'compact') {
     assert.equal(found.records.length, found.offsetNext - found.offsetFirst, `${name} has a hole`)
     return
@@ -137,5 +140,5 @@ function checkRecords({ config, partitions }: TopicHistory, place: number, found
     const latest = new Map(all.flatMap((record) => (record ? [[record.key, record.value] as const] : [])))
     return new Map([...latest].filter(([, value]) => value !== null))
   }
-  assert.deepEqual(stateOf(found.records), stateOf(records.slice(0, found.offsetNext)), `${name} has other values`)
+  assert.deepEqual(stateOf(found.records), stateOf(records.slice(0, found.offsetNext)), `${name} has different values`)
 }

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { MirroredHost, valuesOf, World } from './mirrored-host.js'
 
 const VALUES = ['a', 'b', 'c', 'd', 'e'].map((letter) => letter.repeat(1800))
-/** Two sweeps, with the host's `graceMs`. */
+/** The duration of two sweeps with the host's `graceMs`. */
 const SWEEPS_MS = 65_000
 
 /** The segments 0 and 2 are settled, and 4 is open. */
@@ -22,7 +22,7 @@ async function started() {
   return { world, host, events, key, offloadable, types }
 }
 
-/** The first segment is a stub, and a reader has missed its object. */
+/** The first segment is a stub, and a reader has found its object missing. */
 async function lost() {
   const scene = await started()
   const { world, host, events, key } = scene
@@ -33,7 +33,7 @@ async function lost() {
   return { ...scene, object }
 }
 
-test('an emptied bucket is filled again from the disk, and the loss is reported', async () => {
+test('an emptied bucket is refilled from the disk, and the loss is reported', async () => {
   const { world, types } = await started()
   world.bucket.objects.clear()
   await world.time.pass(SWEEPS_MS)
@@ -49,7 +49,7 @@ test('stored() waits for the repair of a known loss', async () => {
   expect(valuesOf(await world.restore(), 'events')).toEqual(VALUES)
 })
 
-test('a segment leaves the disk only after one request has found its objects', async () => {
+test('a segment is offloaded only after a listing has confirmed that its objects exist', async () => {
   const { world, offloadable } = await started()
   const { list, get } = world.bucket.counts
   expect([offloadable(), offloadable()]).toEqual([[], []])
@@ -60,7 +60,7 @@ test('a segment leaves the disk only after one request has found its objects', a
   expect(offloadable()).toEqual([])
 })
 
-test('a segment whose object is gone stays on the disk until that is uploaded again', async () => {
+test('a segment whose object is lost stays on disk until it is uploaded again', async () => {
   const { world, key, offloadable } = await started()
   world.bucket.objects.delete(key)
   world.bucket.intercept = (call) => (call.method === 'put' && call.key === key ? 'failed' : undefined)
@@ -74,7 +74,7 @@ test('a segment whose object is gone stays on the disk until that is uploaded ag
   expect(valuesOf(await world.restore(), 'events')).toEqual(VALUES)
 })
 
-test('records that the disk lacks too hold back the acknowledgements of their topic, until the object is put back', async () => {
+test("records lost from both bucket and disk block their topic's acknowledgements until the object is restored", async () => {
   const { world, host, events, key, object, types } = await lost()
   const [others] = host.log.topic('others')
   events.append('f')
@@ -92,7 +92,7 @@ test('records that the disk lacks too hold back the acknowledgements of their to
   expect(valuesOf(await world.restore(), 'events')).toEqual([...VALUES, 'f'])
 })
 
-test('a restart remembers such a loss, and a trim past it ends it', async () => {
+test('a loss from both bucket and disk is remembered after a restart, and cleared by a trim past it', async () => {
   const { world, host, key } = await lost()
   await expect(host.close()).rejects.toMatchObject({ file: key })
   host.disk.restart()
@@ -104,7 +104,7 @@ test('a restart remembers such a loss, and a trim past it ends it', async () => 
   expect(next.writer.manifest.state.has('lost')).toBe(false)
 })
 
-test('a reader that misses an object which the log no longer needs causes no report', async () => {
+test('a missing object that the log no longer needs is not reported', async () => {
   const { host, events, key, types } = await started()
   events.trim(2)
   await host.stored()

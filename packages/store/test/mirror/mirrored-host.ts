@@ -1,4 +1,4 @@
-// A host that takes a simulated bucket over and mirrors a simulated log to it, and the restore of what the bucket has.
+// A host that takes over a simulated bucket and mirrors a simulated log to it, and a function that restores the bucket.
 
 import path from 'node:path'
 import type { StoreEvent } from '@walrus-log/actors'
@@ -32,7 +32,7 @@ export class World {
     this.bucket = new SimulatedBucket({ clock: this.time, random })
   }
 
-  /** What a new host would find now. */
+  /** Restores the bucket's current content, as a new host would. */
   restore(): Promise<Restored> {
     return restore(new Map(this.bucket.objects), this.clock)
   }
@@ -51,11 +51,11 @@ export class MirroredHost {
   readonly events: MirrorEvent[] = []
   readonly openingEvents: StoreEvent[] = []
   areRewritesPaused = false
-  /** Of the mirror's own use of the disk. */
+  /** Counts the mirror's own disk accesses. */
   readonly counts = { calls: 0, openFiles: 0, openFilesMax: 0 }
   lag: Lag = { seconds: 0, bytes: 0 }
   writer!: Writer
-  /** Runs before each of the mirror's calls to the disk, as the log's other threads would. */
+  /** Runs before each of the mirror's disk calls, to simulate the log's other threads. */
   beforeCall: (call: string, file: string) => void = () => {}
   readonly #world: World
 

@@ -12,14 +12,14 @@ async function started(): Promise<{ world: World; host: MirroredHost; events: Si
   return { world, host, events }
 }
 
-/** Two to a segment of 4 KiB. */
+/** Appends records so large that two fill a 4 KiB segment. */
 function appendLarge(partition: SimulatedPartition, count: number): void {
   for (let left = count; left > 0; left--) partition.append('x'.repeat(1800))
   partition.seal()
 }
 
 describe('a round', () => {
-  test('for a waiting append begins at once, and takes one PUT', async () => {
+  test('starts immediately for a waiting append, and needs one PUT', async () => {
     const { world, host, events } = await started()
     world.bucket.faults.delayMsMax = 0
     const [puts, startMs] = [world.bucket.counts.put, world.time.nowMs()]
@@ -30,7 +30,7 @@ describe('a round', () => {
     expect([world.bucket.counts.put - puts, world.time.nowMs() - startMs]).toEqual([1, 10])
   })
 
-  test('is shared by all that come during the one before, which resolves none of them', async () => {
+  test('serves all callers that arrived during the previous round', async () => {
     const { world, host, events } = await started()
     const { commit } = host.writer.manifest
     const offsets = ['0', '1', '2'].map(async (value) => {
@@ -44,7 +44,7 @@ describe('a round', () => {
 })
 
 describe('an outage', () => {
-  test('is told once, shows as lag, holds no file open, and ends by itself', async () => {
+  test('is reported once, shows as lag, keeps no files open, and needs no intervention', async () => {
     const { world, host, events } = await started()
     world.bucket.outage = 'transient'
     appendLarge(events, 40)
@@ -62,7 +62,7 @@ describe('an outage', () => {
     expect(valuesOf(await world.restore(), 'events')).toHaveLength(50)
   })
 
-  test('in which retention removes what was being uploaded ends with the rest', async () => {
+  test('ends with the remaining records uploaded, if retention removed those in flight', async () => {
     const { world, host, events } = await started()
     world.bucket.outage = 'transient'
     appendLarge(events, 40)
@@ -73,12 +73,12 @@ describe('an outage', () => {
     world.bucket.heal()
     await world.time.run(stored)
     expect((await world.restore()).get('events')?.partitions[0]).toMatchObject({ offsetFirst: 41, offsetNext: 44 })
-    // Background requests may still be pausing before their retry.
+    // Background requests may still be backing off before a retry.
     await world.time.pass(6000)
     expect(host.events.map(({ type }) => type)).toEqual(['store-failed', 'store-recovered'])
   })
 
-  test('of uploads is not over because idle commits succeed', async () => {
+  test('of uploads is not reported as over when only idle commits succeed', async () => {
     const { world, host, events } = await started()
     world.bucket.intercept = ({ key }) => (key.startsWith('data/') ? 'failed' : undefined)
     appendLarge(events, 4)
@@ -91,7 +91,7 @@ describe('an outage', () => {
     expect(host.events.map(({ type }) => type)).toEqual(['store-failed', 'store-recovered'])
   })
 
-  test('is reported again when it turns into a refusal', async () => {
+  test('is reported again when it becomes a credentials error', async () => {
     const { world, host } = await started()
     for (const fault of ['transient', 'credentials'] as const) {
       world.bucket.outage = fault
@@ -100,7 +100,7 @@ describe('an outage', () => {
     expect(host.events).toMatchObject([{ error: { fault: 'transient' } }, { error: { fault: 'credentials' } }])
   })
 
-  test('at the close is reported within the time limit', async () => {
+  test('during close is reported within the timeout', async () => {
     const { world, host, events } = await started()
     world.bucket.outage = 'transient'
     events.append('0')
@@ -110,7 +110,7 @@ describe('an outage', () => {
     await expect(host.mirror.stored()).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
   })
 
-  test('that keeps only the lease from being freed does not fail the close, but is told', async () => {
+  test('that only prevents releasing the lease is reported, but does not fail the close', async () => {
     const { world, host } = await started()
     world.bucket.outage = 'transient'
     await host.close(5000)
@@ -141,7 +141,7 @@ describe('a backlog', () => {
     expect([0, 1].map((partition) => valuesOf(restored, 'events', partition)?.length)).toEqual([160, 150])
   })
 
-  test('on a slow disk is looked at in steps, between which timers run', async () => {
+  test('on a slow disk is scanned in steps, so that timers can run', async () => {
     const world = new World()
     const host = new MirroredHost(world)
     for (const partition of host.log.topic('events', { partitions: 3 })) partition.append('0')
@@ -186,8 +186,8 @@ describe('a backlog', () => {
 
   test.each([
     ['is sent slowly', 1, 'resolved'],
-    ['is sent again and again', Infinity, 'STORE_UNAVAILABLE'],
-  ])('of which an object %s counts as progress only at first', async (_, sendings, end) => {
+    ['is resent repeatedly', Infinity, 'STORE_UNAVAILABLE'],
+  ])('counts only the first attempt as progress when an object %s', async (_, sendings, end) => {
     const world = new World()
     const open = world.bucket.open.bind(world.bucket)
     world.bucket.open = (options) => {
@@ -212,7 +212,7 @@ describe('a backlog', () => {
     ).toBe(end)
   })
 
-  test('extends the time limit of the close for as long as it makes progress', async () => {
+  test('extends the close timeout for as long as the upload makes progress', async () => {
     const { world, host, events } = await started()
     world.bucket.faults.delayMsMax = 1000
     appendLarge(events, 120)
@@ -223,7 +223,7 @@ describe('a backlog', () => {
   })
 })
 
-test('a fenced mirror stops the log, says so once, and acknowledges nothing', async () => {
+test('a fenced mirror stops the log, reports it once, and acknowledges no more records', async () => {
   const { world, host, events } = await started()
   const follower = new Follower({ store: world.bucket.open({ name: 'other' }), clock: world.clock })
   const { logId } = host.writer.manifest.tenure!

@@ -1,4 +1,4 @@
-// A writing log as the mirror sees it: real partitions on a simulated disk, with the host's points and notices, and no threads.
+// A writable log as the mirror sees it: real partitions on a simulated disk, with the host's points and notices, but no threads.
 
 import path from 'node:path'
 import type { LogNotice } from '@walrus-log/actors'
@@ -39,9 +39,9 @@ const PRODUCER = 'named'
 const bytesOf = (text: string | null): Uint8Array | null => (text === null ? null : Buffer.from(text))
 
 export class SimulatedPartition {
-  /** What is acknowledged. */
+  /** The end of the acknowledged records. */
   point: Point
-  /** What the mirror has reported as committed. */
+  /** The point that the mirror has reported as committed. */
   committed: Point | undefined
   log: PartitionLog
   readonly directory: string
@@ -80,7 +80,7 @@ export class SimulatedPartition {
     return loadState(this.#host.fs, this.directory).offsetFirst
   }
 
-  /** Writes a batch without acknowledging it, and with zeros after it. */
+  /** Writes a batch, followed by zeros, without acknowledging it. */
   write(records: readonly Keyed[], producer = { id: 7, epoch: 0 }): void {
     const raw = records.map(({ key, value }) => ({ key: bytesOf(key), value: bytesOf(value) }))
     const origin = { producerId: producer.id, producerEpoch: producer.epoch, sequenceFirst: this.log.offsetNext }
@@ -92,12 +92,13 @@ export class SimulatedPartition {
       this.log.sync()
       this.log.acknowledgedOffset = this.log.offsetNext
     }
-    // Only data is lost. Strict recovery refuses a partition that has lost the name of its first segment, and kept a later one.
+    // Sync the directory so that only data can be lost. Strict recovery rejects a partition that lacks its first segment file but has a
+    // later one.
     else this.#host.fs.syncDirectory(this.directory)
     this.point = this.#written()
   }
 
-  /** Removes what is not acknowledged, as the writer does after a failed write. */
+  /** Removes unacknowledged records, as the writer does after a failed write. */
   discard(): void {
     this.log.abandon()
     this.seal()
@@ -140,7 +141,7 @@ export class SimulatedPartition {
     return stubSegment(this.#host.fs, DIRECTORY, this.directory, settled)
   }
 
-  /** Of the segments that maintenance may rewrite. */
+  /** The base offsets of the segments that maintenance may rewrite. */
   fullBases(): number[] {
     const end = Math.min(this.point.baseOffset, this.#rolled[0]?.baseOffset ?? Infinity)
     return segmentBases(this.#host.fs.list(this.directory)).filter((base) => base < end)
@@ -185,7 +186,7 @@ export class SimulatedLog {
     },
   }
 
-  /** `ticks` only rises, and dates the files. */
+  /** `ticks` is a monotonic counter that provides the timestamps. */
   constructor(fs: FileSystem, ticks: () => number) {
     this.fs = fs
     this.now = () => START_MS + ticks()
@@ -206,7 +207,7 @@ export class SimulatedLog {
     return partitions
   }
 
-  /** The mirror does not read them. They tell the next opening that a missing topic was deleted. */
+  /** The mirror does not read watermarks. The next open uses them to recognize that a missing topic was deleted. */
   #publishWatermarks({ name, createdMs }: TopicConfig, partitions: readonly SimulatedPartition[]): void {
     const entries = openWatermarks(this.fs, DIRECTORY, { opening: 1, pid: 1, openedMs: START_MS })
     const places = new WatermarkPlaces(DIRECTORY, 1, entries)
@@ -232,7 +233,7 @@ export class SimulatedLog {
     this.notices.push({ type: 'topic', topic: name })
   }
 
-  /** Opens the topic's one named producer again. */
+  /** Reopens the topic's only named producer. */
   openProducer(name: string): { id: number; epoch: number } {
     const offsets = this.topic(name).map(({ point }) => point.offset)
     const [producer] = registerProducers(this.fs, path.join(DIRECTORY, name), [{ name: PRODUCER, offsets }]).opened

@@ -1,5 +1,6 @@
-// One seed: a log does random work, also between any two of the mirror's looks at it, while the store fails, processes crash, the
-// power fails and hosts are lost. Every commit that changes the log is restored, and compared with the history.
+// One seed of the mirror simulation. A log does random work, even between two of the mirror's reads, while the store fails, processes
+// crash,
+// power fails and hosts are lost. Every commit that changes the log is restored and compared with the history.
 
 import assert from 'node:assert/strict'
 import path from 'node:path'
@@ -27,7 +28,7 @@ const TURNS = 40
 export const runStory = (seed: number, counts: TortureCounts, trace?: Trace): Promise<void> =>
   new Story(randomOf(seed), counts, trace, false).run()
 
-/** Objects vanish too, while the disk still has their records. */
+/** Like `runStory`, but objects also vanish while their records are still on disk. */
 export const runVanishingStory = (seed: number, counts: TortureCounts, trace?: Trace): Promise<void> =>
   new Story(randomOf(seed), counts, trace, true).run()
 
@@ -37,16 +38,16 @@ class Story {
   readonly #trace: Trace | undefined
   readonly #world: World
   readonly #hasLosses: boolean
-  /** The bucket lacks an object, so its commits need not restore. */
+  /** The bucket lacks an object, so its commits are not required to be restorable. */
   #isIncomplete = false
   #history = new History()
   #host!: MirroredHost
   #hostCount = 0
-  /** Written, and not acknowledged yet. */
+  /** Completes the write that has not been acknowledged yet. */
   #unacknowledged: (() => void) | undefined
   readonly #producers = new Map<string, { id: number; epoch: number }>()
   readonly #commits: { objects: Map<string, Uint8Array>; promised: number }[] = []
-  /** How likely the log is to do something before one of the mirror's calls. */
+  /** The probability that the log takes a step before one of the mirror's calls. */
   #busyness: number
   /** Steps that the log may still take in this turn. */
   #stepsLeft = 0
@@ -88,7 +89,7 @@ class Story {
   async #start(host: MirroredHost): Promise<void> {
     const { bucket } = this.#world
     const faults = { ...bucket.faults }
-    // An opening gives up on a store that keeps failing. It has a simulation of its own.
+    // Opening fails if the store keeps failing. A separate simulation covers that.
     bucket.heal()
     this.#host = host
     this.#producers.clear()
@@ -135,7 +136,7 @@ class Story {
       history.promised = Math.max(history.promised, moment)
       this.#noteCommit()
     }
-    // A crash rejects it.
+    // A crash rejects the promise.
     this.#host.mirror.stored().then(keep, () => {})
   }
 
@@ -146,13 +147,13 @@ class Story {
   }
 
   #kill(): void {
-    // Recovery keeps it, so it counts as acknowledged from now on.
+    // Recovery keeps the pending write, so it counts as acknowledged from now on.
     this.#acknowledge()
     this.#host.mirror.abort()
-    assert.equal(this.#host.counts.openFiles, 0, 'an ended mirror has open files')
+    assert.equal(this.#host.counts.openFiles, 0, 'an aborted mirror has open files')
   }
 
-  /** The log works on during the repair, and `stored` must not resolve before the bucket restores again. */
+  /** The log keeps working during the repair, and `stored` must not resolve until the bucket is restorable again. */
   async #loseObjects(): Promise<void> {
     const { bucket, time } = this.#world
     const { mirror, writer, disk } = this.#host
@@ -167,7 +168,7 @@ class Story {
     const keys = [...local].filter((key) => !stubbed.has(key) && this.#random() < 0.3)
     this.#isIncomplete = true
     bucket.outage = undefined
-    // The first loss starts a cut. A step during that could stub a file whose object is deleted next.
+    // The first loss starts a cut. A step during that cut could stub a file whose object is deleted next.
     this.#stepsLeft = 0
     for (const key of keys) {
       this.#count('object lost', key)
@@ -204,7 +205,7 @@ class Story {
     this.#noteCommit()
     await this.#checkCommits()
     const stored = await world.restore()
-    // Each partition has kept another part, which is no moment of the history. So a new one begins with the next cut.
+    // Each partition has lost a different amount, which matches no moment in the history. So start a new history from the next cut.
     world.bucket.heal()
     await host.stored()
     await world.restore()
@@ -223,7 +224,7 @@ class Story {
     this.#hostCount++
     const host = new MirroredHost(this.#world)
     await this.#start(host)
-    // Now that the former host is fenced, no late commit of it can arrive.
+    // The former host is now fenced, so none of its commits can arrive late.
     this.#noteCommit()
     await this.#checkCommits()
     this.#history = new History(await this.#world.restore())
@@ -265,8 +266,8 @@ class Story {
     }
     const partitions = log.topic(name, TOPICS[name])
     const topic = history.live(name) ?? history.create(log.topics.get(name))
-    const place = below(random, partitions.length)
-    const partition = partitions[place]
+    const index = below(random, partitions.length)
+    const partition = partitions[index]
     const isCompacted = topic.config.cleanup === 'compact'
     if (chance < 0.08) this.#producers.set(name, log.openProducer(name))
     else if (chance < 0.2) partition.seal()
@@ -276,21 +277,21 @@ class Story {
       partition.compact()
     } else if (chance < 0.3) {
       const offset = partition.offsetFirst + below(random, partition.point.offset - partition.offsetFirst + 1)
-      this.#count('trim', `${name}/${place} at ${offset}`)
+      this.#count('trim', `${name}/${index} at ${offset}`)
       partition.trim(offset)
-      const { trims } = topic.partitions[place]
+      const { trims } = topic.partitions[index]
       trims.set(offset, trims.get(offset) ?? ++history.moment)
     } else if (chance < 0.4) {
       const bases = partition.fullBases()
       if (topic.config.compression !== undefined) for (const base of bases) partition.compress(base)
       if (isCompacted || name === CURSOR_TOPIC) return
-      const ask = () => mirror[this.#hasLosses ? 'offloadable' : 'settled'](name, place, bases)
+      const ask = () => mirror[this.#hasLosses ? 'offloadable' : 'settled'](name, index, bases)
       for (const settled of this.#settled(ask))
-        if (partition.stub(settled)) this.#count('stub', `${name}/${place} at ${settled.baseOffset}`)
-    } else this.#write(name, place, partition)
+        if (partition.stub(settled)) this.#count('stub', `${name}/${index} at ${settled.baseOffset}`)
+    } else this.#write(name, index, partition)
   }
 
-  /** The mirror's thread answers between its cuts, so the log takes no step meanwhile. */
+  /** The mirror's thread replies between cuts, so the log takes no steps during the call. */
   #settled<Result>(ask: () => Result): Result {
     const stepsLeft = this.#stepsLeft
     this.#stepsLeft = 0
@@ -299,7 +300,7 @@ class Story {
     return result
   }
 
-  #write(name: string, place: number, partition: SimulatedPartition): void {
+  #write(name: string, index: number, partition: SimulatedPartition): void {
     const random = this.#random
     const history = this.#history
     const topic = history.live(name)!
@@ -311,15 +312,15 @@ class Story {
     const producer = this.#producers.get(name)
     assert.equal(
       partition.log.offsetNext,
-      topic.partitions[place].records.length,
-      `${name}/${place} reuses or skips offsets`,
+      topic.partitions[index].records.length,
+      `${name}/${index} reuses or skips offsets`,
     )
     partition.write(records, producer)
     this.#unacknowledged = () => {
       partition.acknowledge()
       const moment = ++history.moment
-      this.#trace?.(`${moment}: ${name}/${place} has ${JSON.stringify(partition.point)}`)
-      topic.partitions[place].records.push(...records.map((record) => ({ ...record, moment })))
+      this.#trace?.(`${moment}: ${name}/${index} has ${JSON.stringify(partition.point)}`)
+      topic.partitions[index].records.push(...records.map((record) => ({ ...record, moment })))
       if (producer !== undefined && !topic.epochs.has(producer.epoch)) topic.epochs.set(producer.epoch, moment)
     }
     const chance = random()

@@ -28,7 +28,7 @@ async function appendAll(topic: Topic<string>, values: readonly string[]): Promi
   for (const value of values) await producer.append(value)
 }
 
-test('an empty directory continues with the records, groups, pauses and named producers of a lost one', async () => {
+test('an empty directory restores the records, groups, pauses and named producers of a lost one', async () => {
   const store = { ...(await testStore()).options, everyMs: 50 }
   const directory = temporaryDirectory()
   const first = await open(directory, { store, durability: 'os' })
@@ -64,7 +64,7 @@ test('an empty directory continues with the records, groups, pauses and named pr
   expect(await valuesOf(await local.topic<string>('orders'))).toEqual(numbered('v', 36))
 })
 
-test('a reader with read rights follows a log that has no disk, across a change of hosts', async () => {
+test('a reader with read-only credentials follows a diskless log across a change of hosts', async () => {
   const server = await testStore()
   const { url, ...store } = { ...server.options, everyMs: 50 }
   const writer = await open(url, { store })
@@ -103,11 +103,11 @@ test('a reader with read rights follows a log that has no disk, across a change 
 test('journals and entities continue on another host, and a reader scans and sees groups', async () => {
   const { url, ...store } = { ...(await testStore()).options, everyMs: 50 }
   const counter = new URL('./counter.actor.js', import.meta.url)
-  for (const life of [1, 2]) {
+  for (const run of [1, 2]) {
     const walrus = await open(url, { store })
     const journaled = await walrus.spawn(counter, { name: 'counter' })
     const entities = await walrus.entities(counter, { topic: 'counters' })
-    expect([await journaled.ask.add(5), await entities.get('ada').ask.add(7)]).toEqual([5 * life, 7 * life])
+    expect([await journaled.ask.add(5), await entities.get('ada').ask.add(7)]).toEqual([5 * run, 7 * run])
     const topic = await walrus.topic<string>('t', SMALL)
     await appendAll(topic, numbered('v', 12))
     const consumer = topic.consumer('all', { follow: false })
@@ -120,7 +120,7 @@ test('journals and entities continue on another host, and a reader scans and see
   expect((await (await reader.topic('t')).stats()).groups).toMatchObject([{ group: 'all', lag: 0 }])
 })
 
-test('a read goes on after the objects of its stubs were deleted', async () => {
+test('a read continues after the objects behind its stubs are deleted', async () => {
   const { url, ...store } = (await testStore()).options
   const writer = await open(url, { store })
   const topic = await writer.topic<string>('t', { ...SMALL, partitions: 2 })
@@ -132,7 +132,7 @@ test('a read goes on after the objects of its stubs were deleted', async () => {
   const values: string[] = []
   for await (const batch of (await reader.topic<string>('t')).read()) {
     for (const { value } of batch) values.push(value!)
-    // Moves the open segments to a pack. The collector would delete the commits that had them after `graceMs`.
+    // Closing moves the open segments to a pack. After `graceMs`, the collector would delete the commits that contained them.
     await writer.close()
     for (const { key } of commits.slice(1)) await bucket.delete(key)
   }
@@ -170,7 +170,7 @@ test('namespaces under one URL are separate logs', async () => {
   }
 })
 
-test('a log opened by its URL that closes in an outage does not point to its temporary directory', async () => {
+test('a log opened by URL does not mention its temporary directory when close fails in an outage', async () => {
   const { options } = await testStore()
   const proxy = await startFaultProxy(options.endpoint)
   onTestFinished(() => proxy.close())

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { scratchDirectory } from '#store/opening/scratch.js'
 import { temporaryDirectory } from '../../../core/test/support/temporary.js'
 
-test('a scratch directory is private, and is removed with those of dead processes but no others', async () => {
+test('a scratch directory is private, and cleanup removes only itself and those of dead processes', async () => {
   const parent = temporaryDirectory()
   const [live, dead, starting, other] = [
     'walrus-scratch-live',
@@ -14,7 +14,7 @@ test('a scratch directory is private, and is removed with those of dead processe
     'other',
   ].map((name) => path.join(parent, name))
   for (const folder of [live, dead, starting, other]) fs.mkdirSync(path.join(folder, 'data'), { recursive: true })
-  // By hand, because a second scratch directory would sweep in the background too.
+  // Lock it directly, because creating a second scratch directory would start another background sweep.
   const lock = lockDirectory(live)
   onTestFinished(() => lock.release())
   for (const folder of [live, dead, other]) fs.utimesSync(folder, 1, 1)
@@ -29,6 +29,6 @@ test('a scratch directory is private, and is removed with those of dead processe
   expect(fs.readdirSync(parent).sort()).toEqual(['other', 'walrus-scratch-live', 'walrus-scratch-starting'])
 })
 
-test('a parent that cannot be used is named', async () => {
+test('an unusable parent directory is reported with advice', async () => {
   await expect(scratchDirectory(path.join(temporaryDirectory(), 'missing'))).rejects.toThrow(/ENOENT.*set TMPDIR/)
 })

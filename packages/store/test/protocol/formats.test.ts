@@ -18,7 +18,7 @@ function golden(): Bench {
   return bench
 }
 
-/** One object of each kind, a removed row, a clean close, and commits after the checkpoint. */
+/** Writes one object of each kind, a removed row, a clean close, and commits after the checkpoint. */
 async function writeGolden(): Promise<Bench> {
   const bench = new Bench()
   const tuning = { dataBytes: 64, packBelowBytes: 32, looseFiles: 2, checkpointCommits: 2 }
@@ -50,7 +50,7 @@ test('a writer still writes the golden objects of version 1', async () => {
   expect(texts(await writeGolden())).toEqual(texts(golden()))
 })
 
-test('the golden objects of version 1 read back whole', async () => {
+test('the golden objects of version 1 are read back correctly', async () => {
   const bench = golden()
   const manifest = await bench.load()
   expect(manifest.tenure).toEqual({ logId: 'log', owner: 'second', graceMs: 600_000, leaseMs: 30_000 })
@@ -66,7 +66,7 @@ test('the golden objects of version 1 read back whole', async () => {
     expect(await bench.read(stored(manifest, name))).toEqual(content(bytes))
 })
 
-test('a flipped bit or a cut in any byte that a reader uses names its object', async () => {
+test("a flipped bit or truncation in any byte that a reader uses is reported with the object's key", async () => {
   const bench = golden()
   const used = new Set<string>()
   bench.bucket.intercept = ({ method, key }) =>
@@ -98,7 +98,7 @@ test('a flipped bit or a cut in any byte that a reader uses names its object', a
   }
 })
 
-test('a newer version is refused as such', async () => {
+test('a newer format version is rejected with FORMAT_VERSION', async () => {
   const bench = golden()
   const [key] = bench.bucket.keys('checkpoints/')
   const object = bench.bucket.objects.get(key) as Buffer
@@ -107,7 +107,7 @@ test('a newer version is refused as such', async () => {
   await expect(bench.load()).rejects.toMatchObject({ code: 'FORMAT_VERSION', file: key })
 })
 
-test('an object that is missing is named', async () => {
+test('a missing object is named in the error', async () => {
   const page = golden()
   const [key] = page.bucket.keys('pages/')
   page.bucket.objects.delete(key)
@@ -119,7 +119,7 @@ test('an object that is missing is named', async () => {
   await expect(data.read(file)).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT', file: extentsOf(file)[1].key })
 })
 
-test('a commit with a right checksum is refused if it is foreign, misplaced, or leads out of the directory', async () => {
+test('a commit with a valid checksum is rejected if it is foreign, misplaced, or has a path outside the directory', async () => {
   const bench = new Bench()
   const writer = await bench.writer()
   await writer.commit(writing(fileOf('0.log', 10)))
@@ -149,7 +149,7 @@ test('a commit with a right checksum is refused if it is foreign, misplaced, or 
     })
 })
 
-test('a path has plain names only', () => {
+test('a path may only contain plain names', () => {
   for (const path of ['a', '__cursors/0', 'a.b-/c', 'x'.repeat(200)]) expect(isPath(path, 2), path).toBe(true)
   for (const path of ['', '.', '..', 'a/..', '/a', 'a/', 'a/b/c', 'a\\b', 'c:', 'a.', '.a', 'a\n', 'x'.repeat(201)])
     expect(isPath(path, 2), path).toBe(false)

@@ -1,10 +1,10 @@
-// Objects that someone else deletes while the writer runs.
+// Objects that are deleted externally while the writer runs.
 
 import { expect, test } from 'vitest'
 import { extentsOf } from '#store/protocol/keys.js'
 import { Bench, content, fileOf, GRACE_MS, stored, writing } from './support.js'
 
-/** Its disk has no file. */
+/** A writer that has no local copy of its file. */
 async function mirrored(bench: Bench) {
   const reports: unknown[] = []
   const writer = await bench.writer({
@@ -18,7 +18,7 @@ async function mirrored(bench: Bench) {
   return { writer, reports, key }
 }
 
-test('a sweep reports a named object that is gone, and a repair its return', async () => {
+test('a sweep reports a missing referenced object, and a repair reports when it is restored', async () => {
   const bench = new Bench()
   const { writer, reports, key } = await mirrored(bench)
   await bench.time.pass(GRACE_MS / 2)
@@ -36,7 +36,7 @@ test('a sweep reports a named object that is gone, and a repair its return', asy
 })
 
 test.each(['data/', 'packs/', 'pages/', 'checkpoints/', 'commits/', ''])(
-  "a sweep finds that the last object below '%s' is gone, and the repair makes the bucket whole",
+  "a sweep detects the loss of the last object under '%s', and the repair restores the bucket",
   async (prefix) => {
     const bench = new Bench()
     const { bucket, time } = bench

@@ -1,4 +1,4 @@
-// Pauses at the one request where they matter, which seeds rarely hit.
+// Pauses at the exact requests where they matter, which random seeds rarely hit.
 
 import { expect, test } from 'vitest'
 import { commitKey } from '#store/protocol/keys.js'
@@ -6,7 +6,7 @@ import { Bench, content, fileOf, GRACE_MS, stored, writing } from './support.js'
 
 const QUIET = { idleMs: Infinity }
 
-/** An opener pauses before its fence, commit 2, until the writer's own commit 2 has been collected. */
+/** A new writer pauses before it writes its fence as commit 2, until the current writer's commit 2 has been collected. */
 async function falseFence(bench: Bench) {
   const writer = await bench.writer({ tuning: QUIET })
   const held = bench.hold(({ method, client }) => method === 'put' && client === 'late')
@@ -22,7 +22,7 @@ async function falseFence(bench: Bench) {
   return { writer, opened, collect }
 }
 
-test('an opener whose number was free because it was collected fences again at the end', async () => {
+test('a new writer whose fence reused a collected commit number fences again after the last commit', async () => {
   const { writer, opened, collect } = await falseFence(new Bench())
   await collect()
   const late = await opened
@@ -31,7 +31,7 @@ test('an opener whose number was free because it was collected fences again at t
   await expect(writer.commit({})).rejects.toMatchObject({ code: 'STORE_FENCED' })
 })
 
-test('a follower whose clock stood still does not follow a false fence', async () => {
+test('a follower whose clock has stopped does not follow a false fence', async () => {
   const bench = new Bench()
   const { opened, collect } = await falseFence(bench)
   const follower = bench.follower('', { ...bench.clock, nowMs: () => 0 })
@@ -42,7 +42,7 @@ test('a follower whose clock stood still does not follow a false fence', async (
   expect(follower.manifest).toMatchObject({ commit: 4, epoch: 4 })
 })
 
-test('a follower that pauses within a poll still reaches the end', async () => {
+test('a follower that pauses during a poll still reaches the last commit', async () => {
   const bench = new Bench()
   const writer = await bench.writer({ tuning: QUIET })
   const follower = bench.follower('reader')
@@ -57,7 +57,7 @@ test('a follower that pauses within a poll still reaches the end', async () => {
   expect(follower.manifest.commit).toBe(2)
 })
 
-test("a writer that does not know that it is fenced leaves its successor's objects alone", async () => {
+test("a writer that is unaware of being fenced does not delete its successor's objects", async () => {
   const bench = new Bench()
   await bench.writer({ tuning: QUIET })
   const successor = await bench.writer({ tuning: QUIET })
@@ -66,7 +66,7 @@ test("a writer that does not know that it is fenced leaves its successor's objec
   expect(await bench.read(stored(await bench.load(), '0.log'))).toEqual(content(10))
 })
 
-test('a move does not bring back a file that was replaced meanwhile', async () => {
+test('a move does not restore a file that was replaced in the meantime', async () => {
   const bench = new Bench()
   const writer = await bench.writer()
   await writer.commit(writing(fileOf('0.log', 10, true, 'old')))

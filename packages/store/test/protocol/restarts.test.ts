@@ -1,4 +1,4 @@
-// What one writer leaves to the next: staged uploads, and fences.
+// State that carries over from one writer to the next: staged uploads and fences.
 
 import { describe, expect, test } from 'vitest'
 import { commitParts } from '#store/protocol/fence.js'
@@ -17,8 +17,8 @@ const backlog = (id: string): FileWrite[] => [
   ...[0, 1, 2, 3].map((base) => fileOf(`${base}.index`, 30, true, id)),
 ]
 
-/** A writer that ends after `count` uploads. Returns whether its commit has succeeded. */
-async function live(bench: Bench, files: FileWrite[], count: number): Promise<boolean> {
+/** Runs a writer that aborts after `count` uploads. Returns whether its commit succeeded. */
+async function runWriter(bench: Bench, files: FileWrite[], count: number): Promise<boolean> {
   const writer = await bench.writer({ tuning })
   let left = count
   bench.bucket.intercept = ({ method, key }) =>
@@ -33,7 +33,7 @@ async function live(bench: Bench, files: FileWrite[], count: number): Promise<bo
   return commit
 }
 
-/** As a writer that knows no staged extents would. */
+/** Writes a fence like a writer from before staged extents existed. */
 function putFence({ bucket }: Bench, commit: number, fence: Tenure | undefined): void {
   const frame = encodeFrame('commit', { commit, epoch: commit, writer: `writer${commit}`, fence })
   bucket.objects.set(commitKey(commit), Buffer.concat(commitParts(frame)))
@@ -41,7 +41,7 @@ function putFence({ bucket }: Bench, commit: number, fence: Tenure | undefined):
 
 const uploads = ({ bucket }: Bench): string[] => [...bucket.keys('data/'), ...bucket.keys('packs/')]
 
-async function expectWhole(bench: Bench, files: FileWrite[]): Promise<void> {
+async function expectIntact(bench: Bench, files: FileWrite[]): Promise<void> {
   const manifest = await bench.load()
   for (const { name, bytes, read } of files) {
     const expected = Buffer.alloc(bytes)
@@ -51,27 +51,27 @@ async function expectWhole(bench: Bench, files: FileWrite[]): Promise<void> {
 }
 
 describe('a backlog', () => {
-  test('is uploaded once by writers that each end early, although their collectors run', async () => {
+  test('is uploaded only once across writers that each abort early, even though their collectors run', async () => {
     const bench = new Bench()
-    let lives = 1
-    for (; !(await live(bench, backlog(`id${lives}`), 2)) && lives < 20; lives++) {
+    let runs = 1
+    for (; !(await runWriter(bench, backlog(`id${runs}`), 2)) && runs < 20; runs++) {
       const idle = await bench.writer({ tuning })
       await bench.time.pass(3 * GRACE_MS)
       idle.abort()
     }
-    expect([lives, uploads(bench).length]).toEqual([8, 15])
-    await expectWhole(bench, backlog(''))
+    expect([runs, uploads(bench).length]).toEqual([8, 15])
+    await expectIntact(bench, backlog(''))
   })
 
-  test('takes no staged extent whose file has changed, and the collector removes that', async () => {
+  test('does not reuse a staged extent whose file has changed, and the collector deletes that extent', async () => {
     const bench = new Bench()
-    await live(bench, backlog('first'), 14)
+    await runWriter(bench, backlog('first'), 14)
     const changed = backlog('second').map((file) => ({
       ...file,
       read: (position: number, into: Uint8Array) =>
         into.set(content(into.length, position === 64 || file.name === '0.index' ? 7 : position)),
     }))
-    expect(await live(bench, changed, Infinity)).toBe(true)
+    expect(await runWriter(bench, changed, Infinity)).toBe(true)
     await bench.writer({ tuning })
     await bench.time.pass(3 * GRACE_MS)
     const manifest = await bench.load()
@@ -82,14 +82,14 @@ describe('a backlog', () => {
     expect(bench.bucket.keys('data/')).toHaveLength(13)
   })
 
-  test('begins again after a writer of an earlier release, which collects staged extents', async () => {
+  test('restarts after a writer of an earlier release has collected the staged extents', async () => {
     const bench = new Bench()
-    await live(bench, backlog('first'), 6)
+    await runWriter(bench, backlog('first'), 6)
     const { commit, tenure } = await bench.load()
     putFence(bench, commit + 1, tenure)
     for (const key of uploads(bench)) bench.bucket.objects.delete(key)
-    expect(await live(bench, backlog('second'), Infinity)).toBe(true)
-    await expectWhole(bench, backlog(''))
+    expect(await runWriter(bench, backlog('second'), Infinity)).toBe(true)
+    await expectIntact(bench, backlog(''))
   })
 })
 
@@ -102,7 +102,7 @@ describe('fences', () => {
     expect(bench.bucket.keys('commits/')).toEqual([commitKey(1), commitKey(41)])
   })
 
-  test('are bounded, and a writer that has slept through the collection of its own still finds out', async () => {
+  test('are limited in number, and a paused writer detects that it is fenced even after that fence is collected', async () => {
     const bench = new Bench()
     const sleeper = await bench.writer({ tuning, graceMs: 2 * GRACE_MS })
     const paused = bench.hold(({ key, method }) => method === 'put' && key === commitKey(2))

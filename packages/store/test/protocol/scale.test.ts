@@ -20,7 +20,7 @@ async function costsWith(segments: number) {
   return { commit, close, opening }
 }
 
-test('ten times the segments cost a commit and a checkpoint no more, and an opening one request', async () => {
+test('ten times as many segments add no cost to a commit or checkpoint, and one request to an open', async () => {
   const [small, large] = [await costsWith(1000), await costsWith(10_000)]
   expect(large.commit).toEqual(small.commit)
   expect(large.close.up).toBeLessThan(small.close.up + 100)
@@ -28,7 +28,7 @@ test('ten times the segments cost a commit and a checkpoint no more, and an open
   expect(large.opening).toMatchObject({ get: 4, list: 3, put: 1 })
 })
 
-test('an opening does not download the data in commits, and a restore needs one request for each', async () => {
+test('opening does not download the data in commits, and a restore needs one request per commit', async () => {
   const bench = new Bench()
   const writer = await bench.writer()
   for (let count = 1; count <= 10; count++)
@@ -39,7 +39,7 @@ test('an opening does not download the data in commits, and a restore needs one 
   expect(restore).toMatchObject({ get: 10, down: 300_000 })
 })
 
-test('a file that grows with each commit keeps few extents, and its bytes move a few times', async () => {
+test('a file that grows with each commit keeps few extents, and its bytes are moved only a few times', async () => {
   const bench = new Bench()
   let moved = 0
   const readLocal = (_: StoredFile, position: number, into: Uint8Array): boolean => {
@@ -73,7 +73,7 @@ test('an idle log keeps a bounded number of objects, and lists rarely', async ()
   expect(cost.list).toBeLessThan(8)
 })
 
-test('writers that each run for less than the grace period still collect', async () => {
+test('garbage is collected even if each writer runs for less than the grace period', async () => {
   const bench = new Bench()
   const runs = 60
   for (let run = 0; run < runs; run++) {

@@ -16,7 +16,7 @@ import { type Call, SimulatedBucket } from '../support/simulated-store.js'
 export const PARTITION = 'orders/0'
 export const GRACE_MS = 600_000
 
-/** The bytes of every test file: they depend on the position alone. */
+/** The content of every test file. Each byte depends only on its position. */
 export const content = (bytes: number, from = 0): Buffer =>
   Buffer.from(Array.from({ length: bytes }, (_, at) => (from + at) % 251))
 
@@ -63,7 +63,7 @@ export class Bench {
     return bytes
   }
 
-  /** Holds back the first call that matches. Resolves when that is made, with the function that lets it go. */
+  /** Stalls the first matching call. Resolves, when that call is made, to a function that releases it. */
   hold(matches: (call: Call) => boolean): Promise<() => void> {
     return new Promise((onHeld) => {
       this.bucket.intercept = (call) => {

@@ -6,7 +6,7 @@ import { Bench, content, fileOf, GRACE_MS, PARTITION, stored, writing } from './
 
 const SMALL = { dataBytes: 100, packBelowBytes: 40 }
 
-test('invalid changes are refused before any request, and the writer goes on', async () => {
+test('invalid changes are rejected before any request, and the writer remains usable', async () => {
   const bench = new Bench()
   const writer = await bench.writer()
   await writer.commit(writing(fileOf('0.log', 10, true), fileOf('1.log', 10)))
@@ -26,7 +26,7 @@ test('invalid changes are refused before any request, and the writer goes on', a
   expect(await bench.read(stored(await bench.load(), '1.log'))).toEqual(content(20))
 })
 
-test('a prefix of another log is refused without a write', async () => {
+test('a prefix that belongs to another log is rejected without a write', async () => {
   const bench = new Bench()
   await (await bench.writer()).close()
   const keys = bench.bucket.keys()
@@ -34,7 +34,7 @@ test('a prefix of another log is refused without a write', async () => {
   expect(bench.bucket.keys()).toEqual(keys)
 })
 
-test('no fence is put into a gap between commits', async () => {
+test('a fence is never written into a gap between commits', async () => {
   const bench = new Bench()
   const writer = await bench.writer()
   for (let count = 0; count < 3; count++) await writer.commit({})
@@ -42,7 +42,7 @@ test('no fence is put into a gap between commits', async () => {
   await expect(bench.writer()).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT', file: commitKey(3) })
 })
 
-test('the lease ends after 30 s of silence that a standby has seen, or with a clean close', async () => {
+test('the lease ends after a standby has observed 30 s without commits, or on a clean close', async () => {
   const bench = new Bench()
   const writer = await bench.writer()
   const standby = bench.follower()
@@ -65,7 +65,7 @@ test('the lease ends after 30 s of silence that a standby has seen, or with a cl
   expect(await Writer.open(bench.follower(), { logId: 'log' })).toBeDefined()
 })
 
-test('of two standbys that race, the loser waits for the winner', async () => {
+test('when two standbys race, only one takes over', async () => {
   const bench = new Bench()
   await (await bench.writer()).close()
   const writers = await Promise.all([1, 2].map(() => Writer.open(bench.follower(), { logId: 'log' })))
@@ -85,7 +85,7 @@ test('a long upload keeps the lease, and is not collected', async () => {
   expect(await bench.read(stored(await bench.load(), '0.log'))).toEqual(content(500))
 })
 
-test('the uploads of a failed commit serve the next one, or are collected', async () => {
+test('the uploads of a failed commit are reused by the next commit, or collected', async () => {
   const bench = new Bench()
   const writer = await bench.writer({ tuning: SMALL })
   const gone = { ...fileOf('2.log', 100), read: () => Promise.reject(new Error('gone')) }
@@ -97,7 +97,7 @@ test('the uploads of a failed commit serve the next one, or are collected', asyn
   expect(await bench.read(stored(await bench.load(), '1.log'))).toEqual(content(1010))
 })
 
-test('a sealed file is settled at once if it is long, and otherwise within 10 s or on request', async () => {
+test('a large sealed file is settled immediately, and a small one within 10 s or on request', async () => {
   const bench = new Bench()
   const writer = await bench.writer({ tuning: SMALL })
   const places = (name: string) => extentsOf(stored(writer.manifest, name)).map(({ key }) => key.split('/')[0])
@@ -110,7 +110,7 @@ test('a sealed file is settled at once if it is long, and otherwise within 10 s 
   expect([places('2.log'), places('3.log')]).toEqual([['packs'], ['packs']])
 })
 
-test('a commit that is aborted without an answer has an unknown outcome, and no timer is left', async () => {
+test('a commit aborted before its response has an unknown outcome, and leaves no timers', async () => {
   const bench = new Bench()
   const writer = await bench.writer()
   bench.bucket.outage = 'transient'
@@ -155,7 +155,7 @@ test('a PUT that arrives after its object was collected is collected too', async
   expect(bench.bucket.keys('data/')).toEqual([])
 })
 
-test('an object that may not be deleted holds up neither the collector nor close', async () => {
+test('an object that cannot be deleted blocks neither the collector nor close', async () => {
   const bench = new Bench()
   const store = bench.bucket.open()
   const remove = store.delete.bind(store)

@@ -10,7 +10,7 @@ const url = 's3://bucket/shop'
 test.each([
   ['ignored', 'ignores If-None-Match', 'conditional write'],
   ['racy', 'let two conditional writes of one key succeed', 'racing writes'],
-] as const)('a store whose conditions are %s is refused, and left empty', async (conditions, words, step) => {
+] as const)('a store whose conditional writes are %s is rejected and left empty', async (conditions, words, step) => {
   const bucket = new SimulatedBucket({ faults: { conditions } })
   const refused = { fault: 'unsupported', message: expect.stringContaining(`${url} ${words}`) }
   await expect(requireAtomicWrites(bucket.open(), { url })).rejects.toMatchObject(refused)
@@ -19,7 +19,7 @@ test.each([
   expect(bucket.keys()).toEqual([])
 })
 
-test('races without answers prove nothing', async () => {
+test('the check fails as transient if its racing writes get no response', async () => {
   const bucket = new SimulatedBucket({ faults: { conditions: 'racy' } })
   bucket.intercept = ({ method, key }) => (method === 'put' && key.includes('race') ? 'lost' : 'ok')
   await expect(requireAtomicWrites(bucket.open(), { url })).rejects.toMatchObject({ fault: 'transient' })
@@ -42,7 +42,7 @@ test('an aborted check removes what it wrote', async () => {
   expect(bucket.keys()).toEqual([])
 })
 
-test('faults never make a sound store look unsound, and a seed always does the same', async () => {
+test('transient faults never make a valid store look unsupported, and each seed is deterministic', async () => {
   const story = async (seed: number): Promise<string> => {
     const [clock, random] = [new VirtualClock(), randomOf(seed)]
     const bucket = new SimulatedBucket({ clock, random, faults: randomFaults(random) })
@@ -64,7 +64,7 @@ test('a late request of the simulated store takes effect after it has failed', a
   expect(bucket.keys()).toEqual(['a'])
 })
 
-test('a store that cuts large bodies off fails the check, which names the limit', async () => {
+test('a store that drops large bodies fails the check, which reports the limit', async () => {
   const store = new SimulatedBucket().open()
   const { put } = store
   store.put = (key, parts, options) =>

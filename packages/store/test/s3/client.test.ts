@@ -1,4 +1,4 @@
-// The client against a server that answers as the test says: Amazon's errors, and what broken servers and proxies send.
+// Tests the client against a scripted server, with Amazon's errors and the responses of broken servers and proxies.
 
 import { createHash } from 'node:crypto'
 import { inspect } from 'node:util'
@@ -65,16 +65,16 @@ test.each<[string, Reply]>([
   ['503', refusal(503, 'SlowDown')],
   ['an error with status 200', refusal(200, 'InternalError')],
   ['throttling with status 400', refusal(400, 'ThrottlingException')],
-  ['a body that changed on its way', refusal(400, 'BadDigest')],
+  ['a body corrupted in transit', refusal(400, 'BadDigest')],
   ['a reset', (response) => response.destroy()],
-])('a request is repeated after %s, and counted each time', async (_name, fault) => {
+])('a request is retried after %s, and each attempt is counted', async (_name, fault) => {
   const { store, seen, counts } = await answering(fault, fault, reply(200))
   expect(await store.put('a', [Buffer.from('bytes')], { ifAbsent: true })).toBe('stored')
   expect(seen.map(({ body }) => body)).toEqual(['bytes', 'bytes', 'bytes'])
   expect(counts()).toEqual({ put: 3, get: 0, list: 0, delete: 0 })
 })
 
-test('an error or a web page with status 200 is no success', async () => {
+test('an error or a web page with status 200 is not treated as success', async () => {
   const error = refusal(200, 'SlowDown')
   const { store, counts } = await answering(error, listing(''), error, reply(204), reply(200, '<html>Sign in</html>'))
   expect(await store.list('')).toEqual({ objects: [], next: undefined })
@@ -83,7 +83,7 @@ test('an error or a web page with status 200 is no success', async () => {
   await expect(store.put('a', [])).rejects.toMatchObject({ fault: 'unsupported' })
 })
 
-test('a silent server is asked again, and then reported', async () => {
+test('a request to an unresponsive server is retried, and then fails', async () => {
   const { store, counts } = storeAt((await scriptedServer(() => {})).endpoint, 90)
   const error = await failureOf(store.get('a', ANY))
   expect([faultOf(error), error.message]).toEqual([
@@ -102,7 +102,7 @@ test('a server that is down is reported with its address', async () => {
   ])
 })
 
-test('an answer that makes progress may outlast the time limit', async () => {
+test('a response that makes progress may take longer than the timeout', async () => {
   const { endpoint } = await scriptedServer((response) => {
     let left = 80
     const drip = setInterval(() => (left-- > 0 ? response.write('x') : response.end()), 20)
@@ -113,7 +113,7 @@ test('an answer that makes progress may outlast the time limit', async () => {
   expect(counts().get).toBe(1)
 })
 
-test('an abort ends a call that waits for its answer, and closes its connection', async () => {
+test('an abort rejects a pending call, and closes its connection', async () => {
   const { store, seen } = await answering(() => {})
   const controller = new AbortController()
   const call = store.get('a', { ...ANY, signal: controller.signal })
@@ -140,7 +140,7 @@ test.each<[string, string, Reply]>([
   ],
   ['clock', 'NTP', refusal(403, 'RequestTimeTooSkewed')],
   ['clock', 'NTP', refusal(403, 'AccessDenied', { Date: new Date(0).toUTCString() })],
-])('a refusal is no missing key, and is not repeated: %s, %s', async (fault, remedy, answer) => {
+])('a permanent error is not mistaken for a missing key, and is not retried: %s, %s', async (fault, remedy, answer) => {
   const { store, seen } = await answering(answer)
   const error = decodeError(encodeError(await failureOf(store.get('a', ANY))))
   expect([faultOf(error), error.message, seen.length]).toEqual([fault, expect.stringContaining(remedy), 1])
@@ -156,7 +156,7 @@ test("the server's text is quoted on one short line, without credentials", async
   expect(inspect([error, store], { depth: null, showHidden: true })).not.toContain('made-up')
 })
 
-test('an endless error is cut off', async () => {
+test('an endless error body is truncated', async () => {
   const { store } = await answering((response) => {
     const more = (): unknown => response.write('x'.repeat(100_000))
     response.writeHead(403).on('drain', more)
@@ -166,10 +166,10 @@ test('an endless error is cut off', async () => {
 })
 
 test.each<[string, Reply]>([
-  ['ignores it', reply(200, '0123456789')],
-  ['sends another one', reply(206, '123', { 'Content-Range': 'bytes 1-3/10' })],
-  ['does not name it', reply(206, '234')],
-])('a range is refused from a server that %s', async (_name, answer) => {
+  ['ignores the range', reply(200, '0123456789')],
+  ['sends a different range', reply(206, '123', { 'Content-Range': 'bytes 1-3/10' })],
+  ['omits Content-Range', reply(206, '234')],
+])('a range request fails if the server %s', async (_name, answer) => {
   await expect((await answering(answer)).store.get('a', RANGE)).rejects.toMatchObject({ fault: 'unsupported' })
 })
 
@@ -177,7 +177,7 @@ test.each<[string, Reply]>([
   ['is short', chunked(206, '23', PART)],
   ['is long', chunked(206, '2345', PART)],
   [
-    'is cut',
+    'is truncated',
     (response) => response.writeHead(206, { ...PART, 'Content-Length': 3 }).write('2', () => response.destroy()),
   ],
 ])('a range whose body %s is fetched again', async (_name, answer) => {
@@ -186,13 +186,13 @@ test.each<[string, Reply]>([
   expect(seen.map(({ headers }) => headers.range)).toEqual(['bytes=2-4', 'bytes=2-4'])
 })
 
-test('an object of unknown length is bounded too', async () => {
+test('the size limit also applies to an object of unknown length', async () => {
   const { store } = await answering(chunked(200, 'x'.repeat(101)))
   await expect(store.get('a', ANY)).rejects.toMatchObject({ fault: 'damaged' })
   expect(await store.get('a', { bytesMax: 101 })).toHaveLength(101)
 })
 
-test('a listing is unescaped, has no folder markers, and returns its token as it came', async () => {
+test('a listing is unescaped, omits folder markers, and passes its continuation token back unchanged', async () => {
   const page = `<IsTruncated>true</IsTruncated><NextContinuationToken>a+/=&amp;</NextContinuationToken>`
   const { store, seen } = await answering(
     listing(page + entry('shop/d/', '0') + entry('shop/a+&#x41;&#66;&amp;lt;', '7')),
@@ -207,24 +207,24 @@ test('a listing is unescaped, has no folder markers, and returns its token as it
 test.each<[string, Reply]>([
   ['a web page', reply(200, '<html>Welcome</html>')],
   ['a key of another prefix', listing(entry('other/a'))],
-  ['a size that is no number', listing(entry('shop/a', '-1'))],
+  ['an invalid size', listing(entry('shop/a', '-1'))],
   ['a page without its token', listing('<IsTruncated>true</IsTruncated>')],
-  ['the same page again', listing('<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>')],
-])('%s is not taken for a listing', async (_name, answer) => {
+  ['a repeated page', listing('<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>')],
+])('%s is rejected as a listing', async (_name, answer) => {
   await expect((await answering(answer)).store.list('', { from: 't' })).rejects.toMatchObject({ fault: 'unsupported' })
 })
 
-test('https to a server without TLS says so', async () => {
+test('https to a server without TLS fails with a clear message', async () => {
   const { endpoint } = await scriptedServer(reply(200))
   await expect(storeAt(endpoint.replace('http', 'https')).store.list('')).rejects.toThrow('does not speak TLS')
 })
 
-test('half a listing is asked for again', async () => {
+test('a truncated listing is requested again', async () => {
   const { store } = await answering(reply(200, `<ListBucketResult>${entry('shop/a')}`), listing(entry('shop/b')))
   expect((await store.list('')).objects).toEqual([{ key: 'b', bytes: 1 }])
 })
 
-test('a limit on the size of bodies is explained', async () => {
+test("a server's body size limit is explained in the error", async () => {
   const { store } = await answering(reply(413, '<html>Request Entity Too Large</html>'))
   expect((await failureOf(store.put('a', []))).message).toMatch(/413.*up to 16 MiB.*client_max_body_size/)
 })

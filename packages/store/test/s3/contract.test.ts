@@ -1,4 +1,4 @@
-// What every `ObjectStore` promises. The simulations rely on the simulated store behaving as the real one does here.
+// The contract of every `ObjectStore`. The simulations rely on the simulated store behaving like the real one in these tests.
 
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { checkStore, requireAtomicWrites } from '#store/check-store.js'
@@ -39,7 +39,7 @@ describe.each(Object.keys(STORES))('%s', (name) => {
     return store
   }
 
-  test('an object is its parts, until it is replaced or deleted', async () => {
+  test('an object contains its concatenated parts until it is replaced or deleted', async () => {
     const store = await open()
     expect(await store.get('a', ANY)).toBeUndefined()
     expect(await store.put('a', parts('one', '', 'two'))).toBe('stored')
@@ -52,7 +52,7 @@ describe.each(Object.keys(STORES))('%s', (name) => {
     expect(await listAll(store, '')).toEqual([])
   })
 
-  test('a large object arrives whole, from shared memory and into it', async () => {
+  test('a large object is transferred intact from and to shared memory', async () => {
     const store = await open()
     const bytes = new Uint8Array(new SharedArrayBuffer(5_000_000))
     for (let at = 0; at < bytes.length; at++) bytes[at] = at % 251
@@ -71,7 +71,7 @@ describe.each(Object.keys(STORES))('%s', (name) => {
     expect(text(await store.get('a', ANY))).toBe('first')
   })
 
-  test('a range is exact, and an object of the wrong size is damaged', async () => {
+  test('a range read returns the exact bytes, and an object of the wrong size is reported as damaged', async () => {
     const store = await open()
     await store.put('a', parts('0123456789'))
     await store.put('empty', [])
@@ -104,7 +104,7 @@ describe.each(Object.keys(STORES))('%s', (name) => {
     expect(await listAll(store, 'k/a+')).toEqual(['k/a+b 5'])
   })
 
-  test('a call ends with its signal, and with the store', async () => {
+  test('a call rejects when its signal aborts or the store closes', async () => {
     const store = await open()
     const controller = new AbortController()
     const aborted = store.get('a', { ...ANY, signal: controller.signal })
@@ -116,13 +116,13 @@ describe.each(Object.keys(STORES))('%s', (name) => {
     await expect(store.put('a', [])).rejects.toMatchObject({ code: 'CLOSED' })
   })
 
-  test('it passes the check at an opening, which leaves nothing behind', async () => {
+  test('passes the check on open, which leaves no objects behind', async () => {
     const store = await open()
     await requireAtomicWrites(store, { url: name })
     expect(await listAll(store, '')).toEqual([])
   })
 
-  test('it passes the full check, which leaves nothing behind', async () => {
+  test('passes the full check, which leaves no objects behind', async () => {
     const store = await open()
     const { ok, steps } = await checkStore(store, { url: name })
     expect(steps.filter((step) => !step.ok)).toEqual([])

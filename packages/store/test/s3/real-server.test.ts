@@ -21,7 +21,7 @@ function open(options: object) {
   return store
 }
 
-test('wrong keys, a missing bucket and a missing permission are told apart', async () => {
+test('wrong keys, a missing bucket and a missing permission are reported as different faults', async () => {
   const { options, credentials, readerCredentials } = await testStore()
   const faultWith = (changes: object) =>
     requireAtomicWrites(open({ ...options, ...changes }), options).catch(({ fault }) => fault)
@@ -36,7 +36,7 @@ test('wrong keys, a missing bucket and a missing permission are told apart', asy
   ])
 })
 
-test('calls get through 503s, resets, and answers that are lost or cut', async () => {
+test('calls succeed despite 503s, resets, and lost or truncated responses', async () => {
   const { options } = await testStore()
   const proxy = await startFaultProxy(options.endpoint)
   onTestFinished(proxy.close)
@@ -45,7 +45,7 @@ test('calls get through 503s, resets, and answers that are lost or cut', async (
   proxy.delayMs = 1
   const store = open({ ...options, endpoint: proxy.endpoint })
   const bytes = randomBytes(300_000)
-  // It finds the object of its own third attempt.
+  // The fourth attempt finds the object that the third attempt stored.
   expect(await store.put('a', [bytes], { ifAbsent: true })).toBe('exists')
   expect(bytes.equals((await store.get('a', ANY))!)).toBe(true)
   expect((await store.list('')).objects).toEqual([{ key: 'a', bytes: bytes.length }])

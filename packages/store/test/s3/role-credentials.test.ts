@@ -72,7 +72,7 @@ test('credentials that the server refuses are replaced, once', async () => {
   ])
 })
 
-test('with keys, no provider is asked', async () => {
+test('the provider is not called if keys are configured', async () => {
   const { endpoint } = await scriptedServer(reply(204))
   await expect(storeWith(endpoint, () => expect.unreachable(), KEYS).delete('a')).resolves.toBeUndefined()
 })

@@ -15,7 +15,7 @@ export const reply =
 export const refusal = (status: number, code: string, headers?: OutgoingHttpHeaders, message = 'No.'): Reply =>
   reply(status, `<?xml version="1.0"?><Error><Code>${code}</Code><Message>${message}</Message></Error>`, headers)
 
-/** Answers each request with the next reply, and repeats the last one. Closes with the test. */
+/** Answers each request with the next reply, and repeats the last one. Closes when the test ends. */
 export async function scriptedServer(...replies: Reply[]) {
   const seen: (Pick<IncomingMessage, 'url' | 'headers' | 'socket'> & { body: string })[] = []
   const server = createServer((request, response) => {

@@ -1,4 +1,4 @@
-// Pure: nothing here opens a store, since settings without an endpoint mean Amazon.
+// These tests never open a store, because settings without an endpoint point at Amazon.
 
 import { once } from 'node:events'
 import { inspect } from 'node:util'
@@ -20,7 +20,7 @@ const env = {
   AWS_ENDPOINT_URL: 'http://127.0.0.1:2',
 }
 
-test('a URL alone has defaults, and one spelling', () => {
+test('a bare URL is normalized and gets the default settings', () => {
   expect(storeSettings('S3://bucket/a/b c/', {})).toMatchObject({
     url: 's3://bucket/a/b c',
     bucket: 'bucket',
@@ -36,7 +36,7 @@ test('a URL alone has defaults, and one spelling', () => {
   expect(storeSettings('s3://bucket/', {})).toMatchObject({ url: 's3://bucket', prefix: '' })
 })
 
-test('options come before variables, and an empty variable is not set', () => {
+test('options override environment variables, and an empty variable counts as unset', () => {
   const fromEnv = storeSettings({ url, region: undefined }, env)
   expect(fromEnv).toMatchObject({ region: 'first', endpoint: 'http://127.0.0.1:1' })
   expect(credentialsOf(fromEnv)).toEqual({ accessKeyId: 'id', secretAccessKey: 'secret', sessionToken: 'token' })
@@ -71,14 +71,14 @@ test.each<[unknown, string, Record<string, string>?]>([
   [{ url, credentials: { accessKeyId: 'HIDDEN' } }, 'secretAccessKey is missing'],
   [{ url, credentials: { ...credentials, secretAccessKey: 'HIDDEN\n' } }, 'line breaks'],
   [url, 'AWS_ACCESS_KEY_ID is missing', { AWS_SECRET_ACCESS_KEY: 'HIDDEN' }],
-])('%j is refused, and no secret is quoted', (option, words, variables = {}) => {
+])('%j is rejected without leaking a secret', (option, words, variables = {}) => {
   const check = (): unknown => storeSettings(option, variables)
   expect(check).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT', field: 'store' }))
   expect(check).toThrow(words)
   expect(check).not.toThrow('HIDDEN')
 })
 
-test('settings show no credentials', () => {
+test('settings do not expose credentials', () => {
   const settings = storeSettings({ url, credentials }, {})
   expect(inspect(settings, { depth: null, showHidden: true }) + JSON.stringify(settings.keys)).not.toContain('HIDDEN')
 })
@@ -99,11 +99,11 @@ test.each([
   ['my.bucket', 'us-east-1', undefined, 'https://s3.us-east-1.amazonaws.com/my.bucket'],
   ['bucket', 'cn-north-1', undefined, 'https://bucket.s3.cn-north-1.amazonaws.com.cn'],
   ['bucket', 'auto', 'http://127.0.0.1:9000', 'http://127.0.0.1:9000/bucket'],
-])('%s in %s at %s is %s', (bucket, region, endpoint, expected) => {
+])('the URL of %s in region %s with endpoint %s is %s', (bucket, region, endpoint, expected) => {
   expect(bucketUrl({ bucket, region, endpoint })).toBe(expected)
 })
 
-test('the bucket goes into the host name or the path on request', () => {
+test('the addressing option puts the bucket in the host name or the path', () => {
   const at = (option: object, env = {}): string => bucketUrl(storeSettings({ url, ...option }, env))
   const endpoint = 'https://s3.example.com:9000/base'
   expect(at({ endpoint, addressing: 'virtual' })).toBe('https://bucket.s3.example.com:9000/base')

@@ -37,7 +37,7 @@ test.each<[string, (host: Host) => unknown]>([
   }
 })
 
-test('a restored directory resumes, and is told from its own snapshots', async () => {
+test('a restored directory resumes, and is distinguished from its own snapshots', async () => {
   const first = await change(await started(), { durability: 'disk' }).close()
   const host = await first.world.host().open()
   await host.append('t', ['unstored']).crash().open()
@@ -63,7 +63,7 @@ test('a power failure at any step of committing new settings leaves a directory 
   }
 })
 
-test('a full disk holds no commit back, and snapshots are recognized once it has room', async () => {
+test('a full disk does not block commits, and snapshots are recognized once there is space again', async () => {
   const host = await started()
   const snapshot = snapshotOf(host)
   const { bytesFree } = host.disk
@@ -80,7 +80,7 @@ test('a full disk holds no commit back, and snapshots are recognized once it has
   expect(settingsOf(await snapshot.open())).toEqual(settingsOf(host))
 })
 
-test('a snapshot does not undo a change that came before the first commit of its topic', async () => {
+test('a snapshot does not undo a change made before the first commit of its topic', async () => {
   const host = await new OpeningWorld().host().open()
   host.log('t', { retention: { ms: 1000 } })
   const snapshot = snapshotOf(host)
@@ -88,7 +88,7 @@ test('a snapshot does not undo a change that came before the first commit of its
   expect(settingsOf(await snapshot.open())).toEqual(settingsOf(host))
 })
 
-test('a disk that stays full until the log closes resumes, and is told from its snapshot', async () => {
+test('a disk that stays full until the log closes resumes, and is distinguished from its snapshot', async () => {
   const host = await started()
   const snapshot = snapshotOf(host)
   const { bytesFree } = host.disk
@@ -100,7 +100,7 @@ test('a disk that stays full until the log closes resumes, and is told from its 
   expect(settingsOf(await snapshot.open())).toEqual(settingsOf(host))
 })
 
-test('a snapshot that catches up takes the history of the bucket, and notes that it may have lost records', async () => {
+test("a snapshot that catches up adopts the bucket's history, and records that it may have lost data", async () => {
   const host = await started()
   host.log('reopened')
   await host.stored()

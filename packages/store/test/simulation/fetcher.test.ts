@@ -1,4 +1,4 @@
-// The cache and its read-ahead, on a store whose answers the test controls.
+// The cache and its read-ahead, on a store whose responses the test controls.
 
 import type { Extent } from '@walrus-log/core'
 import { expect, test } from 'vitest'
@@ -29,7 +29,7 @@ function fetching(cacheBlocks: number) {
   return { fetcher, state, firstByte }
 }
 
-test('read-ahead grows while a reader follows, up to its limit', async () => {
+test('read-ahead grows up to its limit during sequential reads', async () => {
   const { fetcher, state } = fetching(32)
   const blocks = blocksOf('a', 40)
   const aheads: number[] = []
@@ -49,7 +49,7 @@ test.each([1, 4, 12])('%i sequential readers fetch each block once', async (read
   expect(state.gets).toBe(readers * 60)
 })
 
-test('a place is invalid once its block is evicted or dropped', async () => {
+test('a cache location becomes invalid once its block is evicted or dropped', async () => {
   const { fetcher, firstByte } = fetching(2)
   const blocks = blocksOf('a', 3)
   const places = []
@@ -71,7 +71,7 @@ test('readers share a request, and a block that is loading is not evicted', asyn
   expect(state.gets).toBe(1)
 })
 
-test('neither a missing object nor a failure is cached, and misses fail at once for a second', async () => {
+test('missing objects and failures are not cached, and misses fail fast for one second after a failure', async () => {
   const { fetcher, state, firstByte } = fetching(4)
   const [cached, other] = blocksOf('a', 2)
   await fetcher.fetch(cached, [])

@@ -29,7 +29,7 @@ test('an empty prefix is refused', async () => {
   )
 })
 
-test('a reader sees appends, trims, deletions and takeovers, and only reads', async () => {
+test('a reader sees appends, trims, deletions and takeovers, and never writes to the bucket', async () => {
   for (let seed = 1; seed <= 4; seed++) {
     const world = new OpeningWorld(seed)
     world.tuning = { checkpointCommits: 5 }
@@ -86,7 +86,7 @@ test('a reader sees a compaction and a compression', async () => {
   expect(host.values('t').length).toBeLessThan(9)
 })
 
-test('between any two of its steps the directory shows one cut', async () => {
+test("the reader's directory shows a consistent cut at every step of an update", async () => {
   const world = new OpeningWorld()
   const host = await (await world.host().open()).append('effects', ['0']).stored()
   const disk = new SimulatedDisk()
@@ -131,7 +131,7 @@ test('a refresh does not share a request that was sent before it', async () => {
   expect(world.contents(fs)).toEqual({ t: ['x'] })
 })
 
-test('a reader that has paused beyond the grace time recovers', async () => {
+test('a reader recovers after pausing for longer than the grace period', async () => {
   const world = new OpeningWorld()
   world.tuning = { checkpointCommits: 5 }
   const host = await (await world.host().open()).append('t', numbered('v', 6)).stored()
@@ -143,7 +143,7 @@ test('a reader that has paused beyond the grace time recovers', async () => {
   expect(reader.contents()).toEqual({ t: numbered('v', 11) })
 })
 
-test('an outage fails a refresh, is reported once, and ends by itself', async () => {
+test('an outage fails a refresh and is reported once, and the reader recovers automatically', async () => {
   const world = new OpeningWorld()
   const host = await world.host().open()
   const reader = await follow(world)
@@ -156,7 +156,7 @@ test('an outage fails a refresh, is reported once, and ends by itself', async ()
   expect([reader.contents(), reader.events]).toEqual([{ t: ['x'] }, ['failed', 'recovered']])
 })
 
-test('a store that refuses at once is not asked in a tight loop', async () => {
+test('a store that fails immediately is not polled in a tight loop', async () => {
   const world = new OpeningWorld()
   await world.host().open()
   const reader = await follow(world)
@@ -166,7 +166,7 @@ test('a store that refuses at once is not asked in a tight loop', async () => {
   expect(world.time.nowMs() - startMs).toBeGreaterThan(2500)
 })
 
-test('an update that the disk has refused is repeated', async () => {
+test('an update that failed on a full disk is retried', async () => {
   const world = new OpeningWorld()
   const host = await world.host().open()
   const disk = new SimulatedDisk()

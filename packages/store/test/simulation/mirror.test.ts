@@ -2,14 +2,16 @@ import { expect, test } from 'vitest'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { runStory, runVanishingStory } from '../mirror/story.js'
 
-test('every commit restores to a consistent cut with all that was promised', { timeout: 3_600_000 }, async () => {
+test('every commit restores to a consistent cut that includes all data reported as stored', {
+  timeout: 3_600_000,
+}, async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: 8, only: 'simulation/mirror' }, runStory)
   expect(failed).toEqual([])
   expect(counts.recoveries).toBeGreaterThan(counts.seeds * 3)
   expect(counts.faults.get('records lost with the power')).toBeGreaterThan(0)
 })
 
-test('after objects have vanished, stored() resolves only once the bucket restores again', {
+test('after objects are lost, stored() resolves only once the bucket is restorable again', {
   timeout: 3_600_000,
 }, async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: 4, only: 'simulation/mirror' }, runVanishingStory)
@@ -17,14 +19,14 @@ test('after objects have vanished, stored() resolves only once the bucket restor
   expect(counts.faults.get('object lost')).toBeGreaterThan(0)
 })
 
-test.each([10, 38])('a move that meets a lost object leaves it to the repair: seed %i', async (seed) => {
+test.each([10, 38])('a move that encounters a lost object leaves it to the repair: seed %i', async (seed) => {
   const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map<string, number>() }
   await runVanishingStory(seed, counts)
   expect(counts.faults.get('object lost')).toBeGreaterThan(0)
 })
 
 test.each([1180, 1189])(
-  'a partition that a power failure has cut below its first offset waits for recovery: seed %i',
+  'a partition truncated below its first offset by a power failure waits for recovery: seed %i',
   async (seed) => {
     const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map<string, number>() }
     await runStory(seed, counts)

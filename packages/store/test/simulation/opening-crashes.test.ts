@@ -36,7 +36,7 @@ async function filled(world: OpeningWorld): Promise<Host> {
 const FILLED = { kept: OLD.slice(0, 6), t: [...OLD.slice(1), 'a', 'b', 'c'] }
 
 describe('a restore', () => {
-  test('makes stubs of settled segments only, and of none that has to stay local', async () => {
+  test('creates stubs only for settled segments that need not stay local', async () => {
     const world = new OpeningWorld()
     await (await filled(world)).close()
     const host = await world.host().open()
@@ -46,7 +46,7 @@ describe('a restore', () => {
     expect(world.contents(host.disk)).toEqual(FILLED)
   })
 
-  // Directories of a simulated disk do not change together, so a move to another folder is atomic only without a power failure.
+  // A simulated disk syncs each directory separately, so a move between directories is atomic only without a power failure.
   test.each([
     ['an empty directory', 'process'],
     ['an empty directory', 'power'],
@@ -75,7 +75,7 @@ describe('a restore', () => {
   })
 
   test.each([false, true])(
-    'that is interrupted again and again ends (another host in between: %s)',
+    'completes despite repeated interruptions (another host in between: %s)',
     async (isOvertaken) => {
       const world = new OpeningWorld()
       world.tuning = { dataBytes: 256, packBelowBytes: 32 }
@@ -84,8 +84,8 @@ describe('a restore', () => {
       first.log('kept', { cleanup: 'compact' })
       await first.append('kept', values).close()
       const host = world.host()
-      let lives = 0
-      for (let isOpen = false; !isOpen && lives < 20; lives++) {
+      let attempts = 0
+      for (let isOpen = false; !isOpen && attempts < 20; attempts++) {
         let left = 20
         world.bucket.intercept = ({ key, client }) =>
           client === host.name && key.startsWith('data/') && left-- <= 0 ? 'failed' : undefined
@@ -93,24 +93,24 @@ describe('a restore', () => {
           () => true,
           () => false,
         )
-        if (!isOvertaken || lives > 0) continue
+        if (!isOvertaken || attempts > 0) continue
         const other = await world.host().open()
         other.delete('kept')
         other.log('kept', { cleanup: 'compact' })
         await other.append('kept', values.reverse()).close()
       }
-      expect(lives).toBeGreaterThan(2)
+      expect(attempts).toBeGreaterThan(2)
       expect([host.values('kept'), wasPutAside(host)]).toEqual([values, false])
     },
   )
 
-  test('writes the empty stub of a segment with a gap again', async () => {
+  test('rewrites the empty stub of a segment that has a gap', async () => {
     const world = new OpeningWorld()
     const first = (await world.host().open()).append('t', ['a'])
     const { positionWritten } = first.log('t')
     await first.append('t', ['b', 'c']).close()
     const directory = path.join(DIRECTORY, 't', '0')
-    // The bucket must not have the intact bytes, or the opening fetches them.
+    // Remove the intact bytes from the bucket, or the next open would fetch them.
     world.bucket.objects.clear()
     first.disk.remove(path.join(DIRECTORY, STORE_NOTE))
     first.disk.open(segment('t', 0), 'write').write(Uint8Array.of(255), 0, 1, positionWritten - 8)
@@ -125,7 +125,7 @@ describe('a restore', () => {
     expect(readStub(host.disk, segment('t', 0))).toEqual(stub)
   })
 
-  test('puts a folder aside that is in its way', async () => {
+  test('moves a conflicting folder aside', async () => {
     const world = new OpeningWorld()
     await (await filled(world)).close()
     const host = await world.host().append('t', ['stray']).close()
@@ -133,14 +133,14 @@ describe('a restore', () => {
     expect([(await host.open()).values('t'), wasPutAside(host)]).toEqual([FILLED.t, true])
   })
 
-  test('names a damaged object, and leaves the lease free', async () => {
+  test('reports a damaged object, and releases the lease', async () => {
     const world = new OpeningWorld()
     await (await filled(world)).close()
-    const whole = new Map(world.bucket.objects)
+    const intact = new Map(world.bucket.objects)
     const pack = world.bucket.keys('packs/').at(-1)!
-    world.bucket.objects.set(pack, new Uint8Array(whole.get(pack)!.length))
+    world.bucket.objects.set(pack, new Uint8Array(intact.get(pack)!.length))
     await expect(world.host().open()).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT', file: pack })
-    world.bucket.objects.set(pack, whole.get(pack)!)
+    world.bucket.objects.set(pack, intact.get(pack)!)
     const startMs = world.time.nowMs()
     expect((await world.host().open()).values('t')).toEqual(FILLED.t)
     expect(world.time.nowMs() - startMs).toBeLessThan(2000)
@@ -169,7 +169,7 @@ describe('a restore', () => {
     expect(last.bytes).toBe(last.bytesTotal)
   })
 
-  test('of ten times the segments takes hardly more requests, and no more syncs', async () => {
+  test('of ten times as many segments needs at most two more requests, and no more syncs', async () => {
     const costs = []
     for (const segments of [30, 300]) {
       const world = new OpeningWorld()
@@ -188,16 +188,16 @@ describe('a restore', () => {
   })
 })
 
-describe('a directory that continues', () => {
-  test('gets back what a power failure has taken, so that the bucket keeps one history', async () => {
+describe('a reopened directory', () => {
+  test('restores the records lost in a power failure, so that the bucket keeps one history', async () => {
     let repairs = 0
     for (let seed = 1; seed <= 25; seed++) {
       const world = new OpeningWorld(seed)
       const host = await world.host().open()
       let known: string[] = []
-      for (let life = 0; life < 4; life++) {
+      for (let run = 0; run < 4; run++) {
         const values = (): string[] =>
-          numbered(`${life}-${'x'.repeat(below(world.random, 900))}`, below(world.random, 7))
+          numbered(`${run}-${'x'.repeat(below(world.random, 900))}`, below(world.random, 7))
         const [stored, unstored] = [values(), values()]
         await host.append('t', stored).stored()
         host.append('t', unstored).crash()
@@ -217,7 +217,7 @@ describe('a directory that continues', () => {
     expect(repairs).toBeGreaterThan(0)
   })
 
-  test.each([1, 2])('is put aside if it has %d other records at stored offsets', async (count) => {
+  test.each([1, 2])('is moved aside if it has %d conflicting records at stored offsets', async (count) => {
     const world = new OpeningWorld()
     const host = await (await world.host().open()).append('t', ['a', 'b']).stored()
     host.log('t').sync()
@@ -255,14 +255,14 @@ describe('a directory that continues', () => {
     expect(wasPutAside(copy)).toBe(false)
   })
 
-  test('does not take a topic without its settings for a deleted one', async () => {
+  test('does not mistake a topic without its settings file for a deleted topic', async () => {
     const host = await filled(new OpeningWorld())
     await publishWatermarks(host)
     host.crash().disk.remove(path.join(DIRECTORY, 't', 'topic.json'))
     expect((await host.open()).values('t')).toEqual(FILLED.t)
   })
 
-  test('gets back a topic whose folder was removed', async () => {
+  test('restores a topic whose folder was removed', async () => {
     const host = await filled(new OpeningWorld())
     await publishWatermarks(host)
     await host.close()
@@ -271,7 +271,7 @@ describe('a directory that continues', () => {
     expect((await host.world.host().open()).values('t')).toEqual(FILLED.t)
   })
 
-  test('from an earlier copy of the disk, with a newer topic of its own, deletes no later topic', async () => {
+  test('from an earlier copy of the disk does not delete later topics, even if it has a newer topic itself', async () => {
     const world = new OpeningWorld()
     const host = await filled(world)
     const copy = world.host(host.disk.clone())
@@ -281,7 +281,7 @@ describe('a directory that continues', () => {
     expect((await world.host().open()).values('later')).toEqual(['x'])
   })
 
-  test('keeps the mark of a deletion until the bucket has that', async () => {
+  test('keeps a deletion marker until the deletion is in the bucket', async () => {
     const host = await filled(new OpeningWorld())
     const marks = (): string[] => host.disk.list(DIRECTORY).filter((name) => name.startsWith('.removed-'))
     host.delete('kept')
@@ -291,7 +291,7 @@ describe('a directory that continues', () => {
     expect([host.topics, marks().length]).toEqual([['t'], 0])
   })
 
-  test('opens on a full disk, by its reserve', async () => {
+  test('opens on a full disk by using its reserve', async () => {
     const host = (await filled(new OpeningWorld())).crash()
     const { disk } = host
     publishFile(disk, DIRECTORY, RESERVE_FILE, new Uint8Array(1))
@@ -304,7 +304,7 @@ describe('a directory that continues', () => {
     expect((await host.open()).values('t')).toEqual(FILLED.t)
   })
 
-  test('gets a damaged open segment back, and keeps the damaged file', async () => {
+  test('restores a damaged open segment, and keeps the damaged file', async () => {
     const world = new OpeningWorld()
     const host = (await filled(world)).append('t', ['unstored']).crash()
     const name = segment('t', 16)
@@ -314,7 +314,7 @@ describe('a directory that continues', () => {
   })
 })
 
-/** As the writers of a real log do. */
+/** Publishes watermarks, as the writers of a real log do. */
 async function publishWatermarks({ world, disk }: Host): Promise<void> {
   const follower = new Follower({ store: world.bucket.open(), clock: world.clock })
   await world.time.run(follower.poll())

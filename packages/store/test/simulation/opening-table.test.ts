@@ -12,7 +12,7 @@ const asides = (host: Host): string[] =>
 /** A log in the bucket, whose host has closed it. */
 const mirrored = async (world: OpeningWorld): Promise<Host> => (await world.host().open()).append('t', OLD).close()
 
-/** Each leaves the bucket with the directory's own log, if it has one there. */
+/** Each setup leaves the directory's own log in the bucket, if that log was mirrored. */
 const DIRECTORIES: Record<string, (world: OpeningWorld) => Promise<Host>> = {
   empty: async (world) => {
     await mirrored(world)
@@ -60,7 +60,7 @@ const PREFIXES: Record<string, (world: OpeningWorld) => unknown> = {
 }
 
 const [FOREIGN, OTHER, MISSING] = [/photos\/cat.jpg.*use an empty prefix/, /another log/, /there is no log at/]
-/** The records after the opening, or the refusal. */
+/** The expected records after opening, or the expected error. */
 const CELLS: Record<string, Record<string, string[] | RegExp>> = {
   empty: { empty: [], 'this log': OLD, 'another log': ['other'], 'foreign objects': FOREIGN },
   'half restored': { empty: MISSING, 'this log': OLD, 'another log': OTHER, 'foreign objects': FOREIGN },
@@ -106,7 +106,7 @@ describe('the decision table', () => {
   })
 
   test.each(['credentials', 'bucket', 'transient'] as const)(
-    'a store that fails (%s) changes nothing',
+    'a failing store (%s) leaves the directory and the bucket unchanged',
     async (fault) => {
       const world = new OpeningWorld()
       const host = await mirrored(world)
@@ -115,7 +115,7 @@ describe('the decision table', () => {
     },
   )
 
-  test.each(['ignored', 'racy'] as const)('a store whose conditions are %s is refused', async (conditions) => {
+  test.each(['ignored', 'racy'] as const)('a store whose conditional writes are %s is rejected', async (conditions) => {
     const world = new OpeningWorld()
     world.bucket.faults.conditions = conditions
     const host = world.host()
@@ -131,7 +131,7 @@ describe('the decision table', () => {
     await expect(host.open()).rejects.toThrow(/use another store/)
   })
 
-  test('other namespaces and folder markers are not foreign', async () => {
+  test('other namespaces and folder markers do not count as foreign objects', async () => {
     const world = new OpeningWorld()
     world.bucket.objects
       .set('', new Uint8Array(0))
@@ -140,7 +140,7 @@ describe('the decision table', () => {
     expect((await world.host().open()).topics).toEqual([])
   })
 
-  test('a directory of which only the hidden files are left is restored', async () => {
+  test('a directory that contains only its hidden files is restored', async () => {
     const host = await mirrored(new OpeningWorld())
     host.disk.removeTree(path.join(DIRECTORY, 't'))
     for (const name of host.disk.list(DIRECTORY)) if (name !== STORE_NOTE) host.disk.remove(path.join(DIRECTORY, name))
@@ -169,7 +169,7 @@ describe('the lease', () => {
     return host.world.time.nowMs() - startMs
   }
 
-  test('a host that commits keeps others out, and a copy of its directory too', async () => {
+  test('a live host locks out other hosts, including a copy of its own directory', async () => {
     const world = new OpeningWorld()
     const live = await (await world.host().open()).append('t', OLD).stored()
     for (const other of [world.host(), world.host(live.disk.clone())]) {
@@ -191,7 +191,7 @@ describe('the lease', () => {
     expect(host.values('t')).toEqual([...OLD, 'unstored'])
   })
 
-  test('a lost host is followed after one lease, also without lockWaitMs', async () => {
+  test('a new host takes over from a lost one after one lease period, even without lockWaitMs', async () => {
     const world = new OpeningWorld()
     ;(await world.host().open()).crash()
     const ms = await msToOpen(world.host())
@@ -199,7 +199,7 @@ describe('the lease', () => {
     expect(ms).toBeLessThan(LEASE_MS + 3000)
   })
 
-  test('a standby outlasts the host and an outage, and takes over by itself', async () => {
+  test('a standby waits through an outage, and takes over when the host crashes', async () => {
     const world = new OpeningWorld()
     const live = await world.host().open()
     const standby = world.host().opening(Number.POSITIVE_INFINITY)
@@ -212,7 +212,7 @@ describe('the lease', () => {
     expect((await world.time.run(standby)).values('t')).toEqual(OLD)
   })
 
-  test('a clone of the whole disk, under the same name, is refused beside its original', async () => {
+  test('a clone of the whole disk with the same host name is locked out while the original runs', async () => {
     const world = new OpeningWorld()
     const original = await (await world.host().open()).append('t', OLD).stored()
     const clone = Object.assign(world.host(original.disk.clone(), original.name), { mount: 'another' })
@@ -220,7 +220,7 @@ describe('the lease', () => {
     await original.append('t', ['still']).stored()
   })
 
-  test('a clone that looks like its host fences it once, and then neither is taken for the other', async () => {
+  test('a clone that is identical to its host fences it once, and the two are then distinguished', async () => {
     const world = new OpeningWorld()
     const original = await (await world.host().open()).append('t', OLD).stored()
     const clone = await world.host(original.disk.clone(), original.name).open()
@@ -231,7 +231,7 @@ describe('the lease', () => {
     expect(world.contents(original.disk, asides(original)[0])).toEqual({ t: [...OLD, 'late'] })
   })
 
-  test('of hosts that race for an empty prefix, one wins and the others are locked out', async () => {
+  test('when hosts race for an empty prefix, one wins and the others are locked out', async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const world = new OpeningWorld(seed)
       const ends = await world.time.run(Promise.allSettled([0, 1, 2].map(() => world.host().opening())))
@@ -240,7 +240,7 @@ describe('the lease', () => {
     }
   })
 
-  test('a fence whose answer was lost is recognized, and never makes stale records current', async () => {
+  test('a fence whose response was lost is recognized, and never makes stale records current', async () => {
     for (const kind of ['this log', 'a former host']) {
       const world = new OpeningWorld()
       const host = await DIRECTORIES[kind](world)

@@ -1,4 +1,4 @@
-// What a simulated host commits: appends, seals, rewrites, trims and deleted topics, at random.
+// Generates the random changes that a simulated host commits: appends, seals, rewrites, trims and topic deletions.
 
 import type { Changes, FileName, FileWrite } from '#store/protocol/index.js'
 import { below, type Random, randomBytes } from '../../../core/test/support/random.js'
@@ -12,7 +12,7 @@ function nameOf(path: string): FileName {
   return { partition: path.slice(0, at), name: path.slice(at + 1) }
 }
 
-/** The version after `local`, which is `stored` or has come from it. */
+/** Returns the version after `local`, which is either `stored` or derived from it. */
 export function nextVersion(local: Version, stored: Version, name: string, random: Random): Version {
   const files = new Map(local.files)
   const partitions = new Map(local.partitions)

@@ -1,5 +1,5 @@
-// The one true history of a simulated bucket, and the checks that run at each change of an object.
-// The first object that is stored under a commit's key is that commit. Later ones came after the collector.
+// The authoritative history of a simulated bucket, and the checks that run whenever an object changes.
+// The first object stored under a commit's key is that commit. Later objects can only appear after the collector has deleted it.
 
 import assert from 'node:assert/strict'
 import { decodeCheckpoint, decodeCommit } from '#store/protocol/formats.js'
@@ -16,7 +16,7 @@ export interface ModelFile {
   meta: string
 }
 
-/** What a host means its commit to leave in the bucket. The manifest's state has its name under `version`. */
+/** The state that a host intends its commit to produce. The manifest's state stores its name under `version`. */
 export interface Version {
   name: string
   parent: string | undefined
@@ -31,7 +31,7 @@ export const EMPTY: Version = { name: '', parent: undefined, files: new Map(), p
 export const filesOf = (manifest: Manifest) =>
   [...manifest.partitions.values()].flatMap(({ files }) => [...files.values()])
 
-/** One line for each part of a manifest, by the name that an `Update` gives it. */
+/** One line for each part of a manifest, keyed by its name in an `Update`. */
 export function linesOf(manifest: Manifest): Map<string, string> {
   const lines = new Map(manifest.state)
   for (const { partition, first, next } of manifest.partitions.values()) lines.set(partition, `${first} ${next}`)
@@ -43,10 +43,10 @@ export function linesOf(manifest: Manifest): Map<string, string> {
 export class History {
   readonly versions = new Map([['', EMPTY]])
   readonly committed = new Set([''])
-  /** By number. */
+  /** By commit number. */
   readonly commits = [{ client: '', atMs: 0, lines: new Map<string, string>() }]
   readonly manifest = new ManifestState()
-  /** Also those that the manifest has dropped. */
+  /** Includes the fences that the manifest has dropped. */
   readonly fences: number[] = []
   /** Clients that fence without waiting for the lease. */
   readonly impatient = new Set<string>()
@@ -54,7 +54,7 @@ export class History {
   readonly #bucket: SimulatedBucket
   readonly #nowMs: () => number
   readonly #graceMs: number
-  /** What a reader that starts now may request, and when each other key ceased to be that. */
+  /** The keys that a reader starting now may request, and the time at which each other key stopped being needed. */
   #needed = new Set<string>()
   readonly #neededUntilMs = new Map<string, number>()
   #checkpoint = { commit: 0, keys: [] as string[] }
@@ -88,7 +88,7 @@ export class History {
     return parsed?.kind === 'commit' && (this.commits[parsed.commit]?.client ?? client) !== client
   }
 
-  /** Objects that have been of no use for `ms`. */
+  /** Objects that have not been needed for `ms`. */
   orphans(ms: number): string[] {
     const isOld = (key: string): boolean => (this.#neededUntilMs.get(key) ?? -Infinity) < this.#nowMs() - ms
     return this.#bucket.keys().filter((key) => !this.#needed.has(key) && isOld(key))
@@ -102,7 +102,7 @@ export class History {
     const { manifest } = this
     const commit = decodeCommit(number, bytes)
     const last = this.commits.at(-1)!
-    if (commit.fence === undefined) assert.equal(client, last.client, `commit ${number} is of a second writer`)
+    if (commit.fence === undefined) assert.equal(client, last.client, `commit ${number} was written by a second writer`)
     else if (manifest.tenure !== undefined && !manifest.isClosed && !this.impatient.has(client))
       assert(this.#nowMs() - last.atMs >= manifest.tenure.leaseMs, `${client} has not waited for the lease`)
     manifest.prepare(commit, frameBytes('commit', '', bytes))(newUpdate())
@@ -119,7 +119,7 @@ export class History {
     const { manifest, version } = this
     assert.deepEqual(new Map([...manifest.partitions].map(([name, { next }]) => [name, next])), version.partitions)
     const files = filesOf(manifest)
-    assert.equal(files.length, version.files.size, 'the manifest has other files than its version')
+    assert.equal(files.length, version.files.size, 'the files of the manifest differ from its version')
     for (const file of files) {
       const path = `${file.partition}/${file.name}`
       const { id, data, isSealed, meta } = version.files.get(path)!
@@ -127,15 +127,15 @@ export class History {
       const extents = extentsOf(file)
       const parts = extents.map(({ key, position, length }) => {
         const object = this.#bucket.objects.get(key)
-        assert(object !== undefined, `${key} is named, and missing`)
+        assert(object !== undefined, `${key} is referenced but missing`)
         return object.subarray(position, position + length)
       })
       assert(data.equals(Buffer.concat(parts)), `${path} has wrong bytes`)
-      const place = file.isSettled ? String(file.locations) : undefined
-      assert.equal(this.#settled.get(id) ?? place, place, `${path} was settled, and has moved`)
-      if (place === undefined) continue
+      const location = file.isSettled ? String(file.locations) : undefined
+      assert.equal(this.#settled.get(id) ?? location, location, `${path} was settled, and has moved`)
+      if (location === undefined) continue
       assert(isSealed && !extents.some(({ key }) => key.startsWith('commits/')), `${path} is settled too early`)
-      this.#settled.set(id, place)
+      this.#settled.set(id, location)
     }
   }
 
@@ -145,7 +145,7 @@ export class History {
     for (let number = this.#checkpoint.commit + 1; number <= manifest.commit; number++) needed.add(commitKey(number))
     for (const file of filesOf(manifest)) for (const { key } of extentsOf(file)) needed.add(key)
     for (const extent of manifest.staged.values()) needed.add(keyOf(extent, extent.location))
-    for (const key of needed) assert(this.#bucket.objects.has(key), `${key} is needed, and missing`)
+    for (const key of needed) assert(this.#bucket.objects.has(key), `${key} is needed but missing`)
     for (const key of this.#needed) if (!needed.has(key)) this.#neededUntilMs.set(key, this.#nowMs())
     this.#needed = needed
   }

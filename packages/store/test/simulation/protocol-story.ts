@@ -1,8 +1,11 @@
-// Hosts take one prefix from each other while readers follow it. The store fails calls, loses answers, applies requests late and has
-// outages. Processes crash, and pause for longer than the grace period, also just before a request leaves.
+// Hosts take over one prefix from each other while readers follow it. The store fails calls, loses responses, applies requests late and has
+// outages. Processes crash, and pause for longer than the grace period, including just before a request is sent.
 //
-// At each change of the bucket: protocol-history.ts. Here: an acknowledged commit and an opened writer's fence are in the history; a
-// poll returns a state of that history, no older than the poll; a named extent can be read within `graceMs`; no orphan is left in the end.
+// protocol-history.ts checks every change to the bucket. This file checks that:
+// - an acknowledged commit and an opened writer's fence are in the history;
+// - a poll returns a state from that history, no older than the start of the poll;
+// - a referenced extent stays readable for `graceMs`;
+// - no orphans remain at the end.
 
 import assert from 'node:assert/strict'
 import { systemErrorCode } from '@walrus-log/core'
@@ -121,7 +124,7 @@ export class ProtocolStory {
     this.#say(`${what} ${who}`)
   }
 
-  /** Pauses the caller before its request leaves. Fences and checkpoints are where that matters most. */
+  /** Sometimes pauses the caller before its request is sent. Favors fences and checkpoints, where a pause matters most. */
   #maybeHold({ method, key, client }: Call, rate: number): Promise<undefined> | undefined {
     const isFence = key.startsWith('commits/') && this.#history.commits.at(-1)!.client !== client
     const weight = method === 'put' && (isFence || key.startsWith('checkpoints/')) ? 30 : 1
@@ -210,7 +213,11 @@ export class ProtocolStory {
       }).catch(unlessUnavailable)
     }
     this.#count('takeover', process.name)
-    assert.equal(history.commits[writer.epoch].client, process.name, 'a writer has opened beside the history')
+    assert.equal(
+      history.commits[writer.epoch].client,
+      process.name,
+      'a writer has opened with a fence that is not in the history',
+    )
     stored = history.versions.get(writer.manifest.state.get('version') ?? '')!
     try {
       let local = stored
@@ -259,7 +266,7 @@ export class ProtocolStory {
       const { manifest } = follower
       assert(manifest.commit >= newest, `${process.name} is stuck at commit ${manifest.commit}`)
       const lines = linesOf(manifest)
-      assert.deepEqual(lines, history.commits[manifest.commit].lines, `${process.name} has left the history`)
+      assert.deepEqual(lines, history.commits[manifest.commit].lines, `${process.name} has diverged from the history`)
       const fences = history.fences.filter((number) => number <= manifest.commit)
       assert.equal(manifest.epoch, fences.at(-1) ?? 0, `${process.name} has followed a false fence`)
       if (update?.isReloaded) this.#count('reload', process.name)
@@ -283,7 +290,7 @@ export class ProtocolStory {
     }
   }
 
-  /** All processes die, and a last writer finds what they have left. */
+  /** Kills all processes, and checks that a final writer cleans up after them. */
   async #finish(): Promise<void> {
     this.#isOver = true
     for (const process of [...this.#processes.values()]) this.#replace(process)

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { ProtocolStory } from './protocol-story.js'
 
-test('hosts that crash, pause and take a prefix from each other keep one history, and leave no orphans', {
+test('hosts that crash, pause and take over from each other keep one history, and leave no orphans', {
   timeout: 0,
 }, async () => {
   const { failed } = await runSeeds(

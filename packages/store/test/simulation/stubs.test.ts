@@ -1,4 +1,4 @@
-// Stubs on the simulated disk: how they are made, and what the engine does over them.
+// Stubs on the simulated disk: how they are created, and how the engine handles them.
 
 import path from 'node:path'
 import {
@@ -99,17 +99,17 @@ class Fixture {
   }
 }
 
-describe('the format', () => {
+describe('the stub format', () => {
   const stub = { head: new Uint8Array([1, 2, 3]), extents: [{ key: 'packs/7.0', position: 4096, length: 300 }] }
   const GOLDEN =
     '574c534703000000000000000300000001000000530269e40000000000000000000000000000000000000000000000000000000000000000000000002ab41d1b574c535455420d0a010203000000000000100000000000002c01000000000000090000007061636b732f372e30000000'
 
-  test('is that of the specification', () => {
+  test('matches the specification', () => {
     expect(Buffer.from(encodeStub(stub)).toString('hex')).toBe(GOLDEN)
     expect(decodeStub(Buffer.from(GOLDEN, 'hex'), 'file')).toEqual({ ...stub, isGrowing: false })
   })
 
-  test('a change of any byte, or of the length, is noticed', () => {
+  test('detects a change to any byte or to the length', () => {
     const bytes = encodeStub(stub)
     for (let at = 0; at < bytes.length; at++) {
       expect(() => decodeStub(bytes.with(at, bytes[at] ^ 4), 'file')).toThrow(coded('SEGMENT_CORRUPT', 'damaged stub'))
@@ -125,7 +125,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
     expect(fixture.findings()).toEqual([])
   })
 
-  test('opens in every mode, and knows its size and retention, without a request', () => {
+  test('opens in every recovery mode, and computes its size and retention, without a request', () => {
     const { fs, disk } = Fixture.written(compression)
     const decide = (on: FileSystem) =>
       [{ bytes: 2500 }, { ms: 1 }].map((limit) => decideRetention(on, PARTITION, OPEN, limit, { nowMs: START_MS + 9 }))
@@ -142,7 +142,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
     expect(new SegmentReader(local, PARTITION).locateTimestamp(START_MS + 1, 45).baseOffset).toBe(40)
   })
 
-  test('an outage is neither damage nor a gap', () => {
+  test('an outage is not reported as damage or skipped as a gap', () => {
     const fixture = Fixture.restored(compression)
     fixture.isDown = true
     const reader = new SegmentReader(fixture.fs, PARTITION, { skip: true })
@@ -167,7 +167,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
     }
   })
 
-  test('a lost index is rebuilt from the store, and no mode cuts a stub', () => {
+  test('a lost index is rebuilt from the store, and no recovery mode truncates a stub', () => {
     for (const recovery of MODES) {
       const fixture = Fixture.restored(compression)
       fixture.disk.remove(nameOf(10).replace('.log', '.index'))
@@ -181,7 +181,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
     }
   })
 
-  test('stubs come back byte for byte, but not from a damaged object', () => {
+  test('a stub is recalled byte for byte, unless its object is damaged', () => {
     const fixture = Fixture.written(compression)
     const original = readWholeFile(fixture.disk, nameOf(10))
     stubSegment(fixture.fs, LOG, PARTITION, fixture.upload(10))
@@ -195,7 +195,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
   })
 })
 
-test('without its store a stub says so, and no mode of recovery changes it', () => {
+test('a stub opened without its store fails with a clear error in every recovery mode', () => {
   const { disk } = Fixture.restored()
   const needsStore = coded('INVALID_ARGUMENT', "its 'store' option")
   for (const recovery of MODES) expect(() => openPartition(PARTITION, { fs: disk, recovery })).toThrow(needsStore)
@@ -203,7 +203,7 @@ test('without its store a stub says so, and no mode of recovery changes it', () 
   expect(() => verifyPartition(disk, { topic: 'topic', partition: 0, directory: PARTITION })).toThrow(needsStore)
 })
 
-test('a stub whose header is damaged is not taken for a torn segment', () => {
+test('a stub with a damaged header is not mistaken for a torn segment', () => {
   const { disk, fs } = Fixture.restored()
   disk.open(nameOf(30), 'write').write(new Uint8Array(8), 0, 8, 0)
   for (const recovery of MODES) {
@@ -211,7 +211,7 @@ test('a stub whose header is damaged is not taken for a torn segment', () => {
   }
 })
 
-test('a stub takes no writes, is not compressed, and survives compaction', () => {
+test('a stub rejects writes, is not compressed, and survives compaction', () => {
   const fixture = Fixture.restored()
   const file = fixture.fs.open(nameOf(0), 'write')
   expect(() => file.truncate(0)).toThrow(coded('EROFS'))
@@ -257,7 +257,7 @@ test('a reader follows a stub that grows, moves, and becomes compressed', () => 
   expect(readTo(10)).toBe(10)
 })
 
-describe('making stubs', () => {
+describe('creating stubs', () => {
   test('a crash at any step leaves the segment or its stub', () => {
     const written = Fixture.written()
     const settled = written.upload(10)
@@ -282,7 +282,7 @@ describe('making stubs', () => {
     expect([...outcomes]).toEqual([0, 1])
   })
 
-  test('only the very file that the store has is replaced', () => {
+  test('a segment is replaced only if it exactly matches the stored file', () => {
     const fixture = Fixture.written()
     const settled = fixture.upload(10)
     const others = [
@@ -297,7 +297,7 @@ describe('making stubs', () => {
     expect(fixture.stubs()).toEqual([])
   })
 
-  test('a reader that holds a segment continues when it becomes a stub', () => {
+  test('a reader continues when its open segment becomes a stub', () => {
     const fixture = Fixture.written()
     const reader = new SegmentReader(fixture.fs, PARTITION)
     const { next } = reader.fill(reader.locate(0), Region.allocate(4096), 3, true)
@@ -321,7 +321,7 @@ describe('making stubs', () => {
     expect(fixture.values()).toEqual(VALUES)
   })
 
-  test('localRetention goes by local bytes or by age, and keeps the last sealed segment', () => {
+  test('localRetention selects segments by local bytes or by age, and keeps the last sealed segment', () => {
     const fixture = Fixture.written()
     const plan = (limit: object, nowMs = START_MS) => planOffload(fixture.fs, PARTITION, OPEN, limit, { nowMs })
     const bytes = OPEN.position + upload(fixture.disk, nameOf(20), new Map(), 1e6)[0].length * 2
@@ -338,7 +338,7 @@ describe('making stubs', () => {
     localRetention: { bytes: 0 },
   }
 
-  test('a segment waits for its commit and its compression', async () => {
+  test('a segment is offloaded only after it is compressed and committed', async () => {
     const fixture = Fixture.written()
     const committed = [fixture.upload(0), fixture.upload(10)]
     const pool = { store: storeCalls(fixture.fs, LOG) } as unknown as ReaderPool

@@ -1,11 +1,11 @@
-// An HTTP proxy on loopback between a client and the tests' server. It passes `Host` on, so signatures stay valid.
+// An HTTP proxy on loopback between a client and the test server. It forwards `Host` unchanged, so signatures stay valid.
 
 import { once } from 'node:events'
 import http from 'node:http'
 import https from 'node:https'
 
 /**
- * `503`, `reset` and `silence` keep the request from the server. `lose-answer` and `cut-answer` let it take effect, and close the connection
+ * `503`, `reset` and `silence` do not forward the request. `lose-answer` and `cut-answer` let it take effect, and close the connection
  * before the answer or after its first byte.
  *
  * @typedef {'pass' | '503' | 'reset' | 'silence' | 'lose-answer' | 'cut-answer'} Verdict
@@ -13,8 +13,8 @@ import https from 'node:https'
  * @typedef {object} FaultProxy
  * @property {string} endpoint
  * @property {number} delayMs Added to each request.
- * @property {(request: ProxiedRequest) => Verdict | Promise<Verdict>} decide A promise holds the request back.
- * @property {() => void} dropConnections Ends the requests that met `silence`, and all others.
+ * @property {(request: ProxiedRequest) => Verdict | Promise<Verdict>} decide Returning a promise stalls the request.
+ * @property {() => void} dropConnections Closes all connections, including those of silenced requests.
  * @property {() => Promise<void>} close
  */
 

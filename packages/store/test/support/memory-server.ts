@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { onTestFinished } from 'vitest'
 
-/** An S3 server in memory, for tests of a real log that need no real store. It checks no signature, and closes with the test. */
+/** An in-memory S3 server, for tests of a real log that need no real store. It ignores signatures, and closes when the test ends. */
 export async function memoryServer() {
   const objects = new Map<string, Buffer>()
   const server = createServer(async (request, response) => {

@@ -1,4 +1,4 @@
-// Hosts on simulated disks that take one simulated bucket from each other. Each runs the real opening, mirror and engine.
+// Hosts on simulated disks that take over one simulated bucket from each other. Each runs the real takeover, mirror and engine code.
 
 import path from 'node:path'
 import type { LogNotice, StoreEvent } from '@walrus-log/actors'
@@ -68,20 +68,20 @@ export class OpeningWorld {
   }
 }
 
-/** One opening of a log. */
+/** The state of a log while it is open. */
 interface Running {
   store: ObjectStore
   mirror: Mirror
   isDead: boolean
 }
 
-/** Its topics have one partition, and four records in a segment. */
+/** A host whose topics have one partition, and four records per segment. */
 export class Host {
   readonly world: OpeningWorld
   readonly disk: SimulatedDisk
   readonly name: string
   readonly events: StoreEvent[] = []
-  /** Another one for a clone of the disk, or after a reboot. */
+  /** Differs for a clone of the disk, or after a reboot. */
   mount = 'mount'
   endpoint: string | undefined
   readonly #logs = new Map<string, PartitionLog>()
@@ -100,7 +100,7 @@ export class Host {
     return this.world.time.run(this.opening(lockWaitMs))
   }
 
-  /** The same, but the caller lets the time pass. */
+  /** Like `open`, but the caller must advance the clock. */
   async opening(lockWaitMs = 0): Promise<Host> {
     const { time, random, bucket, tuning, graceMs } = this.world
     const after: StoreClock['after'] = (ms, action) => time.after(ms, () => running.isDead || action())
@@ -121,7 +121,7 @@ export class Host {
       fence() {},
     }
     const common = { fs: this.disk, directory: DIRECTORY, clock, onEvent }
-    // Tests say when to commit.
+    // Tests trigger commits explicitly.
     const mirror = new Mirror({
       ...common,
       everyMs: 1e9,
@@ -172,7 +172,7 @@ export class Host {
     return log
   }
 
-  /** Nothing is synced but full segments. */
+  /** Only full segments are synced. */
   append(topic: string, values: readonly string[]): this {
     for (const value of values) append(this.log(topic), value)
     return this
@@ -185,7 +185,7 @@ export class Host {
     this.changed(topic)
   }
 
-  /** Tells the mirror of a change that a test has made. */
+  /** Notifies the mirror of a change that a test has made. */
   changed(topic: string): void {
     this.#notices.push({ type: 'topic', topic }, { type: 'partition', topic, partition: 0, rewritten: 'all' })
   }
@@ -221,7 +221,7 @@ export class Host {
     return this.crash()
   }
 
-  /** The process ends. The disk keeps all that was written, until `disk.losePower`. */
+  /** Simulates a process crash. The disk keeps all writes until `disk.losePower` is called. */
   crash(): this {
     if (this.#running !== undefined) this.#running.isDead = true
     this.#running = undefined

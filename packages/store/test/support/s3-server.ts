@@ -8,7 +8,7 @@ export interface TestStore extends S3Access {
 
 let access: Promise<S3Access> | undefined
 
-/** A new prefix on the SeaweedFS that all files of this run share. To make the server fail, put `startFaultProxy` before it. */
+/** A new prefix on the SeaweedFS server that all test files share. To inject faults, put `startFaultProxy` in front of it. */
 export async function testStore(): Promise<TestStore> {
   access ??= askForServer()
   const server = await access
@@ -16,7 +16,7 @@ export async function testStore(): Promise<TestStore> {
   return { ...server, options: { url: `s3://${bucket}/${randomUUID()}`, endpoint, region, credentials } }
 }
 
-/** scripts/vitest-setup.mjs answers. */
+/** Requests the server's details from scripts/vitest-setup.mjs. */
 async function askForServer(): Promise<S3Access> {
   const url = process.env['WALRUS_TEST_S3']
   if (url === undefined) throw new Error('this run has no S3 server: mutants must be found on the simulated store')

@@ -19,16 +19,16 @@ export type Fate = 'ok' | 'failed' | 'lost' | 'late' | 'repeated' | 'silent'
 
 type Timers = Pick<Clock, 'after'>
 
-/** The share of calls with each fate, and the rest of the bucket's behaviour. */
+/** The fraction of calls with each fate, and the bucket's other behaviour. */
 export interface Faults extends Record<Exclude<Fate, 'ok'>, number> {
-  /** In each direction. */
+  /** The maximum delay in each direction. */
   delayMsMax: number
   lateMsMax: number
   timeoutMs: number
   /** `in pages`: each page is shuffled. `wholly`: the pages are out of order too. */
   unsorted: false | 'in pages' | 'wholly'
   pageKeysMax: number
-  /** A server that must be refused: it ignores `ifAbsent`, or looks for the key some time before it stores. */
+  /** `ignored` and `racy` model unsupported servers, which ignore `ifAbsent` or check for the key some time before they write. */
   conditions: 'atomic' | 'ignored' | 'racy'
 }
 
@@ -64,14 +64,14 @@ export function randomFaults(random: Random): Faults {
 
 export interface Call {
   method: StoreMethod
-  /** With the store's prefix. Of a listing, the prefix that it asks for. */
+  /** Includes the store's prefix. For a listing, this is the requested prefix. */
   key: string
   /** The name given to `open`. */
   client: string
 }
 
 export interface SimulatedBucketOptions {
-  /** Must outlive the clients. Left out: no time passes, and calls settle in microtasks. */
+  /** Must outlive the clients. If omitted, no time passes and calls settle in microtasks. */
   clock?: Timers
   random?: Random
   faults?: Partial<Faults>
@@ -80,7 +80,7 @@ export interface SimulatedBucketOptions {
 export interface ClientOptions {
   prefix?: string
   name?: string
-  /** Delivers the answers, so that a process that is paused or dead gets none. Left out: the bucket's clock. */
+  /** Delivers the responses, so that a paused or dead process receives none. Defaults to the bucket's clock. */
   clock?: Timers
 }
 
@@ -93,14 +93,14 @@ const NO_TIME: Timers = {
 const FAULTY_FATES = ['failed', 'lost', 'late', 'repeated', 'silent'] as const
 
 export class SimulatedBucket {
-  /** Tests may read, replace and delete them. */
+  /** Tests may read, replace and delete these objects. */
   readonly objects = new Map<string, Uint8Array>()
   readonly counts: Record<StoreMethod, number> = { put: 0, get: 0, list: 0, delete: 0 }
   readonly bytes = { put: 0, got: 0 }
   faults: Faults
   /** While it is set, every call that arrives fails with this fault. */
   outage: StoreFault | undefined
-  /** Sees each call first. May choose its fate, or hold it back until a promise gives the fate. */
+  /** Runs before each call. May choose the call's fate, or stall the call by returning a promise of its fate. */
   intercept: ((call: Call) => Fate | undefined | Promise<Fate | undefined>) | undefined
   /** Called after each change, for checks of invariants. `bytes` is undefined after a deletion. */
   onChange: ((key: string, bytes: Uint8Array | undefined, client: string) => void) | undefined
@@ -123,7 +123,7 @@ export class SimulatedBucket {
     for (const fate of FAULTY_FATES) this.faults[fate] = 0
   }
 
-  /** Flips a bit of the byte at `position`, or cuts the object there. */
+  /** Flips a bit of the byte at `position`, or truncates the object there. */
   damage(key: string, how: 'flip' | 'cut' = 'flip', position?: number): void {
     const bytes = this.objects.get(key)
     if (bytes === undefined) throw new Error(`there is no object ${key}`)

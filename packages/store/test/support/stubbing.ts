@@ -16,7 +16,7 @@ import {
 
 export type Objects = Map<string, Uint8Array>
 
-/** Each object begins with other bytes, as a pack does. */
+/** Each object starts with unrelated bytes, like a pack. */
 const PADDING_BYTES = 24
 
 /** Copies a file into objects of at most `objectBytes`. */
@@ -47,7 +47,7 @@ export function uploadSegment(
   return { baseOffset, segmentId, generation, isCompressed: isCompressed(file), extents }
 }
 
-/** As a restore does: all segments but the last `kept` become stubs, and so do their indexes. */
+/** Replaces all but the last `kept` segments, and their indexes, with stubs, as a restore does. */
 export function stubAll(fs: FileSystem, directory: string, objects: Objects, objectBytes: number, kept = 1): void {
   for (const base of segmentBases(fs.list(directory)).slice(0, -kept)) {
     for (const name of [segmentFileName(base), segmentFileName(base).replace('.log', '.index')]) {

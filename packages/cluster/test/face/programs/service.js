@@ -2,8 +2,8 @@ import { defineActor } from '@walrus-log/actors'
 import { Cluster } from '#cluster/index.js'
 import account from './account.js'
 
-// A consumer commits three records, and has two more in hand. A subscription has the first four answered, and never the fifth. An actor has
-// a journal. Then it stays.
+// A consumer commits three records, and reads two more without committing them. A subscription handles the first four records, and hangs on
+// the fifth. A journaled actor persists a deposit. The process then keeps running.
 const walrus = (await Cluster.connect(process.argv[2].split(','))).ref()
 const topic = await walrus.topic(process.argv[3])
 const consumer = topic.consumer('g', { checkpoint: 'manual' })

@@ -11,20 +11,20 @@ export const TOPIC = 'events'
 const CONNECT_MS = 10_000
 const BACKOFF_MS_MAX = 1000
 
-/** What a story's Kafka clients have in common. */
+/** The settings shared by a story's Kafka clients. */
 export interface Setting {
   world: World
   requestMs: number
   login?: { user: string; token: string; caKey: string }
-  /** Whether a disaster may shorten the log. If not, a consumer that is past the end fails the story. */
+  /** Whether a disaster may truncate the log. If not, a consumer that is past the end fails the story. */
   mayShorten?: boolean
   count(what: string): void
-  /** A member that has lost its partition may then be out of range. It asks again, so an owner that is would never finish. */
+  /** With trims, a member that has lost its partition may be out of range. Such fetches are retried, so an out-of-range owner hangs the story. */
   hasTrims?: boolean
 }
 
 export interface Leader {
-  /** -1: none. */
+  /** -1 if there is no leader. */
   id: number
   epoch: number
 }
@@ -36,10 +36,10 @@ interface Connection {
   close(): void
 }
 
-/** An error code by its name, or that no answer came. */
+/** The name of an error code, or `NO_ANSWER` if there was no response. */
 export type Told = ErrorName | 'NO_ANSWER'
 
-/** A client process's connections and what it knows of the cluster, as in Java's `NetworkClient` and `Metadata`. */
+/** A client's connections and cached cluster metadata, modelled on Java's `NetworkClient` and `Metadata`. */
 export class Brokers {
   readonly program: Program
   readonly setting: Setting
@@ -47,7 +47,7 @@ export class Brokers {
   readonly leaders: Leader[] = []
   topicId: string | undefined
   controllerId = -1
-  /** How many of its connections have ended. */
+  /** The number of connections closed so far. */
   disconnects = 0
   readonly #addresses = new Map<number, string>()
   readonly #connections = new Map<string, Connection>()
@@ -74,7 +74,7 @@ export class Brokers {
     this.setting.world.say(`  client ${this.program.host} ${line}`)
   }
 
-  /** Lets the work run beside its caller. A rejection ends the story. */
+  /** Runs the work in the background. A rejection fails the story. */
   start(work: Promise<unknown>): void {
     work.catch((error: Error) => this.setting.world.fail(error))
   }
@@ -84,11 +84,11 @@ export class Brokers {
     this.setting.world.net.end(this.program, true)
   }
 
-  /** The name of the code. Throws unless it is none or one of those from which Java's client recovers. */
+  /** Returns the error code's name. Throws if the Java client would treat the error as fatal. */
   told(api: ApiName, code: number | undefined, harmless: readonly ErrorName[]): Told {
     const name = code === undefined ? 'NO_ANSWER' : (errorName(code) as ErrorName)
     if (name === 'NONE') return name
-    this.say(`is told ${name} for ${api}`)
+    this.say(`receives ${name} for ${api}`)
     this.setting.count(`${api}: ${name}`)
     if (name === 'NO_ANSWER' || harmless.includes(name)) return name
     if (name === 'OFFSET_OUT_OF_RANGE' && api === 'Fetch' && this.setting.hasTrims) return name
@@ -108,8 +108,8 @@ export class Brokers {
   }
 
   /**
-   * Resolves to undefined if the connection ends, or if no answer comes in time, which ends it. Requests of one lane are sent in the
-   * order of the calls. `to` is a broker's id or an address.
+   * Resolves to undefined if the connection closes, or if the request times out, which closes it. Requests on one lane are sent in call
+   * order. `to` is a broker id or an address.
    */
   async call<Name extends ApiName>(
     to: number | string,
@@ -129,7 +129,7 @@ export class Brokers {
       .finally(() => timer.cancel())
   }
 
-  /** Any broker that it knows, or any bootstrap address. */
+  /** A random known broker or bootstrap address. */
   any(): number | string {
     const { random, nodes } = this.setting.world
     const seeds = nodes.filter(({ isAstray }) => !isAstray).map(({ host }) => addressOf(host))
@@ -137,12 +137,12 @@ export class Brokers {
     return oneOf<number | string>(random, known.length > 0 && random() < 0.5 ? known : seeds)
   }
 
-  /** Waits before a retry, longer with each one in a row. */
+  /** Waits before a retry, with exponential backoff. */
   backOff(failures: number): Promise<void> {
     return this.pause(Math.min(100 * 2 ** failures, BACKOFF_MS_MAX) * (0.8 + 0.4 * this.setting.world.random()))
   }
 
-  /** Asks one broker for the metadata, after a pause unless it is the first time. */
+  /** Fetches the metadata from one broker. Backs off first, except on the first call. */
   refresh(): Promise<void> {
     this.#refreshing ??= this.#refresh().finally(() => {
       this.#refreshing = undefined
@@ -186,7 +186,7 @@ export class Brokers {
       this.disconnects++
       client?.close()
       socket.destroy()
-      // The stream's events come in its next ticks.
+      // The socket emits its events on later ticks.
       machine.soon(() => {})
     }
     const timer = machine.after(CONNECT_MS, close)
@@ -219,7 +219,7 @@ function unlessDisconnected(error: unknown): undefined {
   throw error
 }
 
-/** After these a client looks for a partition's leader again. */
+/** These errors make a client look up the partition's leader again. */
 export const LEADER_ERRORS = [
   'NOT_LEADER_OR_FOLLOWER',
   'FENCED_LEADER_EPOCH',

@@ -12,7 +12,7 @@ function int32s(...values: number[]): Buffer {
   return bytes
 }
 
-/** A subscription and an assignment both begin with their version, 0, and a list of one topic. Both end with null for user data. */
+/** Subscriptions and assignments both start with version 0 and a list of one topic, and end with null user data. */
 const HEAD = Buffer.concat([Buffer.alloc(2), int32s(1), Buffer.from([0, TOPIC.length]), Buffer.from(TOPIC)])
 const SUBSCRIPTION = Buffer.concat([HEAD, int32s(-1)])
 const assignmentOf = (partitions: number[]): Buffer =>
@@ -22,14 +22,14 @@ const partitionsOf = (assignment: Buffer): number[] =>
     assignment.readInt32BE(HEAD.length + 4 * (index + 1)),
   )
 
-/** A member in the classic protocol, which gives up all its partitions for each rebalance. */
+/** A member that uses the classic protocol, and revokes all its partitions in each rebalance. */
 export class ClassicConsumer extends KafkaConsumer {
   protected readonly commitErrors = [...LOST, 'REBALANCE_IN_PROGRESS'] as const
   protected readonly resumeErrors = []
   protected readonly identity = {}
   #mustJoin = true
   #heartbeatMs = 0
-  /** How many partitions it has assigned, if it leads the group. */
+  /** The number of partitions that it has assigned, if it is the group leader. */
   #assigned: number | undefined
 
   protected async attend(): Promise<number> {
@@ -45,19 +45,19 @@ export class ClassicConsumer extends KafkaConsumer {
 
   async #heartbeat(): Promise<void> {
     const sentMs = this.brokers.nowMs
-    const [told] = await this.ask('Heartbeat', this.#member, codeOf, [...LOST, 'REBALANCE_IN_PROGRESS'])
-    if (told === 'NONE') {
+    const [result] = await this.ask('Heartbeat', this.#member, codeOf, [...LOST, 'REBALANCE_IN_PROGRESS'])
+    if (result === 'NONE') {
       this.#heartbeatMs = sentMs + HEARTBEAT_MS
       this.confirm(sentMs)
     }
-    this.#mustJoin = told === 'REBALANCE_IN_PROGRESS' || this.#isLost(told)
+    this.#mustJoin = result === 'REBALANCE_IN_PROGRESS' || this.#isLost(result)
   }
 
-  #isLost(told: string): boolean {
-    if (!LOST.some((name) => name === told)) return false
+  #isLost(result: string): boolean {
+    if (!LOST.some((name) => name === result)) return false
     this.owned.clear()
     this.generation = -1
-    if (told === 'UNKNOWN_MEMBER_ID') this.memberId = ''
+    if (result === 'UNKNOWN_MEMBER_ID') this.memberId = ''
     return true
   }
 
@@ -66,7 +66,7 @@ export class ClassicConsumer extends KafkaConsumer {
     this.#mustJoin = true
     await this.revoke([...this.owned.keys()])
     const protocol = { protocolType: 'consumer', protocolName: 'roundrobin' }
-    const [told, joined] = await this.ask(
+    const [result, joined] = await this.ask(
       'JoinGroup',
       {
         ...this.#member,
@@ -79,19 +79,25 @@ export class ClassicConsumer extends KafkaConsumer {
       ['MEMBER_ID_REQUIRED', 'UNKNOWN_MEMBER_ID', 'REBALANCE_IN_PROGRESS', 'COORDINATOR_LOAD_IN_PROGRESS'],
       REBALANCE_MS + 5000,
     )
-    if (told === 'NONE' || told === 'MEMBER_ID_REQUIRED') this.memberId = joined.memberId
-    if (this.#isLost(told) || told !== 'NONE') return
+    if (result === 'NONE' || result === 'MEMBER_ID_REQUIRED') this.memberId = joined.memberId
+    if (this.#isLost(result) || result !== 'NONE') return
     this.generation = joined.generationId
     const partitions = [...brokers.leaders.keys()]
     this.#assigned = joined.leader === this.memberId ? partitions.length : undefined
-    const assignments = joined.members.map(({ memberId }, place, { length }) => ({
+    const assignments = joined.members.map(({ memberId }, index, { length }) => ({
       memberId,
-      assignment: assignmentOf(partitions.filter((partition) => (partition + this.generation) % length === place)),
+      assignment: assignmentOf(partitions.filter((partition) => (partition + this.generation) % length === index)),
     }))
     const askedMs = brokers.nowMs
     const request = { ...this.#member, ...protocol, assignments }
-    const [toldSync, synced] = await this.ask('SyncGroup', request, codeOf, [...LOST, 'REBALANCE_IN_PROGRESS'], 10_000)
-    if (this.#isLost(toldSync) || toldSync !== 'NONE') return
+    const [syncResult, synced] = await this.ask(
+      'SyncGroup',
+      request,
+      codeOf,
+      [...LOST, 'REBALANCE_IN_PROGRESS'],
+      10_000,
+    )
+    if (this.#isLost(syncResult) || syncResult !== 'NONE') return
     this.assign(partitionsOf(synced.assignment), askedMs)
     this.#mustJoin = false
     this.#heartbeatMs = brokers.nowMs + HEARTBEAT_MS

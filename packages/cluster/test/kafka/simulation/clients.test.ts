@@ -3,7 +3,7 @@ import { runSeeds } from '../../../../core/test/simulation/run-seeds.js'
 import { runStory } from '../../world/run-story.js'
 import { KafkaStory } from './kafka-story.js'
 
-test("Kafka's clients keep what was acknowledged, and their groups handle all of it, whatever fails", {
+test('Kafka clients lose no acknowledged record, and their groups consume every record, under random faults', {
   timeout: 0,
 }, async () => {
   const { failed, counts } = await runSeeds(
@@ -18,7 +18,7 @@ test("Kafka's clients keep what was acknowledged, and their groups handle all of
     expect(counts.faults.get(what), what).toBeGreaterThan(0)
 })
 
-test('groups skip nothing while the records that they have committed are trimmed', { timeout: 0 }, async () => {
+test('groups skip no records while their committed records are trimmed', { timeout: 0 }, async () => {
   const { failed, counts } = await runSeeds(
     { from: 1, seeds: 10, only: 'kafka/simulation' },
     async (seed, counts, trace) => {
@@ -29,7 +29,7 @@ test('groups skip nothing while the records that they have committed are trimmed
   if (counts.seeds >= 10) expect(counts.faults.get('(trims)')).toBeGreaterThan(0)
 })
 
-test('a seed tells the same story each time', async () => {
+test('the same seed produces the same trace', async () => {
   const linesOf = async (): Promise<string[]> => {
     const lines: string[] = []
     await new KafkaStory(4, (line) => lines.push(line)).run()

@@ -6,22 +6,22 @@ import type { GroupLedger, Ownership } from './ledger.js'
 const FETCH_WAIT_MS = 1500
 const LATEST = -1
 const EARLIEST = -2
-/** After these a client looks for its coordinator again. */
+/** These errors make a client look up its coordinator again. */
 const COORDINATOR_ERRORS = ['NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE'] as const
 
 interface Owned extends Ownership {
-  /** Undefined until the coordinator has told it. `EARLIEST`: the group has no commit. `LATEST`: it was out of range. */
+  /** Undefined until fetched from the coordinator. `EARLIEST` if the group has no commit, and `LATEST` if the position was out of range. */
   position?: number
   committed?: number
-  /** The leader epoch of the last record, and that of the leader which has confirmed that it has this record. */
+  /** The leader epoch of the last record, and the epoch of the leader that confirmed it has that record. */
   recordEpoch: number
   validatedEpoch: number
-  /** The leader that sent `recordEpoch` has not yet been asked where that ends. Java asks only a later one, which may have lost records. */
+  /** Set until the leader that sent `recordEpoch` is asked for that epoch's end offset. Java only asks later leaders, which may have lost records. */
   isEpochNew?: boolean
   isRevoking: boolean
 }
 
-/** What both kinds of Java's consumer do: they find their coordinator, resume, fetch and commit. */
+/** The logic shared by both Java consumer protocols: find the coordinator, resume, fetch and commit. */
 export abstract class KafkaConsumer {
   readonly brokers: Brokers
   readonly ledger: GroupLedger
@@ -43,10 +43,10 @@ export abstract class KafkaConsumer {
     this.#bytesMax = brokers.setting.world.random() < 0.5 ? 1 : 1024 * 1024
   }
 
-  /** Joins or sends a heartbeat, if that is due. Resolves to the longest time until the next call. */
+  /** Joins the group or sends a heartbeat, if due. Resolves to the maximum delay before the next call. */
   protected abstract attend(): Promise<number>
   protected abstract leave(): Promise<void>
-  /** The answers to a commit that mean that the member is no longer what it says. */
+  /** Commit errors that mean that the member's id or generation is stale. */
   protected abstract readonly commitErrors: readonly ErrorName[]
   protected abstract readonly resumeErrors: readonly ErrorName[]
   protected abstract get identity(): { memberId?: string; memberEpoch?: number }
@@ -69,7 +69,7 @@ export abstract class KafkaConsumer {
     await this.leave()
   }
 
-  /** Has it commit now. */
+  /** Wakes the loop, so that it commits immediately. */
   wake(): void {
     this.#wake()
   }
@@ -83,7 +83,7 @@ export abstract class KafkaConsumer {
     return (this.owned.get(partition)?.committed ?? -1) >= end
   }
 
-  /** Resolves to the response, if one came, and to its error. */
+  /** Sends a request to the coordinator. Resolves to the error name and the response, if any. */
   protected async ask<Name extends ApiName>(
     name: Name,
     request: ClientRequest<Name>,
@@ -95,11 +95,11 @@ export abstract class KafkaConsumer {
     if (this.#failures > 0) await brokers.backOff(this.#failures - 1)
     this.#coordinator ??= await this.#findCoordinator()
     const response = await brokers.call(this.#coordinator, name, request, { lane: 'coordinator', timeoutMs })
-    const told = brokers.told(name, response && codeOf(response), [...COORDINATOR_ERRORS, ...harmless])
-    const isGone = ['NO_ANSWER', 'REQUEST_TIMED_OUT', ...COORDINATOR_ERRORS].includes(told)
+    const result = brokers.told(name, response && codeOf(response), [...COORDINATOR_ERRORS, ...harmless])
+    const isGone = ['NO_ANSWER', 'REQUEST_TIMED_OUT', ...COORDINATOR_ERRORS].includes(result)
     if (isGone) this.#coordinator = undefined
-    this.#failures = isGone || told === 'COORDINATOR_LOAD_IN_PROGRESS' ? this.#failures + 1 : 0
-    return [told, response!]
+    this.#failures = isGone || result === 'COORDINATOR_LOAD_IN_PROGRESS' ? this.#failures + 1 : 0
+    return [result, response!]
   }
 
   async #findCoordinator(): Promise<number> {
@@ -125,7 +125,7 @@ export abstract class KafkaConsumer {
     }
   }
 
-  /** Stops reading the partitions, tries once to commit, and gives them up. */
+  /** Stops reading the partitions, tries once to commit, and releases them. */
   protected async revoke(partitions: readonly number[]): Promise<void> {
     if (partitions.length === 0) return
     for (const partition of partitions) this.owned.get(partition)!.isRevoking = true
@@ -149,15 +149,15 @@ export abstract class KafkaConsumer {
       committedMetadata: '',
     }))
     const member = { groupId: this.ledger.name, memberId: this.memberId, generationIdOrMemberEpoch: this.generation }
-    const [told, response] = await this.ask(
+    const [result, response] = await this.ask(
       'OffsetCommit',
       { ...member, topics: [{ name: TOPIC, partitions }] },
       ({ topics }) => topics[0].partitions.find(({ errorCode }) => errorCode !== 0)?.errorCode ?? 0,
       ['COORDINATOR_LOAD_IN_PROGRESS', 'REQUEST_TIMED_OUT', 'UNKNOWN_TOPIC_OR_PARTITION', ...this.commitErrors],
     )
-    for (const [place, { owned, offset, onAcknowledged }] of commits.entries()) {
-      if (told === 'NO_ANSWER') owned.unanswered = Math.min(owned.unanswered, offset)
-      else if (response.topics[0].partitions[place].errorCode === 0) {
+    for (const [index, { owned, offset, onAcknowledged }] of commits.entries()) {
+      if (result === 'NO_ANSWER') owned.unanswered = Math.min(owned.unanswered, offset)
+      else if (response.topics[0].partitions[index].errorCode === 0) {
         this.brokers.say(`has committed ${offset} of partition ${owned.partition} for ${this.ledger.name}`)
         this.brokers.setting.count('(commits)')
         owned.committed = offset
@@ -171,18 +171,18 @@ export abstract class KafkaConsumer {
     if (waiting.length === 0) return
     const checks = waiting.map(({ partition }) => this.ledger.resuming(partition))
     const topics = [{ name: TOPIC, partitionIndexes: waiting.map(({ partition }) => partition) }]
-    const [told, response] = await this.ask(
+    const [result, response] = await this.ask(
       'OffsetFetch',
       { groups: [{ groupId: this.ledger.name, ...this.identity, topics }], requireStable: true },
       ({ groups }) => groups[0].errorCode,
       ['COORDINATOR_LOAD_IN_PROGRESS', ...this.resumeErrors],
     )
-    if (told !== 'NONE') return
-    for (const [place, owned] of waiting.entries()) {
-      const { errorCode, committedOffset } = response.groups[0].topics[0].partitions[place]
+    if (result !== 'NONE') return
+    for (const [index, owned] of waiting.entries()) {
+      const { errorCode, committedOffset } = response.groups[0].topics[0].partitions[index]
       this.brokers.told('OffsetFetch', errorCode, [])
       this.brokers.say(`resumes partition ${owned.partition} of ${this.ledger.name} at ${committedOffset}`)
-      checks[place](Math.max(committedOffset, 0))
+      checks[index](Math.max(committedOffset, 0))
       owned.position = committedOffset < 0 ? EARLIEST : committedOffset
       owned.committed = committedOffset
     }
@@ -227,18 +227,18 @@ export abstract class KafkaConsumer {
     for (const { nodeId, host } of response!.nodeEndpoints) brokers.learn(nodeId, host)
     let isCurrent = ready.length === all.length
     for (const { partitionIndex, errorCode, currentLeader, records } of response!.responses[0].partitions) {
-      const place = ready.findIndex(({ partition }) => partition === partitionIndex)
-      const owned = ready[place]
+      const index = ready.findIndex(({ partition }) => partition === partitionIndex)
+      const owned = ready[index]
       if (currentLeader.leaderId !== -1)
         brokers.learnLeader(partitionIndex, currentLeader.leaderId, currentLeader.leaderEpoch)
       const outOfRange = brokers.setting.mayShorten ? (['OFFSET_OUT_OF_RANGE'] as const) : []
-      const told = brokers.told('Fetch', errorCode, [...LEADER_ERRORS, 'UNKNOWN_TOPIC_ID', ...outOfRange])
-      isCurrent &&= told === 'NONE'
-      const isStale = this.owned.get(partitionIndex) !== owned || owned.position !== partitions[place].fetchOffset
+      const result = brokers.told('Fetch', errorCode, [...LEADER_ERRORS, 'UNKNOWN_TOPIC_ID', ...outOfRange])
+      isCurrent &&= result === 'NONE'
+      const isStale = this.owned.get(partitionIndex) !== owned || owned.position !== partitions[index].fetchOffset
       if (isStale || owned.isRevoking) continue
-      if (told === 'NONE') this.#handle(owned, records)
-      // The default of `auto.offset.reset`, which skips the most.
-      else if (told === 'OFFSET_OUT_OF_RANGE') Object.assign(owned, { position: LATEST, recordEpoch: -1 })
+      if (result === 'NONE') this.#handle(owned, records)
+      // The default for `auto.offset.reset`, which skips the most records.
+      else if (result === 'OFFSET_OUT_OF_RANGE') Object.assign(owned, { position: LATEST, recordEpoch: -1 })
     }
     return isCurrent
   }
@@ -253,7 +253,7 @@ export abstract class KafkaConsumer {
     }
   }
 
-  /** Finds the partition's first offset, or has a new leader confirm that it has the last record. Resolves to whether it can fetch. */
+  /** Resolves the start offset, or validates the position with a new leader. Resolves to whether the partition can be fetched. */
   async #locate(leader: number, owned: Owned): Promise<boolean> {
     const { brokers } = this
     const { partition, position, recordEpoch } = owned
@@ -266,18 +266,18 @@ export abstract class KafkaConsumer {
       const found = (await brokers.call(leader, 'ListOffsets', { replicaId: -1, topics }))?.topics[0].partitions[0]
       if (brokers.told('ListOffsets', found?.errorCode, harmless) !== 'NONE') return false
       if (position === EARLIEST && found!.offset !== 0)
-        throw new Error(`partition ${partition} is said to begin at ${found!.offset}`)
+        throw new Error(`partition ${partition} is reported to start at ${found!.offset}`)
       if (owned.position === position) owned.position = found!.offset
     } else if (recordEpoch >= 0 && (owned.validatedEpoch < currentLeaderEpoch || owned.isEpochNew)) {
       const topics = [{ topic: TOPIC, partitions: [{ partition, currentLeaderEpoch, leaderEpoch: recordEpoch }] }]
       const response = await brokers.call(leader, 'OffsetForLeaderEpoch', { replicaId: -1, topics })
       const found = response?.topics[0].partitions[0]
       if (brokers.told('OffsetForLeaderEpoch', found?.errorCode, harmless) !== 'NONE') return false
-      // Java takes that for a truncation, and reads again from there. Without an end, it resets its position.
+      // Java treats this as a truncation, and rewinds to that offset. If there is no end offset, it resets its position.
       if (found!.endOffset < position!) {
         const what = `epoch ${recordEpoch} of partition ${partition} ends at ${found!.endOffset}, before ${position}`
         if (!brokers.setting.mayShorten || owned.validatedEpoch === currentLeaderEpoch) throw new Error(what)
-        brokers.say(`is told that ${what}`)
+        brokers.say(`learns that ${what}`)
         brokers.setting.count('(truncations detected)')
         if (owned.position === position)
           Object.assign(owned, { position: Math.max(found!.endOffset, LATEST), recordEpoch: found!.leaderEpoch })

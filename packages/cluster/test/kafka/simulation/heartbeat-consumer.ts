@@ -6,13 +6,13 @@ const JOINING = 0
 const LEAVING = -1
 const FENCED = ['FENCED_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID'] as const
 
-/** A member in the protocol of KIP-848. Like Java's, it sends only the fields that have changed, and all of them after a failure. */
+/** A member that uses the KIP-848 protocol. Like the Java client, it sends only changed fields, and all fields after a failure. */
 export class HeartbeatConsumer extends KafkaConsumer {
   protected readonly commitErrors = ['UNKNOWN_MEMBER_ID', 'STALE_MEMBER_EPOCH'] as const
   protected readonly resumeErrors = this.commitErrors
   protected override memberId = this.brokers.program.machine.randomBytes(16).toString('base64url')
   protected override generation = JOINING
-  /** The partitions that the coordinator knows it to have. Undefined: all fields are to be sent. */
+  /** The partitions last reported to the coordinator. Undefined if the next heartbeat must include all fields. */
   #reported: string | undefined
   #heartbeatMs = 0
 
@@ -30,7 +30,7 @@ export class HeartbeatConsumer extends KafkaConsumer {
     const sentMs = brokers.nowMs
     const partitions = [...this.owned.keys()].sort()
     const topicPartitions = partitions.length === 0 ? [] : [{ topicId: brokers.topicId!, partitions }]
-    const [told, response] = await this.ask(
+    const [result, response] = await this.ask(
       'ConsumerGroupHeartbeat',
       {
         groupId: this.ledger.name,
@@ -41,12 +41,12 @@ export class HeartbeatConsumer extends KafkaConsumer {
       ({ errorCode }) => errorCode,
       [...FENCED, 'COORDINATOR_LOAD_IN_PROGRESS'],
     )
-    this.#reported = told === 'NONE' ? String(partitions) : undefined
-    if (FENCED.some((name) => name === told)) {
+    this.#reported = result === 'NONE' ? String(partitions) : undefined
+    if (FENCED.some((name) => name === result)) {
       this.owned.clear()
       this.generation = JOINING
     }
-    if (told !== 'NONE') return
+    if (result !== 'NONE') return
     this.confirm(sentMs)
     this.generation = response.memberEpoch
     this.#heartbeatMs = sentMs + response.heartbeatIntervalMs
@@ -54,7 +54,7 @@ export class HeartbeatConsumer extends KafkaConsumer {
     const target = response.assignment.topicPartitions.flatMap((topic) => topic.partitions).sort()
     await this.revoke(partitions.filter((partition) => !target.includes(partition)))
     this.assign(target, sentMs)
-    // It acknowledges a change at once.
+    // Acknowledge a changed assignment immediately.
     if (String(target) !== this.#reported) this.#heartbeatMs = 0
   }
 

@@ -17,16 +17,16 @@ import { KafkaProducer } from './producer.js'
 
 const PARTITIONS = 2
 const LATEST = -1
-/** Faults keep coming for so long after the topic exists, unless the story is older than the second limit. */
+/** Faults are injected for `BUSY_MS` after the topic is created, but not beyond `BUSY_UNTIL_MS` into the story. */
 const BUSY_MS = 4000
 const BUSY_UNTIL_MS = 30_000
-/** Of the time that a story allows for healing, so much may pass while groups wait for the sessions of dead members to end. */
+/** The part of a story's recovery time that groups may spend waiting for the sessions of dead members to expire. */
 const SESSIONS_END_MS = 45_000
 const RETRIABLE_FOR_ADMIN = ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT', 'KAFKA_STORAGE_ERROR'] as const
-/** What a native append may be told that has left nothing. */
-const NOWHERE = ['NO_QUORUM', 'NOT_CONNECTED']
+/** Errors that guarantee that a native append was not stored. */
+const NOT_STORED_CODES = ['NO_QUORUM', 'NOT_CONNECTED']
 
-/** A whole cluster whose nodes have Kafka ports, with the clients below. */
+/** A story of a cluster with Kafka listeners, under load from `KafkaClients`. */
 export class KafkaStory {
   readonly #story: WorldStory
   readonly #hasTrims: boolean
@@ -54,9 +54,9 @@ interface Group {
 }
 
 /**
- * The users of one topic: Kafka producers with and without idempotence, a group in each of Kafka's protocols, an admin client, and a
- * native producer and consumer. They die, close and are cut off, beside all that happens to the nodes. `ledger.ts` has the invariants,
- * and each client fails the story at an error code that would end Java's.
+ * The clients of one topic: Kafka producers with and without idempotence, a group for each Kafka protocol, an admin client, and a native
+ * producer and consumer. They are killed, closed and disconnected while faults hit the nodes. The invariants are in `ledger.ts`. A client
+ * also fails the story on any error code that is fatal to the Java client.
  */
 class KafkaClients implements Load {
   readonly #setting: Setting
@@ -70,12 +70,12 @@ class KafkaClients implements Load {
   readonly #nativeSetting: ReturnType<typeof settingOf>
   readonly #admin: Brokers
   readonly #clients: Brokers[] = []
-  /** Also those that have left their group, and may still be running. */
+  /** Includes consumers that have left their group but may still be running. */
   readonly #consumers: KafkaConsumer[] = []
-  /** By partition: the highest offset before which a trim was asked for. */
+  /** The highest requested trim offset, by partition. */
   readonly #trims: number[] = []
-  readonly #mends: (() => void)[] = []
-  /** What has to end before the topic is read. */
+  readonly #heals: (() => void)[] = []
+  /** Work that must finish before the topic is checked. */
   readonly #work: Promise<unknown>[] = []
   #wakes: (() => void)[] = []
   #native: ConnectedProgram | undefined
@@ -144,9 +144,9 @@ class KafkaClients implements Load {
     for (let isUncertain = false; ; await admin.backOff(1)) {
       const code = (await admin.call(admin.any(), 'CreateTopics', { topics }))?.topics[0].errorCode
       const existing = isUncertain ? (['TOPIC_ALREADY_EXISTS'] as const) : []
-      const told = admin.told('CreateTopics', code, [...RETRIABLE_FOR_ADMIN, ...existing])
-      if (told === 'NONE' || told === 'TOPIC_ALREADY_EXISTS') return
-      isUncertain ||= told !== 'NOT_CONTROLLER'
+      const result = admin.told('CreateTopics', code, [...RETRIABLE_FOR_ADMIN, ...existing])
+      if (result === 'NONE' || result === 'TOPIC_ALREADY_EXISTS') return
+      isUncertain ||= result !== 'NOT_CONTROLLER'
     }
   }
 
@@ -157,14 +157,14 @@ class KafkaClients implements Load {
     for (let isUncertain = false; ; await admin.backOff(1)) {
       const code = (await admin.call(admin.any(), 'CreatePartitions', { topics }))?.results[0].errorCode
       const existing = isUncertain ? (['INVALID_PARTITIONS'] as const) : []
-      const told = admin.told('CreatePartitions', code, [...RETRIABLE_FOR_ADMIN, ...existing])
-      if (told === 'NONE' || told === 'INVALID_PARTITIONS') break
-      isUncertain ||= told !== 'NOT_CONTROLLER'
+      const result = admin.told('CreatePartitions', code, [...RETRIABLE_FOR_ADMIN, ...existing])
+      if (result === 'NONE' || result === 'INVALID_PARTITIONS') break
+      isUncertain ||= result !== 'NOT_CONTROLLER'
     }
     for (const client of this.#clients) client.start(this.#learnPartitions(client))
   }
 
-  /** In place of Java's refresh every five minutes. */
+  /** Replaces Java's metadata refresh every five minutes. */
   async #learnPartitions(client: Brokers): Promise<void> {
     await client.pause(this.#world.random() * 2000)
     while (client.leaders.length < this.#partitions) await client.refresh()
@@ -178,7 +178,7 @@ class KafkaClients implements Load {
     })
   }
 
-  /** The end that a leader reports is never before an acknowledged record. */
+  /** Checks that the end offset reported by a leader is never before an acknowledged record. */
   async #watchEnds(): Promise<void> {
     const admin = this.#admin
     for (await admin.awaitTopic(); this.#isProducing; await this.#rest(admin, 4000)) {
@@ -190,7 +190,9 @@ class KafkaClients implements Load {
       const harmless = [...LEADER_ERRORS, 'LEADER_NOT_AVAILABLE', 'REQUEST_TIMED_OUT'] as const
       if (admin.told('ListOffsets', found?.errorCode, harmless) !== 'NONE') await admin.refresh()
       else if (found!.offset < end)
-        throw new Error(`partition ${partitionIndex} is said to end at ${found!.offset}, and ${end} were acknowledged`)
+        throw new Error(
+          `partition ${partitionIndex} is reported to end at ${found!.offset}, but ${end} were acknowledged`,
+        )
     }
   }
 
@@ -204,13 +206,13 @@ class KafkaClients implements Load {
       const topics = [{ name: TOPIC, partitions: [{ partitionIndex, offset }] }]
       const response = await admin.call(admin.leaders[partitionIndex].id, 'DeleteRecords', { topics })
       const harmless = [...LEADER_ERRORS, 'LEADER_NOT_AVAILABLE', 'REQUEST_TIMED_OUT'] as const
-      const told = admin.told('DeleteRecords', response?.topics[0].partitions[0].errorCode, harmless)
-      if (told === 'NONE') this.#setting.count('(trims)')
+      const result = admin.told('DeleteRecords', response?.topics[0].partitions[0].errorCode, harmless)
+      if (result === 'NONE') this.#setting.count('(trims)')
       else await admin.refresh()
     }
   }
 
-  /** The records that every group is done with, and the offsets without a record after them. */
+  /** The offset up to which every group has finished, extended over any offsets without a record. */
   #trimmable(partition: number): number {
     const isStarting = ({ brokers, owned }: KafkaConsumer): boolean =>
       !brokers.program.isOver && owned.has(partition) && (owned.get(partition)!.position ?? -1) < 0
@@ -221,7 +223,7 @@ class KafkaClients implements Load {
     return offset
   }
 
-  /** With the trimmed records, as the native consumer got them. */
+  /** Reads a partition, and fills in the trimmed records from those that the native consumer received. */
   async #readAll(reader: ConnectedProgram, topic: Topic, partition: number): Promise<Values> {
     const values = await reader.read(topic, partition, ...(this.#setting.hasTrims ? ['OFFSET_OUT_OF_RANGE'] : []))
     const trimmed = this.#nativeGroup.handledOf(partition).slice(0, this.#trims[partition] ?? 0)
@@ -237,7 +239,7 @@ class KafkaClients implements Load {
     this.#producers.add(producer)
     const produce = async (): Promise<void> => {
       for (await producer.open(); this.#isProducing; await this.#rest(brokers, 2000)) {
-        // Then it may learn of a new leader while batches are in flight to the former one, and later batches overtake those.
+        // The producer may then find a new leader while batches are in flight to the old one, so that later batches overtake them.
         if (!producer.isDone) brokers.start(brokers.refresh())
         for (let count = below(random, oneOf(random, [1, 8])); count >= 0; count--)
           producer.send(below(random, brokers.leaders.length), 1 + below(random, 3), random() < 0.03)
@@ -280,12 +282,12 @@ class KafkaClients implements Load {
       const [{ offset }] = await producer.appendBatch([value])
       Object.assign(sent, { outcome: 'acknowledged', offset: offset < 0 ? undefined : offset })
     } catch (error) {
-      if (NOWHERE.includes(systemErrorCode(error))) sent.outcome = 'refused'
+      if (NOT_STORED_CODES.includes(systemErrorCode(error))) sent.outcome = 'refused'
       else if (systemErrorCode(error) !== 'UNKNOWN_OUTCOME') throw error
     }
   }
 
-  /** Something is about to happen to a node: the clients are at work then, and something may happen to one of them too. */
+  /** Called just before a node fault. Wakes the clients so that they are active, and may inject a client fault too. */
   wake(): void {
     const world = this.#world
     const { random } = world
@@ -313,7 +315,7 @@ class KafkaClients implements Load {
     const { random } = this.#world
     const member = oneOf(random, [...group.members])
     const { program } = member.brokers
-    // A dead member of the newer protocol keeps its partitions for 45 s, which makes a story long.
+    // A dead KIP-848 member keeps its partitions for 45 s, which makes the story long.
     const fate = oneOf(random, ['stays', 'closes', 'closes', random() < 0.3 ? 'is killed' : 'stays'] as const)
     this.#world.say(`EVENT: a member joins group ${group.ledger.name}, and client ${program.host} ${fate}`)
     if (fate !== 'stays') group.members.delete(member)
@@ -322,19 +324,19 @@ class KafkaClients implements Load {
     this.#join(group)
   }
 
-  /** Mostly so that its requests arrive and their answers do not. */
+  /** Cuts a client's links to some nodes, usually so that its requests arrive but the responses do not. */
   #cut({ program: { host } }: Brokers): void {
     const { random, net, nodes, clock } = this.#world
-    this.#world.say(`EVENT: client ${host} is cut from nodes`)
+    this.#world.say(`EVENT: client ${host} is cut off from some nodes`)
     const ways = nodes
       .filter(() => random() < 0.7)
       .map((node) => (random() < 0.7 ? `${node.host}>${host}` : `${host}>${node.host}`))
-    const mend = (): void => {
+    const heal = (): void => {
       for (const way of ways) net.cut.delete(way)
     }
     for (const way of ways) net.cut.add(way)
-    this.#mends.push(mend)
-    clock.after(random() * 12_000, mend)
+    this.#heals.push(heal)
+    clock.after(random() * 12_000, heal)
   }
 
   #findNodes(): void {
@@ -346,14 +348,14 @@ class KafkaClients implements Load {
     const untilMs = admin.nowMs + SESSIONS_END_MS
     this.#isProducing = false
     this.#findNodes()
-    for (const mend of this.#mends) mend()
+    for (const heal of this.#heals) heal()
     for (const wake of this.#wakes.splice(0)) wake()
     await Promise.all(this.#work)
     while (![...this.#producers].every(({ isDone }) => isDone)) await admin.pause(200)
     while (admin.nowMs < untilMs && !this.#groups.every((group) => this.#isShared(group))) await admin.pause(200)
   }
 
-  /** Each partition has one owner. */
+  /** Whether each partition has exactly one owner. */
   #isShared({ members }: Group): boolean {
     const owned = [...members].flatMap((member) => [...member.owned.keys()])
     return owned.length === this.#partitions && new Set(owned).size === owned.length
@@ -363,7 +365,7 @@ class KafkaClients implements Load {
     this.#findNodes()
     const reader = new ConnectedProgram({ ...this.#nativeSetting, timeoutMs: 30_000 })
     const topic = await reader.open(TOPIC)
-    // A request whose client has gone may still be stored, so the last round is one in which nothing was added.
+    // A request from a dead client may still be stored, so repeat until a round finds no new records.
     for (let partition = 0, isLast = false; partition < this.#partitions; partition += isLast ? 1 : 0) {
       const values = await this.#readAll(reader, topic, partition)
       this.#records.requireKept(partition, values)

@@ -1,13 +1,13 @@
-// What the clients of one topic were told, and what that promises.
+// Records the responses that the clients of one topic received, and checks the guarantees that they imply.
 
 export interface Sent {
-  /** Records with the same one are stored in the order in which they were sent. */
+  /** Records with the same `order` must be stored in the order in which they were sent. */
   order: string
   partition: number
-  /** `refused`: every answer has said that it was not stored. */
+  /** `refused` means that every response said that the record was not stored. */
   outcome: 'unknown' | 'acknowledged' | 'refused'
   offset?: number | undefined
-  /** Its producer has given an earlier batch up, and sent this one again in a new epoch. Kafka may store it twice then, too. */
+  /** The producer abandoned an earlier batch and resent this one in a new epoch. Kafka can also store a duplicate in that case. */
   mayRepeat?: boolean
 }
 
@@ -32,7 +32,7 @@ export class RecordLedger {
   requireKept(partition: number, values: Values): void {
     for (const value of values)
       if (value !== undefined && this.#sent.get(value)?.partition !== partition)
-        throw new Error(`partition ${partition} has ${value}, which nobody sent there`)
+        throw new Error(`partition ${partition} has ${value}, which was never sent to it`)
     const last = new Map<string, number>()
     for (const [value, sent] of this.#sent) {
       if (sent.partition !== partition) continue
@@ -52,28 +52,28 @@ export class RecordLedger {
   }
 }
 
-/** A member's hold on a partition, from its assignment until it is revoked or lost. */
+/** A member's ownership of a partition, from its assignment until it is revoked or lost. */
 export interface Ownership {
   readonly partition: number
   readonly host: number
-  /** When the member sent the request that gave it the partition, and when it got the answer. */
+  /** When the member sent the request that assigned it the partition, and when it received the response. */
   readonly askedMs: number
   readonly gotMs: number
-  /** The lowest offset of its commits that got no answer. Such a commit may still arrive after a later one. */
+  /** The lowest offset of its unanswered commits. Such a commit may still arrive after a later one. */
   unanswered: number
 }
 
 class Progress {
   readonly handled: (string | undefined)[] = []
-  /** Ranges of offsets that a member went past without getting a record. */
+  /** Offset ranges that a member passed without receiving a record. */
   readonly jumps: [from: number, to: number][] = []
   readonly owners: Ownership[] = []
-  /** The group's committed offset lies between these. */
+  /** Lower and upper bounds for the group's committed offset. */
   floor = 0
   ceiling = 0
 }
 
-/** Throws at the moment when a member of the group is told what must not be. */
+/** Throws as soon as a member of the group receives a response that violates an invariant. */
 export class GroupLedger {
   readonly name: string
   readonly #partitions: Progress[] = []
@@ -95,19 +95,19 @@ export class GroupLedger {
     this.#of(ownership.partition).owners.push(ownership)
   }
 
-  /** The coordinator has accepted a heartbeat that was sent then by a member that still reads the partition. */
+  /** Called when the coordinator accepts a heartbeat, sent at `sentMs`, from a member that still reads the partition. */
   confirmed({ partition, host, gotMs }: Ownership, sentMs: number): void {
     const other = this.#of(partition).owners.find((later) => later.askedMs > gotMs && later.gotMs < sentMs)
     if (other !== undefined) this.#fail(partition, `clients ${host} and ${other.host} both own it`)
   }
 
-  /** A member asks where to resume. Returns what takes the answer. */
+  /** Called when a member fetches its committed offset. Returns a function that checks the response. */
   resuming(partition: number): (offset: number) => void {
     const progress = this.#of(partition)
     const { floor } = progress
     return (offset) => {
       if (offset < floor) this.#fail(partition, `resumes at ${offset} after a commit of ${floor} was acknowledged`)
-      if (offset > progress.ceiling) this.#fail(partition, `resumes at ${offset}, which nobody has committed`)
+      if (offset > progress.ceiling) this.#fail(partition, `resumes at ${offset}, which was never committed`)
     }
   }
 
@@ -119,19 +119,19 @@ export class GroupLedger {
     if (offset > position) jumps.push([position, offset])
   }
 
-  /** A member sends a commit. Returns what is called if that is acknowledged. */
+  /** Called when a member sends a commit. Returns a function to call if the commit is acknowledged. */
   committing(ownership: Ownership, offset: number): () => void {
     const { partition, host } = ownership
     const progress = this.#of(partition)
     const { floor } = progress
     progress.ceiling = Math.max(progress.ceiling, offset)
     return () => {
-      if (offset < floor) this.#fail(partition, `client ${host} takes the commit back from ${floor} to ${offset}`)
+      if (offset < floor) this.#fail(partition, `client ${host} moves the commit back from ${floor} to ${offset}`)
       progress.floor = Math.max(progress.floor, Math.min(offset, ownership.unanswered))
     }
   }
 
-  /** The group's committed offset is at least this. */
+  /** A lower bound for the group's committed offset. */
   floorOf(partition: number): number {
     return this.#of(partition).floor
   }
@@ -148,6 +148,6 @@ export class GroupLedger {
     const { handled, jumps } = this.#of(partition)
     for (const [from, to] of jumps)
       if (values.slice(from, to).some(Boolean)) this.#fail(partition, `a member has skipped from ${from} to ${to}`)
-    if (String(handled) !== String(values)) this.#fail(partition, `has got ${handled} in place of ${values}`)
+    if (String(handled) !== String(values)) this.#fail(partition, `received ${handled} instead of ${values}`)
   }
 }

@@ -5,7 +5,7 @@ import type { RecordLedger, Sent } from './ledger.js'
 const IN_FLIGHT_MAX = 5
 const NOT_UTF8 = Buffer.from([0xff])
 
-/** Kafka gives these answers before it writes anything. */
+/** Kafka returns these errors before it writes anything. */
 const CERTAIN = [
   'NOT_LEADER_OR_FOLLOWER',
   'LEADER_NOT_AVAILABLE',
@@ -14,30 +14,30 @@ const CERTAIN = [
   'KAFKA_STORAGE_ERROR',
 ] as const
 const UNCERTAIN = ['REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'] as const
-const OF_SEQUENCES = ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID'] as const
+const SEQUENCE_ERRORS = ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID'] as const
 
 interface Batch {
   values: string[]
   sent: Sent[]
-  /** It ends with a value that the topic's codec refuses. */
+  /** The batch ends with a value that the topic's codec rejects. */
   isInvalid: boolean
   untilMs: number
   sequence?: number
   isInFlight: boolean
   attempts: number
-  /** An attempt may have stored it. */
+  /** An earlier attempt may have stored the batch. */
   isUncertain: boolean
 }
 
 /** The producer's state for one partition. */
 class Queue {
-  /** Unfinished, in order. Those with a sequence come first. */
+  /** Unfinished batches, in order. Those with a sequence come first. */
   batches: Batch[] = []
   epoch = 0
   sequenceNext = 0
   /** The sequence after the last acknowledged batch. */
   sequenceAcknowledged = 0
-  /** It has given up a batch that has a sequence, and cannot tell whether the broker has it. */
+  /** The producer has abandoned a batch that has a sequence, and does not know whether the broker stored it. */
   isUnresolved = false
   needsEpoch = false
   isBackingOff = false
@@ -45,18 +45,18 @@ class Queue {
 }
 
 export interface ProducerOptions {
-  /** Without idempotence it retries nothing, and so learns what each answer means for one attempt. */
+  /** Without idempotence the producer never retries, so each response gives the outcome of exactly one attempt. */
   isIdempotent: boolean
   deliveryMs: number
 }
 
-/** Java's producer, with the decisions of its `Sender` and `TransactionManager`. It raises its epoch only while no batch is in flight. */
+/** A model of the Java producer's `Sender` and `TransactionManager`. It bumps its epoch only while no batch is in flight. */
 export class KafkaProducer {
   readonly brokers: Brokers
   readonly #ledger: RecordLedger
   readonly #options: ProducerOptions
   readonly #queues: Queue[] = []
-  /** By broker. */
+  /** The number of requests in flight, by broker. */
   readonly #inFlight = new Map<number, number>()
   #id = -1
   #epoch = 0
@@ -73,8 +73,8 @@ export class KafkaProducer {
     await brokers.awaitTopic()
     for (let failures = 0; this.#options.isIdempotent && this.#id === -1; failures++) {
       const response = await brokers.call(brokers.any(), 'InitProducerId', { transactionTimeoutMs: 2 ** 31 - 1 })
-      const told = brokers.told('InitProducerId', response?.errorCode, ['COORDINATOR_LOAD_IN_PROGRESS'])
-      if (told === 'NONE') this.#id = response!.producerId
+      const result = brokers.told('InitProducerId', response?.errorCode, ['COORDINATOR_LOAD_IN_PROGRESS'])
+      if (result === 'NONE') this.#id = response!.producerId
       else await brokers.backOff(failures)
     }
   }
@@ -111,11 +111,11 @@ export class KafkaProducer {
     }
   }
 
-  /** Gives up what has waited too long, and begins a new epoch where that is needed. */
+  /** Expires batches that have waited too long, and starts a new epoch if needed. */
   #settle(queue: Queue): void {
     while (queue.batches[0]?.isInFlight === false && queue.batches[0].untilMs <= this.brokers.nowMs) {
       queue.isUnresolved ||= queue.batches[0].sequence !== undefined
-      this.#giveUp(queue, queue.batches[0])
+      this.#abandon(queue, queue.batches[0])
     }
     if (queue.inFlight > 0) return
     const hasSequences = queue.batches[0]?.sequence !== undefined
@@ -153,23 +153,23 @@ export class KafkaProducer {
     })
     this.#inFlight.set(leader, this.#inFlight.get(leader)! - 1)
     for (const { nodeId, host } of response?.nodeEndpoints ?? []) brokers.learn(nodeId, host)
-    for (const [place, [partition, batch]] of batches.entries()) {
+    for (const [slot, [partition, batch]] of batches.entries()) {
       const queue = this.#queues[partition]
       const answer = response?.responses[0].partitionResponses.find(({ index }) => index === partition)
       if (response !== undefined && answer === undefined) throw new Error(`no answer for partition ${partition}`)
       queue.inFlight--
       batch.isInFlight = false
-      // A gap explains an error about sequences only if the producer has not been told that the broker has all earlier ones.
-      const told = brokers.told('Produce', answer?.errorCode, [
+      // A sequence error is legitimate only if an earlier batch is still unacknowledged.
+      const result = brokers.told('Produce', answer?.errorCode, [
         ...CERTAIN,
         ...UNCERTAIN,
-        ...(attempts[place].mayFollowGap ? OF_SEQUENCES : []),
+        ...(attempts[slot].mayFollowGap ? SEQUENCE_ERRORS : []),
         ...(batch.isInvalid ? (['INVALID_RECORD'] as const) : []),
       ])
       if (answer !== undefined && answer.currentLeader.leaderId !== -1)
         brokers.learnLeader(partition, answer.currentLeader.leaderId, answer.currentLeader.leaderEpoch)
-      if (told === 'NONE') this.#acknowledge(queue, batch, answer!.baseOffset)
-      else this.#fail(queue, batch, told, answer?.logStartOffset ?? -1)
+      if (result === 'NONE') this.#acknowledge(queue, batch, answer!.baseOffset)
+      else this.#fail(queue, batch, result, answer?.logStartOffset ?? -1)
     }
     this.#drain()
   }
@@ -183,7 +183,7 @@ export class KafkaProducer {
     batch.isInFlight = true
     batch.attempts++
     if (!this.#options.isIdempotent) {
-      // Only one connection keeps an order.
+      // Order is guaranteed only within one connection.
       for (const sent of batch.sent) sent.order = `${brokers.program.host} to ${leader}, ${brokers.disconnects}`
       brokers.say(`sends ${values} for partition ${index} to ${leader}`)
       return { index, records: encodeBatch(records), mayFollowGap: false }
@@ -214,20 +214,20 @@ export class KafkaProducer {
     queue.batches = queue.batches.filter((other) => other !== batch)
   }
 
-  #fail(queue: Queue, batch: Batch, told: Told, logStartOffset: number): void {
-    batch.isUncertain ||= told === 'NO_ANSWER' || UNCERTAIN.some((name) => name === told)
+  #fail(queue: Queue, batch: Batch, result: Told, logStartOffset: number): void {
+    batch.isUncertain ||= result === 'NO_ANSWER' || UNCERTAIN.some((name) => name === result)
     const isOldest = batch === queue.batches[0]
-    if (!this.#options.isIdempotent) this.#giveUp(queue, batch)
-    else if (told === 'INVALID_RECORD' && isOldest) {
-      this.#giveUp(queue, batch)
+    if (!this.#options.isIdempotent) this.#abandon(queue, batch)
+    else if (result === 'INVALID_RECORD' && isOldest) {
+      this.#abandon(queue, batch)
       queue.needsEpoch = true
-    } else if (told === 'UNKNOWN_PRODUCER_ID' && logStartOffset !== -1) queue.needsEpoch = true
-    else if (told === 'OUT_OF_ORDER_SEQUENCE_NUMBER')
+    } else if (result === 'UNKNOWN_PRODUCER_ID' && logStartOffset !== -1) queue.needsEpoch = true
+    else if (result === 'OUT_OF_ORDER_SEQUENCE_NUMBER')
       queue.needsEpoch ||= queue.isUnresolved ? isOldest : batch.sequence === queue.sequenceAcknowledged
     this.#backOff(queue)
   }
 
-  #giveUp(queue: Queue, batch: Batch): void {
+  #abandon(queue: Queue, batch: Batch): void {
     if (!batch.isUncertain || batch.isInvalid) for (const sent of batch.sent) sent.outcome = 'refused'
     queue.batches = queue.batches.filter((other) => other !== batch)
   }

@@ -6,7 +6,7 @@ import { Brokers, TOPIC } from './brokers.js'
 import { RecordLedger } from './ledger.js'
 import { KafkaProducer } from './producer.js'
 
-test("a producer's first batch is stored once if the second overtakes it in a failover, and its answer is lost", async () => {
+test("a producer's first batch is stored once if the second overtakes it in a failover and its response is lost", async () => {
   const { world, done } = await kafkaScene()
   await done(world.at(world.nodes[0]).openTopic(TOPIC, { codec: 'utf8' }))
   await world.pass(500)
@@ -25,7 +25,7 @@ test("a producer's first batch is stored once if the second overtakes it in a fa
   brokers.learnLeader(0, leaderId, leaderEpoch)
   producer.send(0, 1)
   await world.pass(200)
-  // The former leader still has the first batch, and passes it on to the new one.
+  // The former leader still has the first batch, and forwards it to the new leader.
   for (const way of ways) world.net.cut.delete(way)
   await world.until('both batches are acknowledged', () => producer.isDone)
   const offsets = [0, 1].map((number) => world.rules!.offsetOf(`${TOPIC}/0`, `${brokers.program.host}:${number}`))
