@@ -346,12 +346,12 @@ export const WORLD_RULES = [
     'false',
   ]),
   rule('a log that cannot be written ends no node', [
-    '@command/output/output',
+    '@command/output/line-log',
     '«this.#onFailed(error)»',
     '(() => { throw error })()',
   ]),
   rule('lines that nobody reads are dropped', [
-    '@command/output/output',
+    '@command/output/line-log',
     '«this.#waiting.length < this.#system.linesMax»',
     'true',
   ]),
@@ -365,7 +365,7 @@ export const WORLD_RULES = [
   inTest(
     '../../command/test/node-log',
     'terminal is stopped',
-    rule('a terminal is written to without waiting', ['@command/output/output', '«!isFile(2)»', 'false']),
+    rule('a terminal is written to without waiting', ['@command/output/line-log', '«!isFile(2)»', 'false']),
   ),
   inTest(
     'nodes/hosts',

@@ -42,7 +42,7 @@ function lanePieces(): Piece[] {
           region.u32[(at + BATCH_LENGTH_AT) >>> 2] = ENTRY_BYTES
           region.u32[(at + BATCH_MAGIC_AT) >>> 2] = BATCH_MAGIC
           writer.publish(at + ENTRY_BYTES)
-          reader.look()
+          reader.refresh()
           if (reader.next() !== at) throw new Error('the lane returned the wrong entry')
           reader.release()
           sum ^= at

@@ -30,7 +30,7 @@ export interface NodeMachine extends Machine {
   /** Locks the directory against other processes. */
   lock(directory: string): DirectoryLock
   startActors(options: ActorSystemOptions): Promise<Actors>
-  startChores(): Promise<MaintenanceThreads>
+  startMaintenanceThreads(): Promise<MaintenanceThreads>
   /** Throws `INVALID_ARGUMENT` for an invalid option. */
   startTier(store: string | StoreOptions): Promise<TierThread>
   /** Loads node/kafka/listener.ts, the only module that imports the Kafka package. Naming its type here would create an import cycle. */
@@ -143,7 +143,7 @@ export const thisMachine: NodeMachine = {
   tls: opensslTls,
   lock: lockDirectory,
   startActors: (options) => ActorSystem.startInternal(options),
-  startChores: startMaintenanceThreads,
+  startMaintenanceThreads,
   startTier,
   loadKafka: () => import(new URL('./node/kafka/listener.js', import.meta.url).href),
   busyMs: () => performance.eventLoopUtilization().active,

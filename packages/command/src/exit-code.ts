@@ -8,7 +8,7 @@ export const EXIT_FAILED = 1
 /** Invalid arguments or missing files. Nothing was changed. */
 export const EXIT_USAGE = 2
 /** The cluster works, but is degraded. */
-export const EXIT_NOT_WHOLE = 3
+export const EXIT_DEGRADED = 3
 /** A missing, invalid or insufficient token, or a node of a different cluster. Retrying does not help. */
 export const EXIT_DENIED = 4
 /** Interrupted by Ctrl-C. By shell convention, 128 plus the signal's number. */

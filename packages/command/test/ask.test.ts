@@ -11,7 +11,7 @@ import { frame, serve } from '../../cluster/test/support/text-connection.js'
 import { walrus } from './support/walrus-command.js'
 
 async function cluster() {
-  const { door, server } = await serve()
+  const { handler: door, server } = await serve()
   const address = ['--cluster', `127.0.0.1:${server.port}`]
   return { door, ask: (...words: string[]) => walrus([...words, ...address]), address }
 }

@@ -62,7 +62,7 @@ describe('a token on the command line', () => {
   })
 
   it('is allowed as a payload', async () => {
-    const { door, server } = await serve()
+    const { handler: door, server } = await serve()
     await door.register('t')
     expect((await walrus(['put', 't', token, '--cluster', `127.0.0.1:${server.port}`])).code).toBe(0)
     expect(door.topics.get('t')!.entries).toEqual([token])

@@ -367,7 +367,7 @@ const refused: Refused[] = [
     name: 'too-short.csv',
     content: 'id,name\n1,Tea\n',
     options: { skipLines: 2 },
-    message: ['skipLines', 'no line after'],
+    message: ['skipLines', 'no lines after'],
   },
   {
     name: 'two-line-ends.csv',
@@ -410,7 +410,12 @@ const refused: Refused[] = [
   },
   { name: 'numbers.csv', content: '1\n2\n', message: ['--columns'] },
   { name: 'postgres-copy-noheader.tsv', content: '1\tTea\t\\N\n2\tCoffee\t3.5\n', message: ['--columns'] },
-  { name: 'columns.csv', content: '1,2,3\n', options: { columns: ['a', 'b'] }, message: ['2 are named', 'has 3'] },
+  {
+    name: 'columns.csv',
+    content: '1,2,3\n',
+    options: { columns: ['a', 'b'] },
+    message: ['2 columns are named', 'has 3'],
+  },
   {
     name: 'windows-1252.csv',
     content: Buffer.from('id,name\r\n1,Zoë\r\n', 'latin1'),

@@ -34,7 +34,7 @@ async function numbersIn(dir: string): Promise<number[]> {
 it.each(['SIGINT', 'SIGTERM'] as const)('%s ends an ingest once every sent record is acknowledged', async (signal) => {
   const dir = temporaryDirectory()
   const options = ['--format', 'ndjson', '--producers', '1', '--partitions', '1', '--json', '--dir', dir]
-  const { child, told, ended } = startWalrus(['ingest', '-', ...options])
+  const { child, waitForStderr: told, ended } = startWalrus(['ingest', '-', ...options])
   const source = countInto(child.stdin!)
   await told(/ingest: [1-9]/)
   child.kill(signal)
@@ -54,7 +54,11 @@ it.each(['SIGINT', 'SIGTERM'] as const)('%s ends an ingest once every sent recor
 
 it('an idle source delays neither the records read so far nor an interrupt', async () => {
   const dir = temporaryDirectory()
-  const { child, told, ended } = startWalrus(['ingest', '-', '--format', 'ndjson', '--json', '--dir', dir])
+  const {
+    child,
+    waitForStderr: told,
+    ended,
+  } = startWalrus(['ingest', '-', '--format', 'ndjson', '--json', '--dir', dir])
   child.stdin!.write('1\n2\n{"an unfinished":')
   await told(/ingest: 2 records/)
   child.kill('SIGINT')
@@ -71,7 +75,7 @@ it('an idle source delays neither the records read so far nor an interrupt', asy
 
 it('the lines used to detect the format are ingested without waiting for more input', async () => {
   const dir = temporaryDirectory()
-  const { child, told, ended } = startWalrus(['ingest', '-', '--json', '--dir', dir])
+  const { child, waitForStderr: told, ended } = startWalrus(['ingest', '-', '--json', '--dir', dir])
   child.stdin!.write('{"n":1}\n{"n":2}\n')
   await told(/ingest: 2 records/)
   child.kill('SIGINT')
@@ -88,7 +92,7 @@ it.runIf(process.platform === 'linux')('an idle named pipe does not delay an int
   // Opened for reading and writing, so that the open does not block.
   const writer = fs.openSync(pipe, 'r+')
   onTestFinished(() => fs.closeSync(writer))
-  const { child, told, ended } = startWalrus(['ingest', pipe, '--json', '--dir', path.join(dir, 'data')])
+  const { child, waitForStderr: told, ended } = startWalrus(['ingest', pipe, '--json', '--dir', path.join(dir, 'data')])
   fs.writeSync(writer, 'one\ntwo\nthr')
   await told(/ingest: 2 records/)
   child.kill('SIGINT')
@@ -116,7 +120,7 @@ describe('Ctrl-C', () => {
   ])('sent to %s without a terminal ends an ingest with its report', async (_, interrupt) => {
     const dir = temporaryDirectory()
     const options = ['--format', 'ndjson', '--json', '--dir', dir]
-    const { child, told, ended } = startWalrus(['ingest', '-', ...options], { launchersCount: 2 })
+    const { child, waitForStderr: told, ended } = startWalrus(['ingest', '-', ...options], { launchersCount: 2 })
     const source = countInto(child.stdin!)
     await told(/ingest: [1-9]/)
     interrupt(child.pid!)
@@ -130,7 +134,11 @@ describe('Ctrl-C', () => {
   })
 
   it('before the first record prints no table of zeros', async () => {
-    const { child, told, ended } = startWalrus(['ingest', '-', '--format', 'ndjson', '--dir', temporaryDirectory()])
+    const {
+      child,
+      waitForStderr: told,
+      ended,
+    } = startWalrus(['ingest', '-', '--format', 'ndjson', '--dir', temporaryDirectory()])
     child.stdin!.write('[') // After '{' the command would wait for the whole line, to check for an export.
     await told('<stdin> (ndjson)')
     child.kill('SIGINT')

@@ -51,7 +51,9 @@ test.each(['SIGINT', 'SIGHUP'] as const)('--temporary leaves nothing behind afte
 test('--users-file admits only its users', async () => {
   const file = join(temporaryDirectory(), 'users.json')
   writeFileSync(file, '{"ada": "right"}')
-  const { address, told } = await serving(['--temporary', '--users-file', file], { TMPDIR: temporaryDirectory() })
+  const { address, waitForStderr: told } = await serving(['--temporary', '--users-file', file], {
+    TMPDIR: temporaryDirectory(),
+  })
   await produce(address, { mechanism: 'plain', username: 'ada', password: 'right' })
   await expect(produce(address, { mechanism: 'plain', username: 'ada', password: 'wrong' })).rejects.toThrow(/SASL/)
   await expect(produce(address, { mechanism: 'plain', username: 'bob', password: 'right' })).rejects.toThrow(/SASL/)

@@ -109,7 +109,7 @@ test('long transfers show their progress on standard error', async () => {
     onTestFinished(() => proxy.close())
     const env = { ...server.env, AWS_ENDPOINT_URL: proxy.endpoint }
     const command = startWalrus([...words, '--dir', url], { cwd, env })
-    const shown = command.told(new RegExp(`^${words[0]}: \\d+ %`, 'm'))
+    const shown = command.waitForStderr(new RegExp(`^${words[0]}: \\d+ %`, 'm'))
     // Until progress is shown, delay each download by more than the interval between progress lines.
     let turn: Promise<unknown> = Promise.resolve()
     proxy.decide = async ({ headers }): Promise<'pass'> => {

@@ -231,7 +231,7 @@ test('a command reaches an application that has opened its log by a URL, and doe
   const commandFile = path.join(TMPDIR, 'application.mjs')
   writeFileSync(commandFile, program)
   const application = startWalrus([], { commandFile, env: { ...env, TMPDIR } })
-  await application.told('ready')
+  await application.waitForStderr('ready')
   expect(
     await startWalrus(['group', 'pause', 't', 'g', '--dir', url], { env: { ...env, TMPDIR } }).ended,
   ).toMatchObject({

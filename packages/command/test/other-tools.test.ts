@@ -34,8 +34,8 @@ describe('--cluster with a list', () => {
       expect(await walrus([...words.split(' '), '--cluster', list.join(',')])).toMatchObject({ code: 0, stderr: '' })
     }
     expect(await walrus(['repl', '--cluster', list.join(', ')], 'PUT t b\n')).toMatchObject({ code: 0 })
-    expect(first.door.topics.get('t')).toEqual({ entries: ['a', 'b'], cursor: 1 })
-    expect(second.door.topics.size).toBe(0)
+    expect(first.handler.topics.get('t')).toEqual({ entries: ['a', 'b'], cursor: 1 })
+    expect(second.handler.topics.size).toBe(0)
   })
 
   it('is accepted by the cluster subcommands', async () => {

@@ -1,7 +1,7 @@
 import path from 'node:path'
 import { Walrus } from '@walrus-log/actors'
 import { expect, it, onTestFinished } from 'vitest'
-import type { Look } from '#command/records/watch.js'
+import type { Sample } from '#command/records/watch.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { startWalrus, walrus } from './support/walrus-command.js'
 
@@ -27,7 +27,7 @@ async function busyLog(): Promise<string> {
 }
 
 /** Watches until a sample satisfies `isWanted`, since there is no guarantee how soon that happens. */
-async function watchUntil(dir: string, isWanted: (sample: Look) => boolean): Promise<Look> {
+async function watchUntil(dir: string, isWanted: (sample: Sample) => boolean): Promise<Sample> {
   const running = startWalrus(['stats', '--watch', '--every', '0.2', '--json', '--dir', dir])
   try {
     let text = ''
@@ -35,7 +35,7 @@ async function watchUntil(dir: string, isWanted: (sample: Look) => boolean): Pro
       text += piece
       const lines = text.split('\n')
       text = lines.pop()!
-      for (const sample of lines.map((line): Look => JSON.parse(line))) if (isWanted(sample)) return sample
+      for (const sample of lines.map((line): Sample => JSON.parse(line))) if (isWanted(sample)) return sample
     }
     throw new Error(`it ended: ${running.output.stderr}`)
   } finally {

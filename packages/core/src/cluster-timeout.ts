@@ -13,7 +13,12 @@ export interface MissingNodes {
  * The error for a cluster operation that exceeded the client's time limit. `isInDoubt` means that a node may have received it.
  * `remedy` says what to do once the nodes are back.
  */
-export function waitedInVain(what: string, missing: MissingNodes, isInDoubt: boolean, remedy: string): WalrusError {
+export function clusterTimeoutError(
+  what: string,
+  missing: MissingNodes,
+  isInDoubt: boolean,
+  remedy: string,
+): WalrusError {
   const names = [...missing.nodes.map(String), ...(missing.hasOthers ? ['others'] : [])]
   const last = names.pop()
   const who = names.length === 0 ? `node ${last} does` : `nodes ${names.join(', ')} and ${last} do`

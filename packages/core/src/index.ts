@@ -33,7 +33,7 @@ export {
 } from './calls.js'
 export { checkOptions, invalidOption, unknownOption, unreadableOptions } from './check-options.js'
 export type { Clock, Timer } from './clock.js'
-export { type MissingNodes, waitedInVain } from './cluster-timeout.js'
+export { clusterTimeoutError, type MissingNodes } from './cluster-timeout.js'
 export {
   type CompactionOptions,
   type CompactionPass,
@@ -174,7 +174,7 @@ export {
   type WatermarksHeader,
   watermarkKey,
   watermarkKeyAt,
-  watermarkPlaces,
+  watermarkPositions,
 } from './format/watermarks-file.js'
 export { freeBytes, freeOwnBytes, holdBytes } from './free-bytes.js'
 export { inOrder } from './in-order.js'
@@ -263,7 +263,7 @@ export {
 } from './log/retention/offload.js'
 export type { Retention, RetentionPlan } from './log/retention/retention.js'
 export { type KnownTimes, SegmentTimes, segmentAgeMs } from './log/retention/segment-times.js'
-export { decideRetention, type OpenPlace, removeForgotten, sealUnlessForgotten } from './log/retention/trim.js'
+export { decideRetention, type OpenPlace, removeTrimmed, sealUnlessTrimmed } from './log/retention/trim.js'
 export { loadState, loadTicket, STATE_FILE, writeState } from './log/state-file.js'
 export {
   type Cleanup,
@@ -346,7 +346,7 @@ export {
   basesWithSuffix,
   gapsFileName,
   indexFileName,
-  indexToComeFileName,
+  nextIndexFileName,
   PRODUCERS_SUFFIX,
   parseBaseOffset,
   producersFileName,

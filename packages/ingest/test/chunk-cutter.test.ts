@@ -15,8 +15,8 @@ const ndjsonValues = ['{"a":1}', '{"b":"é😀"}', '[3]', '"4"', '5']
 
 describe('lines', () => {
   it.each([1, 2, 7, 8, 64])('are intact wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
-    for (const isHungry of [false, true]) {
-      for (const outcome of everyCut(ndjson, { format: 'ndjson', chunkBytes, isHungry })) {
+    for (const isStarved of [false, true]) {
+      for (const outcome of everyCut(ndjson, { format: 'ndjson', chunkBytes, isStarved })) {
         expect(outcome.values).toEqual(ndjsonValues)
         expect(outcome.rejects).toEqual([])
         expect(outcome.position).toEqual({ line: 7, byte: Buffer.byteLength(ndjson) })
@@ -67,7 +67,7 @@ describe('lines', () => {
 describe('the beginning of a source', () => {
   it('may be a byte order mark', () => {
     const source = `\ufeff${ndjson}`
-    for (const outcome of everyCut(source, { format: 'ndjson', isHungry: true })) {
+    for (const outcome of everyCut(source, { format: 'ndjson', isStarved: true })) {
       expect(outcome.values).toEqual(ndjsonValues)
       expect(outcome.position.byte).toBe(Buffer.byteLength(source))
     }
@@ -81,7 +81,7 @@ describe('CSV rows', () => {
   const csvValues = ['{"a":"1","b":"x,\\"y\\"\\r\\nz"}', '{"a":"","b":"2"}', '{"a":"3","b":"é"}']
 
   it.each([1, 8, 64])('are intact wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
-    for (const outcome of everyCut(csv, { format: 'csv', chunkBytes, isHungry: true })) {
+    for (const outcome of everyCut(csv, { format: 'csv', chunkBytes, isStarved: true })) {
       expect(outcome.values).toEqual(csvValues)
       expect(outcome.rejects).toEqual([])
       expect(outcome.position.byte).toBe(Buffer.byteLength(csv))
@@ -96,7 +96,7 @@ describe('an unclosed quote', () => {
   )
 
   it('rejects only its own line, wherever the reads are split', () => {
-    for (const outcome of everyCut(source, { format: 'csv', chunkBytes: 8, isHungry: true })) {
+    for (const outcome of everyCut(source, { format: 'csv', chunkBytes: 8, isStarved: true })) {
       expect(outcome.values).toEqual(values)
       expect(outcome.rejects.map(({ line }) => line)).toEqual([2, 7])
     }
@@ -126,8 +126,8 @@ describe('a JSON array', () => {
   const jsonValues = ['{"a":[1,{"b":"],\\"}"}]}', '"x,]\\\\"', '[[],[2]]', '3.0', 'null']
 
   it.each([1, 2, 8, 64])('yields its elements wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
-    for (const isHungry of [false, true]) {
-      for (const outcome of everyCut(json, { format: 'json', chunkBytes, isHungry })) {
+    for (const isStarved of [false, true]) {
+      for (const outcome of everyCut(json, { format: 'json', chunkBytes, isStarved })) {
         expect(outcome.values).toEqual(jsonValues)
         expect(outcome.rejects).toEqual([])
         expect(outcome.position).toEqual({ line: 3, byte: json.length })
@@ -143,7 +143,7 @@ describe('a JSON array', () => {
 
   it('yields its valid elements, and rejects the others with their line numbers', () => {
     const source = '[1,\n{"a":},\n,\n"open\n,2,\n3}\n,4]'
-    for (const { values, rejects } of everyCut(source, { format: 'json', isHungry: true })) {
+    for (const { values, rejects } of everyCut(source, { format: 'json', isStarved: true })) {
       expect(values).toEqual(['1', '2', '4'])
       expect(rejects.map(({ line }) => line)).toEqual([2, 3, 4, 6])
       expect(rejects[1].reason).toContain('missing')
@@ -152,7 +152,7 @@ describe('a JSON array', () => {
 
   it('that is unterminated is rejected from its last element on, and the earlier elements are kept', () => {
     for (const source of ['[1,2,\n3', '[1,2,\n{"a":[3]', '[1,2,\n']) {
-      for (const { values, rejects } of everyCut(source, { format: 'json', isHungry: true })) {
+      for (const { values, rejects } of everyCut(source, { format: 'json', isStarved: true })) {
         expect(values).toEqual(['1', '2'])
         expect(rejects).toEqual([{ line: 2, reason: expect.stringContaining('ends within the JSON array') }])
       }
@@ -160,7 +160,7 @@ describe('a JSON array', () => {
   })
 
   it('may be followed by more arrays, whose elements are also records', () => {
-    for (const outcome of everyCut('[1,2]\n\n[3][]\n[[4]]\n', { format: 'json', isHungry: true })) {
+    for (const outcome of everyCut('[1,2]\n\n[3][]\n[[4]]\n', { format: 'json', isStarved: true })) {
       expect(outcome.values).toEqual(['1', '2', '3', '[4]'])
       expect(outcome.rejects).toEqual([])
     }
@@ -177,7 +177,7 @@ describe('a JSON array', () => {
     const layout = { headBytes: 16, list: 'items' }
     for (const outcome of everyCut('{"n":2,"items":[{"a":1},\n2],"next":["x"]}\n', {
       format: 'json',
-      isHungry: true,
+      isStarved: true,
       layout,
     })) {
       expect(outcome.values).toEqual(['{"a":1}', '2'])
@@ -189,7 +189,7 @@ describe('a JSON array', () => {
     const source = `[1,\n"${'x'.repeat(500)}",\n2]`
     for (const { values, rejects } of everyCut(source, { format: 'json', chunkBytes: 16, recordBytesMax: 100 })) {
       expect(values).toEqual(['1', '2'])
-      expect(rejects).toEqual([{ line: 2, reason: expect.stringContaining('limit of a record') }])
+      expect(rejects).toEqual([{ line: 2, reason: expect.stringContaining('size limit') }])
     }
   })
 })
@@ -198,15 +198,15 @@ describe('JSON that is not an array', () => {
   it('yields one record per top-level value', () => {
     const one = '{\n "a": [1,\n 2]\n}\n'
     const many = '{"a":1}\n{"a":\n2} {"a":3}\n4\n"five"'
-    for (const outcome of everyCut(one, { format: 'json', isHungry: true }))
+    for (const outcome of everyCut(one, { format: 'json', isStarved: true }))
       expect(outcome.values).toEqual([one.trim()])
-    for (const outcome of everyCut(many, { format: 'json', isHungry: true })) {
+    for (const outcome of everyCut(many, { format: 'json', isStarved: true })) {
       expect(outcome.values).toEqual(['{"a":1}', '{"a":\n2}', '{"a":3}', '4', '"five"'])
     }
   })
 
   it('has its unterminated last value rejected', () => {
-    for (const { values, rejects } of everyCut('{"a":1}\n{"a":', { format: 'json', isHungry: true })) {
+    for (const { values, rejects } of everyCut('{"a":1}\n{"a":', { format: 'json', isStarved: true })) {
       expect(values).toEqual(['{"a":1}'])
       expect(rejects.map(({ line }) => line)).toEqual([2])
     }

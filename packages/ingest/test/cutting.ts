@@ -14,7 +14,7 @@ export interface CutOptions {
   chunkBytes?: number
   recordBytesMax?: number
   /** Whether complete records are emitted at once, without waiting for a full chunk. */
-  isHungry?: boolean
+  isStarved?: boolean
   keyField?: string
   /** The detected layout, for CSV and other input whose format alone does not determine how it is cut. */
   layout?: Partial<Layout>
@@ -31,7 +31,7 @@ export interface CutOutcome {
 
 /** Cuts and parses a source on one thread, doing the work of both the reading thread and the producers. */
 export function cutAndParse(source: Uint8Array | string, options: CutOptions): CutOutcome {
-  const { format, reads = [source.length], chunkBytes = 16, recordBytesMax = 1 << 20, isHungry = false } = options
+  const { format, reads = [source.length], chunkBytes = 16, recordBytesMax = 1 << 20, isStarved = false } = options
   const bytes = Buffer.from(source as Uint8Array)
   const { table, headBytes = 0, list } = options.layout ?? (format === 'csv' ? tableIn(bytes, options.keyField) : {})
   const cutter = new ChunkCutter({
@@ -79,7 +79,7 @@ export function cutAndParse(source: Uint8Array | string, options: CutOptions): C
     space.set(bytes.subarray(at, at + size))
     at += size
     cutter.filled(size)
-    for (let cut = cutter.cut(isHungry); cut; cut = cutter.cut(isHungry)) take(cut)
+    for (let cut = cutter.cut(isStarved); cut; cut = cutter.cut(isStarved)) take(cut)
   }
   for (const cut of cutter.finish()) take(cut)
   outcome.rejects = tally.rejects.map(({ line, reason }) => ({ line, reason }))

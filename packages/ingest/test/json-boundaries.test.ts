@@ -14,7 +14,7 @@ it('any JSON array is cut into its elements, whatever its white space and read s
     fc.integer({ min: 1, max: 64 }),
     (elements, sizes, chunkBytes) => {
       const source = ` [${elements.map((parts) => parts.join('')).join(',')}]\n`
-      const { values, rejects } = cutAndParse(source, { format: 'json', reads: sizes, chunkBytes, isHungry: true })
+      const { values, rejects } = cutAndParse(source, { format: 'json', reads: sizes, chunkBytes, isStarved: true })
       expect(rejects).toEqual([])
       expect(values).toEqual(elements.map(([, json]) => json.trim()))
     },

@@ -8,7 +8,7 @@ import { thisClock } from '../runtime/due-alarm.js'
 import type { Alarm } from '../runtime/timer-queue.js'
 import { failedError, stoppedError, toError } from '../system/kernel/errors.js'
 import { cutOffError } from './cut-off.js'
-import type { Entity, Home } from './entity.js'
+import type { Entity, ShardContext } from './entity.js'
 import { isOutage } from './entity-errors.js'
 import { encodeValue } from './entity-type.js'
 import type { Message } from './routing/messages.js'
@@ -19,7 +19,7 @@ import { madeDue, packChanges, RUN_METHOD } from './storage/reminder-set.js'
 const STALLED_MS = 10_000
 const OUTAGE_PAUSE_MS = 100
 
-interface Target extends Home {
+interface Target extends ShardContext {
   take(message: Message): void
 }
 

@@ -12,7 +12,7 @@ export const isOutage = (error: unknown): boolean => OUTAGES.has(systemErrorCode
 let incarnationEnded: WalrusError | undefined
 
 /** Returns a shared instance, because capturing a stack would take longer than the rest of a passivation. */
-export function lifeOver(): WalrusError {
+export function incarnationEndedError(): WalrusError {
   incarnationEnded ??= new WalrusError(
     'ACTOR_STOPPED',
     'this incarnation of the entity has ended; cancel any work that it started',

@@ -203,7 +203,7 @@ export class EntityReminders implements ReminderStore {
   }
 
   /** Attaches these changes to a decision whose events are being appended. */
-  along(decision: Decision, changes: readonly ReminderChange[]): Pick<Decision, 'state' | 'settle'> {
+  attachChanges(decision: Decision, changes: readonly ReminderChange[]): Pick<Decision, 'state' | 'settle'> {
     const done = this.#noteWriting(decision.cause, changes)
     if (changes.length === 0) return decision
     const settle = (error: Error | undefined): void => {

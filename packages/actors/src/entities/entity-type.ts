@@ -19,7 +19,7 @@ export interface EntityType {
 }
 
 /** Throws `INVALID_ARGUMENT` for a definition that cannot be used for entities. */
-export function optionsOfKind(definition: unknown): EntityType['options'] {
+export function entityOptionsOf(definition: unknown): EntityType['options'] {
   const options = journaledOptionsOf(definition)
   if (options === undefined) {
     throw new WalrusError(
@@ -37,7 +37,7 @@ export function optionsOfKind(definition: unknown): EntityType['options'] {
 }
 
 /** The name under which a partition's shard is registered in its process. */
-export const keeperName = (topic: string, partition: number): string => `entities:${topic}:${partition}`
+export const shardName = (topic: string, partition: number): string => `entities:${topic}:${partition}`
 
 /** The space in a record that is available for its key and value. */
 const BYTES_MAX = RECORD_BYTES_MAX - 4096

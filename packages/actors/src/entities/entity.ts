@@ -9,10 +9,10 @@ import type { CrashGuard, Guarded } from './crash-guard.js'
 import { cutOffError } from './cut-off.js'
 import { type Command, Deadlocks, PROBE_METHOD } from './deadlocks.js'
 import type { OpenWork } from './drain.js'
-import { alreadyDone, encodedAnswer, isOutage, lifeOver, mailboxFull } from './entity-errors.js'
+import { alreadyDone, encodedAnswer, incarnationEndedError, isOutage, mailboxFull } from './entity-errors.js'
 import { causeHeaders, EntityReminders, Firing } from './entity-reminders.js'
 import { type EntityType, encodeInPool, encodeValue, requireRoom } from './entity-type.js'
-import { Handling, TRACED_EVENT_BYTES_BESIDE, unansweredOf, withTrace } from './handling.js'
+import { Handling, TRACED_EVENT_OVERHEAD_BYTES, unansweredOf, withTrace } from './handling.js'
 import type { LocalAnswers } from './routing/local-answers.js'
 import type { Message } from './routing/messages.js'
 import type { AnswerHeaders, EventHeaders, MessageId } from './storage/entity-state.js'
@@ -21,7 +21,7 @@ import type { PartitionStore } from './storage/partition-store.js'
 import { packChanges } from './storage/reminder-set.js'
 
 /** The shard, as seen by its entities. */
-export interface Home {
+export interface ShardContext {
   readonly kernel: KernelParts
   readonly kind: EntityType
   readonly store: PartitionStore
@@ -35,7 +35,7 @@ export interface Home {
   /** Fails the shard. Its unanswered messages go to the next shard. */
   fail(error: Error): void
   /** Called once the entity has no actor and nothing in flight. */
-  onAsleep(entity: Entity): void
+  onPassivated(entity: Entity): void
 }
 
 interface EncodedDecision {
@@ -72,7 +72,7 @@ export class Entity implements JournalStore, Guarded {
   readonly isEntity = true
   readonly entry: Entry
   reminders: EntityReminders | undefined
-  readonly #shard: Home
+  readonly #shard: ShardContext
   #cell: Cell | undefined
   #isLoading = false
   /** Set while a deletion waits. The entity is passivated as soon as its messages have finished. */
@@ -93,7 +93,7 @@ export class Entity implements JournalStore, Guarded {
   /** Events that were persisted after an `await`. They are held until the handler yields, because it may still set reminders. */
   #deferred: EncodedDecision | undefined
 
-  constructor(shard: Home, entry: Entry) {
+  constructor(shard: ShardContext, entry: Entry) {
     this.#shard = shard
     this.entry = entry
     if (shard.kind.options.reentrant === false) this.#deadlocks = this.#newDeadlocks()
@@ -149,7 +149,7 @@ export class Entity implements JournalStore, Guarded {
     return new Deadlocks(kernel, kind.log.name, this.entry, kind.options.reentrant ?? true, () => this.#cell)
   }
 
-  sleep(): void {
+  passivate(): void {
     this.#failure = undefined
     if (this.#cell !== undefined) this.#shard.kernel.lifecycle.stop(this.#cell)
     else this.#maybeLeave()
@@ -158,7 +158,7 @@ export class Entity implements JournalStore, Guarded {
   retire(): void {
     this.#isRetiring = true
     // Deferred, because the kernel may be in the middle of handling an answer.
-    if (this.#open === 0) queueMicrotask(() => this.sleep())
+    if (this.#open === 0) queueMicrotask(() => this.passivate())
   }
 
   kill(): void {
@@ -396,7 +396,7 @@ export class Entity implements JournalStore, Guarded {
   /** An entity whose activation failed stays in memory until it is idle, so that its backoff is kept. */
   #maybeLeave(): void {
     if (!this.isBusy && (this.#failure === undefined || this.#shard.isClosing || this.#isRetiring))
-      this.#shard.onAsleep(this)
+      this.#shard.onPassivated(this)
   }
 
   // The `JournalStore` of the actor's incarnations.
@@ -414,7 +414,7 @@ export class Entity implements JournalStore, Guarded {
     }
   }
 
-  inHand(): Cause | undefined {
+  currentCause(): Cause | undefined {
     const hasReminders = this.reminders !== undefined
     if (!hasReminders && this.#once === undefined && this.#moreOnce === undefined) return undefined
     const asker = this.#shard.kernel.asks.askerOf(this.#cell?.current?.ask ?? 0)
@@ -467,14 +467,14 @@ export class Entity implements JournalStore, Guarded {
     let headers = given
     if (changes?.length) {
       headers = { ...given, reminders: packChanges(changes) }
-      const overhead = entry.keyBytes.length + TRACED_EVENT_BYTES_BESIDE + headers.reminders!.length
+      const overhead = entry.keyBytes.length + TRACED_EVENT_OVERHEAD_BYTES + headers.reminders!.length
       try {
         requireRoom(values.reduce((bytes, { length }) => bytes + length + overhead, 0))
       } catch (error) {
         return refuseSoon(decision, this.#refuseEvents(error))
       }
     }
-    this.#shard.store.appendEvents(entry, values, headers, reminders?.along(decision, changes!) ?? decision)
+    this.#shard.store.appendEvents(entry, values, headers, reminders?.attachChanges(decision, changes!) ?? decision)
   }
 
   /** Returns undefined if the events cannot be stored, or if earlier events that they depend on could not. */
@@ -504,7 +504,7 @@ export class Entity implements JournalStore, Guarded {
 
   close(): Promise<void> | undefined {
     this.#appendDeferred()
-    this.#refusal ??= lifeOver()
+    this.#refusal ??= incarnationEndedError()
     return this.entry.appends === 0 ? undefined : this.#shard.store.eventsSettled()
   }
 }

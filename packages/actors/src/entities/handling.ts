@@ -59,7 +59,7 @@ export function headersOf(
 }
 
 /** An upper bound on the size of an event's headers, including a trace. */
-export const TRACED_EVENT_BYTES_BESIDE = 2048
+export const TRACED_EVENT_OVERHEAD_BYTES = 2048
 
 /** Adds the active trace to the headers of a command's events, unless that could make them too large to store. */
 export function withTrace(
@@ -69,7 +69,7 @@ export function withTrace(
 ): EventHeaders | undefined {
   const trace = activeTrace()
   if (trace === undefined) return headers
-  const bytes = values.reduce((sum, { length }) => sum + length + key.length + TRACED_EVENT_BYTES_BESIDE, 0)
+  const bytes = values.reduce((sum, { length }) => sum + length + key.length + TRACED_EVENT_OVERHEAD_BYTES, 0)
   return bytes > RECORD_BYTES_MAX ? headers : Object.assign({}, headers, trace)
 }
 

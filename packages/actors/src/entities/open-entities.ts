@@ -8,7 +8,7 @@ import type { ContextParts } from '../system/kernel/context-types.js'
 import type { Kernel } from '../system/kernel/kernel.js'
 import type { ActorRef } from '../system/kernel/ref.js'
 import { checkEntitiesOptions, type EntitiesOptions } from './entities-options.js'
-import { type EntityType, optionsOfKind, WARNING_CODE } from './entity-type.js'
+import { type EntityType, entityOptionsOf, WARNING_CODE } from './entity-type.js'
 import { Routes } from './routing/partition-routes.js'
 import { Senders } from './routing/senders.js'
 import { defineRunner, type RunnerProtocol } from './runner.js'
@@ -46,10 +46,10 @@ export class EntityTypes {
     const walrus = this.#walrus
     const settings = checkEntitiesOptions(given)
     const signal = signalOf(given)
-    const options = typeof definition === 'string' || isUrlObject(definition) ? undefined : optionsOfKind(definition)
+    const options = typeof definition === 'string' || isUrlObject(definition) ? undefined : entityOptionsOf(definition)
     // Reject a module that does not define entities before any topic is created.
     if (options === undefined && settings.threads > 0 && (await canLoadHere(String(definition))))
-      optionsOfKind(await loadModule(String(definition)))
+      entityOptionsOf(await loadModule(String(definition)))
     const log = await unlessAborted(signal, openEntityLog(walrus, settings))
     const known = this.#routesTo(log)
     const started: RunnerRef[] = []

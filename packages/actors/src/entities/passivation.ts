@@ -97,7 +97,7 @@ export class Passivation {
     if (oldest.isBusy) return this.touch(oldest)
     this.#unlist(oldest)
     oldest.usedAt = UNLISTED
-    oldest.sleep()
+    oldest.passivate()
   }
 
   #sweepLater(): Alarm {

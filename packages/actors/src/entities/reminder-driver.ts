@@ -4,7 +4,7 @@
 import { isDenial, isPromise } from '@walrus-log/core'
 import { DueAlarm, thisClock } from '../runtime/due-alarm.js'
 import { toError } from '../system/kernel/errors.js'
-import type { Home } from './entity.js'
+import type { ShardContext } from './entity.js'
 import { isOutage } from './entity-errors.js'
 import { Firing } from './entity-reminders.js'
 import { warn } from './entity-type.js'
@@ -18,7 +18,7 @@ const RETRY_MS = 5_000
 /** Limits the rate of warnings, because a bug in a handler may affect a million reminders. */
 const WARNING_PAUSE_MS = 1_000
 
-interface Target extends Home {
+interface Target extends ShardContext {
   /** Also true while `runReminder` is changing the key. */
   isDeleting(key: string): boolean
   take(firing: Firing): void

@@ -1,7 +1,7 @@
 import { ownWords } from '@walrus-log/core'
 import { loadModule } from '../runtime/threads/module-loader.js'
 import type { Settings } from './entities-options.js'
-import { optionsOfKind } from './entity-type.js'
+import { entityOptionsOf } from './entity-type.js'
 import { defineRunner } from './runner.js'
 import { openEntityLog } from './storage/entity-topics.js'
 import { catchStrayErrors } from './stray-errors.js'
@@ -11,5 +11,5 @@ export default defineRunner<{ url: string; settings: Settings }>(async (context)
   const { args, walrus } = context
   catchStrayErrors(context, args.settings.topic)
   const settings = { ...ownWords({ ...args.settings, args: undefined }), args: args.settings.args }
-  return { options: optionsOfKind(await loadModule(args.url)), settings, log: await openEntityLog(walrus, settings) }
+  return { options: entityOptionsOf(await loadModule(args.url)), settings, log: await openEntityLog(walrus, settings) }
 })

@@ -11,8 +11,8 @@ import type { ActorRef } from '../system/kernel/ref.js'
 import { type Drainable, drain } from './drain.js'
 import { isOutage } from './entity-errors.js'
 import { type EntityType, warn } from './entity-type.js'
-import { keeper } from './shard.js'
-import type { Held, InboxCursor, Member } from './storage/entity-log.js'
+import { shardActor } from './shard.js'
+import type { AssignedPartition, InboxCursor, Member } from './storage/entity-log.js'
 
 export interface RunnerProtocol {
   /** Answers once its current partitions are open, or with the error that prevented one from opening. */
@@ -243,7 +243,7 @@ class Runner {
   }
 
   /** A member that was evicted because its process was unresponsive loses all partitions, and rejoins. */
-  async #fetchAssignment(): Promise<readonly Held[]> {
+  async #fetchAssignment(): Promise<readonly AssignedPartition[]> {
     try {
       const assignment = await (await this.#membership()).share()
       this.#retries.delete(-1)
@@ -255,7 +255,7 @@ class Runner {
     }
   }
 
-  #startShard({ partition, generation }: Held): void {
+  #startShard({ partition, generation }: AssignedPartition): void {
     const onOpen = (shard: Drainable): void => {
       owned.shard = shard
       if (this.#draining !== undefined) shard.drain()
@@ -265,7 +265,7 @@ class Runner {
     const onTaken = (offset: number): void => this.#commitSoon({ partition, generation, offset })
     let ref: ActorRef<object>
     try {
-      ref = this.#context.spawn(keeper, {
+      ref = this.#context.spawn(shardActor, {
         args: { kind: this.#kind, partition, onOpen, onTaken },
         supervision: { onFailure: 'stop' },
       })

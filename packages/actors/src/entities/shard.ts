@@ -19,9 +19,9 @@ import type { KernelParts } from '../system/kernel/parts.js'
 import { CrashGuard } from './crash-guard.js'
 import { Deletions } from './deletions.js'
 import type { Drainable, OpenWork } from './drain.js'
-import { ENTITY_MAILBOX_BYTES, Entity, type Home } from './entity.js'
+import { ENTITY_MAILBOX_BYTES, Entity, type ShardContext } from './entity.js'
 import { Firing } from './entity-reminders.js'
-import { type EntityType, encodeValue, keeperName, keyText, warn } from './entity-type.js'
+import { type EntityType, encodeValue, keyText, shardName, warn } from './entity-type.js'
 import { Passivation } from './passivation.js'
 import { ReminderDriver } from './reminder-driver.js'
 import { InboxOrder } from './routing/inbox-order.js'
@@ -42,7 +42,7 @@ export interface ShardArgs {
   onTaken(offset: number): void
 }
 
-export const keeper: ActorDefinition<object, ShardArgs> = defineActor<object, ShardArgs>((context) => {
+export const shardActor: ActorDefinition<object, ShardArgs> = defineActor<object, ShardArgs>((context) => {
   const router = IncarnationContext.routeBy(context, (kernel, cell) => new Shard(kernel, cell, context.args))
   return { onStart: () => router.open(), onStop: (end: End) => router.close(end) }
 })
@@ -53,7 +53,7 @@ function messageOfInbox(key: string, value: unknown, valueBytes: number, call: n
 }
 
 /** Invariant: a key has at most one entity, which is the `holder` of its entry. */
-class Shard implements MessageRouter, Home, Drainable {
+class Shard implements MessageRouter, ShardContext, Drainable {
   readonly kernel: KernelParts
   readonly kind: EntityType
   readonly store: PartitionStore
@@ -96,7 +96,7 @@ class Shard implements MessageRouter, Home, Drainable {
         warn(`entity ${JSON.stringify(message.key)} of ${kind.log.name}: ${outcome}`, error)
       },
     })
-    this.#passivation = new Passivation(kernel, kind.settings, () => this.store.entries.rest())
+    this.#passivation = new Passivation(kernel, kind.settings, () => this.store.entries.closeFiles())
     const setUp = setUpJournaled(kind.options, ({ name }) => this.store.entries.entryOf(name).holder as Entity)
     // Waiting handlers must not block the messages that they are waiting for. The entity limits them by size instead.
     const overlapMax = Number.POSITIVE_INFINITY
@@ -134,7 +134,7 @@ class Shard implements MessageRouter, Home, Drainable {
     if (log.isShared) this.store.inboxEnd = (await log.partitions[partition].inbox.ends()).next
     if (this.isClosing) return
     if (log.isShared) this.#followInbox().catch((error) => this.fail(toError(error)))
-    else await this.kernel.registry.register(keeperName(log.name, partition), this.kernel.addressOf(this.#cell))
+    else await this.kernel.registry.register(shardName(log.name, partition), this.kernel.addressOf(this.#cell))
     if (this.isClosing) return
     this.#backlogAlarm = this.kernel.setAlarm(this.kind.settings.idleMs, () => this.store.storeBacklog())
     this.#reminders.start()
@@ -173,7 +173,7 @@ class Shard implements MessageRouter, Home, Drainable {
     return true
   }
 
-  onThere(): void {}
+  onAvailable(): void {}
 
   onThreadEnded(): void {}
 
@@ -190,10 +190,10 @@ class Shard implements MessageRouter, Home, Drainable {
     return this.kernel.spawner.spawnKeyed(this.#cell, this.#definition, key, this.kind.settings.args, this.#options)
   }
 
-  onAsleep(entity: Entity): void {
+  onPassivated(entity: Entity): void {
     if (entity.entry.holder !== entity) return
     this.#passivation.onPassivated(entity)
-    this.store.entries.letGo(entity.entry)
+    this.store.entries.release(entity.entry)
     this.#deletions.onPassivated(entity.entry.key)
   }
 

@@ -46,7 +46,7 @@ function onUncaught(error: Error, origin: NodeJS.UncaughtExceptionOrigin): void 
   // The application handles such errors itself.
   if (process.listenerCount('uncaughtException') > 1) return
   if (isOwnFault(error)) throw error
-  const incarnation = traces.getStore()?.life
+  const incarnation = traces.getStore()?.incarnation
   if (incarnation?.isEntity) {
     warn(`the entity ${JSON.stringify(incarnation.name)} threw an uncaught error`, error)
     const failure = toError(error)

@@ -163,7 +163,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     // Tracing identifies the message for which a handler persists events after an `await`.
     if (cause !== undefined || command !== undefined) tracing.isOn = true
     return tracing.isOn
-      ? traces.run({ life: this, cause, command }, Reflect.apply, code, self, args)
+      ? traces.run({ incarnation: this, cause, command }, Reflect.apply, code, self, args)
       : code.apply(self, args)
   }
 
@@ -216,7 +216,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
   #handle(code: Handler, self: unknown, args: unknown[]): unknown {
     // A handler that is called by another handler is part of the caller's command.
     if (this.#commits?.isCollecting) return code.apply(self, args)
-    const cause = this.#store.inHand()
+    const cause = this.#store.currentCause()
     if (this.#store.reminders?.isObsolete(cause)) return undefined
     let result: unknown
     try {
@@ -244,7 +244,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
   #durably(value: unknown): Promise<unknown> {
     const answer = new LaterAnswer()
     this.#require().wait({
-      release: () => LaterAnswer.give(answer, value),
+      release: () => LaterAnswer.fulfill(answer, value),
       fail: (error) => LaterAnswer.refuse(answer, error, ignore),
     })
     return answer
@@ -305,7 +305,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
       return LaterAnswer.refuse(answer, error, this.#failIfUnhandled())
     }
     // A value derived from `state()` may reveal events that are not durable yet, and a pending promise may still call `state()`.
-    if (stateReads === this.#stateReads && !isThenable(value)) LaterAnswer.give(answer, value)
+    if (stateReads === this.#stateReads && !isThenable(value)) LaterAnswer.fulfill(answer, value)
     else LaterAnswer.follow(answer, this.#resolveDurably(value), this.#failIfUnhandled())
   }
 

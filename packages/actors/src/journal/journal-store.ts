@@ -12,7 +12,7 @@ export interface JournalStore {
   /** Calls the user's `apply`, and adds the event's location to errors. `ahead` counts the earlier events that are not appended yet. */
   apply(state: unknown, event: unknown, ahead: number): unknown
   /** The message whose handler is about to run, if it is deduplicated or may change reminders. */
-  inHand(): Cause | undefined
+  currentCause(): Cause | undefined
   /** Called before a handler, timer or hook runs. The result becomes the `command` of its trace. */
   beginCommand?(): object | undefined
   /** Appends the events atomically, after all earlier ones. If an append fails, no later append of this incarnation is stored. */

@@ -66,7 +66,7 @@ export class OwnJournal implements JournalStore {
     return this.#apply!(state, event, this.#log!.offsetNext + ahead)
   }
 
-  inHand(): undefined {}
+  currentCause(): undefined {}
 
   onRefused(): void {}
 

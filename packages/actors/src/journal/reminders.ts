@@ -4,7 +4,7 @@ import { invalidOption, isDate, WalrusError } from '@walrus-log/core'
 import { thisClock } from '../runtime/due-alarm.js'
 import { checkNames, checkShortText } from '../system/kernel/checks.js'
 import type { Tells } from '../system/kernel/ref.js'
-import { defineFace } from '../system/kernel/ref-methods.js'
+import { defineMethodProxy } from '../system/kernel/ref-methods.js'
 import type { Cause, ReminderStore, ReminderTime } from './journal-store.js'
 
 /** When a reminder is due. Pass `afterMs`, `at` or `everyMs`. Combine `everyMs` with one of the other two to set its first call. */
@@ -61,7 +61,7 @@ export class ReminderCalls implements Reminders<object> {
   }
 }
 
-const makeMessages = defineFace<ReminderScope, { name: string; time: ReminderTime }>(
+const makeMessages = defineMethodProxy<ReminderScope, { name: string; time: ReminderTime }>(
   (scope, { name, time }, method) =>
     (...args) =>
       storeOf(scope, 'remind', name).set(scope.causeNow(), name, time, method, args),

@@ -13,7 +13,7 @@ export interface TracedIncarnation {
 }
 
 export interface Trace {
-  readonly life: TracedIncarnation
+  readonly incarnation: TracedIncarnation
   /** The message, if it is deduplicated or may change reminders. */
   readonly cause: Cause | undefined
   /** Set if other commands may be waiting for this one (`entities/deadlocks.ts`). */
@@ -27,6 +27,6 @@ export const tracing = { isOn: false }
 
 /** Whether the running code belongs to an active entity. */
 export function isInEntity(): boolean {
-  const life = traces.getStore()?.life
+  const life = traces.getStore()?.incarnation
   return life?.isEntity === true && !life.isOver
 }

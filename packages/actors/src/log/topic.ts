@@ -4,7 +4,7 @@ import { Producer } from './append/producer.js'
 import { currentPartitions } from './client/added-partitions.js'
 import type { TopicSlot, TopicStats, TrimmedPartition } from './client/calls.js'
 import type { LogClient } from './client/log-client.js'
-import { unlessGivenUp } from './client/outages.js'
+import { unlessAbortedInOutage } from './client/outages.js'
 import type { TopicPlace } from './client/place.js'
 import { deleteGroup, describeGroup, listGroups, resetGroup, setGroupPaused } from './groups/admin/group-admin.js'
 import type {
@@ -148,7 +148,7 @@ export class Topic<Value = unknown> {
   /** Reads batches, in order within each partition. */
   read(options?: ReadOptions): AsyncGenerator<Batch<Value> | Gap, void, undefined>
   read(options: ReadOptions = {}): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     const checked = checkReadOptions(options)
     const read = checked.positions === undefined ? readTopic : readFromPositions
     return read<Value>(this.#client, this.#current, this.#access, checked)
@@ -161,7 +161,7 @@ export class Topic<Value = unknown> {
    * trim could destroy the state of a journal or of entities.
    */
   async trim(options: TrimOptions): Promise<TrimmedPartition[]> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     const { before, partition, signal } = checkTrimOptions(options)
     signal?.throwIfAborted()
     const request = {
@@ -178,7 +178,7 @@ export class Topic<Value = unknown> {
    * @internal
    */
   async trimAsOwner(partition: number, before: number): Promise<void> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     await this.#client.control.trim({ ...this.#slot, before, partition, isOwner: true })
   }
 
@@ -188,7 +188,7 @@ export class Topic<Value = unknown> {
    * and commits nothing.
    */
   consumer(group: string, options: ConsumerOptions = {}): Consumer<Value> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     checkName('group', group)
     const filled = checkConsumerOptions(this.#client.isReadOnly ? withoutCheckpoints(options) : options)
     filled.signal?.throwIfAborted()
@@ -262,7 +262,7 @@ export class Topic<Value = unknown> {
 
   #runLetters(how: 'redrive' | 'discard', options: RedriveOptions): Promise<LetterRun> {
     const checked = checkRedriveOptions(options)
-    return unlessGivenUp(this.#client, checked.signal, new LetterRun(this.parts, how, checked).run())
+    return unlessAbortedInOutage(this.#client, checked.signal, new LetterRun(this.parts, how, checked).run())
   }
 
   /**
@@ -270,7 +270,7 @@ export class Topic<Value = unknown> {
    * thread. With `readOnly`, these are the last values that this log has seen.
    */
   offsets(): TrimmedPartition[] {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     return this.#current.partitions.map((place) => ({
       partition: place.partition,
       first: readFirstOffset(this.#client.memory, place.slot),
@@ -280,7 +280,7 @@ export class Topic<Value = unknown> {
 
   /** The size of the topic and the progress of its consumer groups. */
   async stats(options?: CallOptions): Promise<TopicStats> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     return unlessAborted(signalOf(options), this.#client.control.topicStats(this.#slot))
   }
 

@@ -22,7 +22,7 @@ export function inNoContext<Result>(call: () => Result): Result {
 }
 
 /** Calls the user's listener. If it throws, the error is rethrown in a microtask so that the caller is not interrupted. */
-export function tellUser<Event>(onEvent: (event: Event) => void, event: Event): void {
+export function notifyUser<Event>(onEvent: (event: Event) => void, event: Event): void {
   try {
     inNoContext(() => onEvent(event))
   } catch (error) {

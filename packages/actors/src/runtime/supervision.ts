@@ -89,7 +89,7 @@ function pauseBefore(restarts: number, options: FilledSupervision, random: numbe
 }
 
 /** The children affected by the verdict on `failed`. Both `children` and the result are in spawn order. */
-export function sharingFate<Child>(strategy: ChildrenStrategy, children: Iterable<Child>, failed: Child): Child[] {
+export function affectedChildren<Child>(strategy: ChildrenStrategy, children: Iterable<Child>, failed: Child): Child[] {
   if (strategy === 'one-for-one') return [failed]
   const all = [...children]
   return strategy === 'all-for-one' ? all : all.slice(all.indexOf(failed))

@@ -59,7 +59,7 @@ export class DeliveryWindow {
   }
 
   /** Goes back to the first unanswered message. Returns the number of messages to resend. */
-  again(): number {
+  rewind(): number {
     const count = this.#sent - this.#handled
     this.#sent = this.#handled
     this.#isAnswered.length = this.#handled

@@ -265,7 +265,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     if (this.#end === undefined) await this.#room()
     if (this.#end !== undefined) return
     const { handled } = window
-    const resent = window.again()
+    const resent = window.rewind()
     this.#stats.redelivered += countBefore(messages, handled + resent) - countBefore(messages, handled)
   }
 

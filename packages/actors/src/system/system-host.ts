@@ -1,7 +1,7 @@
 import { type MessagePort, threadId } from 'node:worker_threads'
 import { FailureWarnings } from '@walrus-log/core'
 import type { InspectedLog } from '../log/shared/stats.js'
-import { tellUser } from '../runtime/async-context.js'
+import { notifyUser } from '../runtime/async-context.js'
 import { withinDeadline } from '../runtime/deadline.js'
 import { newPortName, type PortOffer, takePorts } from '../runtime/threads/offered-ports.js'
 import type { ThreadCode } from '../runtime/threads/thread-flags.js'
@@ -56,7 +56,7 @@ export class SystemHost {
     const { onEvent } = options
     // The kernels' own roots are not the application's actors.
     this.#onEvent =
-      onEvent && ((event) => ('path' in event && event.path === '' ? undefined : tellUser(onEvent, event)))
+      onEvent && ((event) => ('path' in event && event.path === '' ? undefined : notifyUser(onEvent, event)))
     const system = newPortName()
     const memory = ActorMemory.allocate(options.memoryBytes, options.polling)
     this.#letters = new LetterCounts(memory)

@@ -27,7 +27,7 @@ export interface PartOptions {
 }
 
 /** A subscription, as listed in the part's snapshot. */
-export interface Shown {
+export interface ListedSubscription {
   snapshot(): SubscriptionSnapshot
   readonly ended: Promise<unknown>
 }
@@ -41,7 +41,7 @@ export class SystemPart {
   readonly kernel: Kernel
   readonly transport: LaneTransport
   readonly loop: Loop
-  readonly #subscriptions = new Set<Shown>()
+  readonly #subscriptions = new Set<ListedSubscription>()
   /** The reject functions of the promises in `held`. */
   readonly #waiting = new Set<(error: Error) => void>()
   #isClosed = false
@@ -78,7 +78,7 @@ export class SystemPart {
   }
 
   /** Lists a subscription in this thread's snapshots until it ends. */
-  show(subscription: Shown): void {
+  show(subscription: ListedSubscription): void {
     this.#subscriptions.add(subscription)
     void subscription.ended.finally(() => this.#subscriptions.delete(subscription))
   }

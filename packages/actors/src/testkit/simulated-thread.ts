@@ -1,6 +1,6 @@
 import { types } from 'node:util'
 import { WalrusError } from '@walrus-log/core'
-import { type ActorPlace, type Address, addressKey } from '../system/kernel/address.js'
+import { type ActorId, type Address, addressKey } from '../system/kernel/address.js'
 import type { ControlMessage, KernelServices, Outbox } from '../system/kernel/contract.js'
 import { ANSWER, control } from '../system/kernel/control.js'
 import type { End } from '../system/kernel/definition.js'
@@ -191,7 +191,7 @@ export class SimulatedThread implements KernelServices, Outbox {
     return this.#threads.isGone(thread)
   }
 
-  forget(_place: ActorPlace): void {}
+  forget(_place: ActorId): void {}
 
   /** Called when an actor in another thread starts handling a message from this thread. */
   onBegun(receipt: number, bytes: number): void {

@@ -1,10 +1,10 @@
-import { type Cell, CLOSING, GIVING_UP, STARTING } from '../system/kernel/cell.js'
+import { type Cell, CLOSING, PRE_RESTART, STARTING } from '../system/kernel/cell.js'
 import type { Kernel } from '../system/kernel/kernel.js'
 
 const SHOWN_MAX = 10
 const HOOKS: Readonly<Record<number, string>> = {
   [STARTING]: 'onStart',
-  [GIVING_UP]: 'onRestart',
+  [PRE_RESTART]: 'onRestart',
   [CLOSING]: 'onStop',
 }
 

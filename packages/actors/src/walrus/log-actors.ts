@@ -4,7 +4,7 @@ import type { ActorSystemHandle } from '../system/system-handle.js'
 import type { SystemHost } from '../system/system-host.js'
 import { setMembersWalrus } from '../system/system-member.js'
 import type { CloseOptions } from '../system/system-options.js'
-import { type Shown, SystemPart } from '../system/system-part.js'
+import { type ListedSubscription, SystemPart } from '../system/system-part.js'
 // biome-ignore lint/suspicious/noImportCycles: only the dynamic import in walrus.ts closes the cycle
 import { type AttachLog, LazyWalrus } from './lazy-walrus.js'
 import type { WalrusHandle } from './walrus-handle.js'
@@ -52,7 +52,7 @@ export class LogActors {
   }
 
   /** Lists a subscription of this thread in snapshots, if the thread has joined the system. */
-  show(subscription: Shown): void {
+  show(subscription: ListedSubscription): void {
     SystemPart.of(this.handle.system)?.show(subscription)
   }
 

@@ -16,7 +16,7 @@ import type { EntityTypes } from '../entities/open-entities.js'
 import type { Entities, EntitySubscribeOptions } from '../entities/routing/entity-ref.js'
 import type { StoredEntities } from '../entities/storage/stored-entity.js'
 import type { LogClient } from '../log/client/log-client.js'
-import { unlessGivenUp } from '../log/client/outages.js'
+import { unlessAbortedInOutage } from '../log/client/outages.js'
 import { GroupClient } from '../log/groups/group-client.js'
 import { connectToHost, type HostConnection } from '../log/host/host-connection.js'
 import { loadLater } from '../log/host/load-later.js'
@@ -189,7 +189,7 @@ export class OpenWalrus extends Walrus {
 
   // biome-ignore lint/suspicious/noExplicitAny: see `CodecValues`
   async topic<Value = any>(name: string, options: TopicOptions & CallOptions = {}): Promise<Topic<Value>> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     checkName('topic', name)
     const { signal, create = true, ...request } = checkTopicOptions(options)
     signal?.throwIfAborted()
@@ -203,12 +203,12 @@ export class OpenWalrus extends Walrus {
   }
 
   async topics(options?: CallOptions): Promise<TopicConfig[]> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     return (await unlessAborted(signalOf(options), this.#client.control.topics())).map(configWithReplicas)
   }
 
   async deleteTopic(name: string, options?: CallOptions): Promise<void> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     checkName('topic', name)
     await unlessAborted(signalOf(options), this.#client.control.deleteTopic(name))
   }
@@ -223,7 +223,7 @@ export class OpenWalrus extends Walrus {
   }
 
   async backup(target: string, options: BackupOptions = {}): Promise<BackupReport> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     const source = this.#client.isForwarded ? await this.#client.control.backupTask!() : this.directory
     const { runBackup } = await loadWholeLog()
     return runBackup(source, target, this.#fileSystem, options)
@@ -234,10 +234,10 @@ export class OpenWalrus extends Walrus {
     module: URL | string,
     options: ScanOptions<Part>,
   ): Promise<Part | undefined> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     const { ScanPools, scanTopic } = await loadWholeLog()
     // The log may have been closed during the load, in which case new pools would never be closed.
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     this.#scanPools ??= new ScanPools()
     const pools = this.#scanPools
     const { control } = this.#client
@@ -264,12 +264,12 @@ export class OpenWalrus extends Walrus {
   }
 
   async publishedStats(): Promise<PublishedStats | undefined> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     return readPublishedStats(this.directory)
   }
 
   async clusterState(options?: CallOptions): Promise<ClusterState | undefined> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     const signal = signalOf(options)
     if (!this.#client.isForwarded) return undefined
     const state = await unlessAborted(signal, this.#client.control.clusterState!())
@@ -277,7 +277,7 @@ export class OpenWalrus extends Walrus {
   }
 
   handle(): WalrusHandle {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     return {
       kind: 'walrus-handle',
       directory: this.directory,
@@ -290,7 +290,7 @@ export class OpenWalrus extends Walrus {
   }
 
   actors(): Promise<ActorSystem> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     return this.#actors.system()
   }
 
@@ -337,7 +337,7 @@ export class OpenWalrus extends Walrus {
 
   async #entityTypes(): Promise<EntityTypes> {
     const [{ EntityTypes }] = await Promise.all([loadPart(() => import('../entities/open-entities.js')), this.actors()])
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     this.#loadedEntityTypes ??= new EntityTypes(this, this.#actors.kernel)
     return this.#loadedEntityTypes
   }
@@ -352,12 +352,12 @@ export class OpenWalrus extends Walrus {
     to: ActorRef<P> | Entities<P>,
     options: (SubscribeOptions | EntitySubscribeOptions) & { method?: MessageName<P> & string },
   ): Promise<Subscription<Value>> {
-    this.#client.requireTaking()
+    this.#client.requireAccepting()
     await this.actors()
     const open = (given: unknown): Promise<Topic<Value>> => {
       // The subscription itself handles a signal that is invalid or already aborted.
       const signal = isAbortSignal(given) && !given.aborted ? given : undefined
-      return unlessGivenUp(this.#client, signal, openKnown(this, this.#client.control, topic))
+      return unlessAbortedInOutage(this.#client, signal, openKnown(this, this.#client.control, topic))
     }
     const subscription = isEntities<Value>(to)
       ? to.subscribe(await open(options?.signal), options)

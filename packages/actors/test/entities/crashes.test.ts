@@ -1,8 +1,9 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { checkEntitiesOptions } from '#actors/entities/entities-options.js'
-import { optionsOfKind } from '#actors/entities/entity-type.js'
+import { entityOptionsOf } from '#actors/entities/entity-type.js'
 import type { Mark } from '#actors/entities/routing/messages.js'
-import { Routes, Senders } from '#actors/entities/routing/senders.js'
+import { Routes } from '#actors/entities/routing/partition-routes.js'
+import { Senders } from '#actors/entities/routing/senders.js'
 import { defineRunner } from '#actors/entities/runner.js'
 import { EntityState } from '#actors/entities/storage/entity-state.js'
 import { defineJournaledActor } from '#actors/journal/define-journaled-actor.js'
@@ -48,7 +49,7 @@ function crashingType(seed = 1, idleMs = 60_000) {
         all: state,
       }),
     }
-    const options = optionsOfKind(defineJournaledActor(definition))
+    const options = entityOptionsOf(defineJournaledActor(definition))
     const runner = system.spawn(defineRunner<undefined>(() => ({ options, settings, log: log.viewOf(link) })))
     runner.tell.open()
     return { link, system, crash }

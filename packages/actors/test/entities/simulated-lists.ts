@@ -1,6 +1,7 @@
 import { checkEntitiesOptions, type EntitiesOptions } from '#actors/entities/entities-options.js'
-import { optionsOfKind } from '#actors/entities/entity-type.js'
-import { Routes, Senders } from '#actors/entities/routing/senders.js'
+import { entityOptionsOf } from '#actors/entities/entity-type.js'
+import { Routes } from '#actors/entities/routing/partition-routes.js'
+import { Senders } from '#actors/entities/routing/senders.js'
 import { defineRunner } from '#actors/entities/runner.js'
 import { defineJournaledActor } from '#actors/journal/define-journaled-actor.js'
 import { TestSystem } from '#actors/testkit/test-system.js'
@@ -56,7 +57,7 @@ export function setUp(isShared: boolean, given: Partial<EntitiesOptions> = {}) {
   }
   const start = async (link = new Link()) => {
     const runner = system.spawn(
-      defineRunner<undefined>(() => ({ options: optionsOfKind(definition), settings, log: log.viewOf(link) })),
+      defineRunner<undefined>(() => ({ options: entityOptionsOf(definition), settings, log: log.viewOf(link) })),
     )
     runner.tell.open()
     await run()

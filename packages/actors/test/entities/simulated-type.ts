@@ -1,6 +1,7 @@
 import { checkEntitiesOptions, type EntitiesOptions } from '#actors/entities/entities-options.js'
-import { optionsOfKind } from '#actors/entities/entity-type.js'
-import { Routes, Senders } from '#actors/entities/routing/senders.js'
+import { entityOptionsOf } from '#actors/entities/entity-type.js'
+import { Routes } from '#actors/entities/routing/partition-routes.js'
+import { Senders } from '#actors/entities/routing/senders.js'
 import { defineRunner } from '#actors/entities/runner.js'
 import { storedEntitiesOf } from '#actors/entities/storage/stored-entities.js'
 import { defineJournaledActor } from '#actors/journal/define-journaled-actor.js'
@@ -55,7 +56,7 @@ export function simulatedType(isShared: boolean, given: Partial<EntitiesOptions>
     askWith: (options: { id?: string; timeout?: number }, key: string, method: string, ...args: unknown[]) =>
       senders.get(key).request(method, args, options.id, options),
     async start(definition: Definition) {
-      const options = optionsOfKind(defineJournaledActor(definition))
+      const options = entityOptionsOf(defineJournaledActor(definition))
       const runner = system.spawn(defineRunner<undefined>(() => ({ options, settings, log: log.viewOf(new Link()) })))
       const refusal = await outcome(runner.ask.open())
       return { refusal, stop: () => outcome(system.kernel(0).stop(runner)) }

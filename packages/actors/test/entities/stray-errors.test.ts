@@ -44,5 +44,5 @@ test('an entity type survives any number of thread exits, and only the record th
   await expect.poll(() => subscription.lag(), { timeout: 100_000 }).toBe(0)
   expect((await readAll(await walrus.topic('dead'))).map(({ value }) => value)).toEqual(['bad'])
   expect(await Promise.all(keys.map((key) => ask(key).count()))).toEqual(keys.map((_, index) => Math.min(index, 1)))
-  expect(warnings()).toMatch(/entities of careless has ended, and is started again: .*code 7/)
+  expect(warnings()).toMatch(/entities of careless has ended, and will be restarted: .*code 7/)
 })

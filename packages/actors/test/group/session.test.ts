@@ -35,8 +35,8 @@ function sessionWith(shares: Share[]): { session: ConsumerSession<string>; relea
 
 test('a partition that is revoked before the session has seen its assignment is released', async () => {
   const { session, releases } = sessionWith([{ partition: 2, generation: 5, offset: 9, isRevoked: true }])
-  await session.enter({ notice: () => {}, end: async () => {} })
+  await session.join({ notice: () => {}, end: async () => {} })
   expect(releases).toEqual([{ partition: 2, generation: 5 }])
   expect(session.held.places).toEqual([])
-  expect(session.isNoticed).toBe(false)
+  expect(session.hasNotice).toBe(false)
 })

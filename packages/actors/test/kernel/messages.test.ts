@@ -192,7 +192,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(() => ref.tell.with({ onFull: 'fail' }).add(1)).toThrow(expect.objectContaining({ code: 'MAILBOX_FULL' }))
     await expect(ref.ask.total()).rejects.toMatchObject({
       code: 'MAILBOX_FULL',
-      message: expect.stringMatching(/await ready\(\).*ask again$/),
+      message: expect.stringMatching(/await ref\.ready\(\).*ask again$/),
     })
     const waited = [ref.tell.with({ onFull: 'wait' }).add(100), ref.tell.with({ onFull: 'wait' }).add(1000)]
     await system.until(ref.ready())

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { fillSupervision, judge, SUPERVISION_DEFAULTS, sharingFate } from '#actors/runtime/supervision.js'
+import { affectedChildren, fillSupervision, judge, SUPERVISION_DEFAULTS } from '#actors/runtime/supervision.js'
 
 const failure = (given: Partial<Parameters<typeof judge>[0]> = {}) => ({
   options: SUPERVISION_DEFAULTS,
@@ -53,8 +53,8 @@ describe('the supervision decision after a failure', () => {
 
   it('applies to the children that the strategy selects, in spawn order', () => {
     const children = new Set(['a', 'b', 'c', 'd'])
-    expect(sharingFate('one-for-one', children, 'b')).toEqual(['b'])
-    expect(sharingFate('all-for-one', children, 'b')).toEqual(['a', 'b', 'c', 'd'])
-    expect(sharingFate('rest-for-one', children, 'b')).toEqual(['b', 'c', 'd'])
+    expect(affectedChildren('one-for-one', children, 'b')).toEqual(['b'])
+    expect(affectedChildren('all-for-one', children, 'b')).toEqual(['a', 'b', 'c', 'd'])
+    expect(affectedChildren('rest-for-one', children, 'b')).toEqual(['b', 'c', 'd'])
   })
 })

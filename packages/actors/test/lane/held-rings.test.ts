@@ -22,7 +22,7 @@ test('held rings wake their sleepers on release, and later rings wake them immed
 
 test('a writer is rung only after all producers have closed their batches for the turn', async () => {
   const writer = sleepers(1)
-  const lane = { isLookDue: () => false } as PartitionLane
+  const lane = { isIdleCheckDue: () => false } as PartitionLane
   const wasAsleep: boolean[] = []
   const closeDue = (): void => {
     wasAsleep.push(isSleeping(writer, 0))

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { LaneReader } from '#actors/runtime/lanes/lane-reader.js'
 import { LaneWriter } from '#actors/runtime/lanes/lane-writer.js'
-import { AtomicWords, type LaneFraming, type LanePlace } from '#actors/runtime/lanes/layout.js'
+import { AtomicWords, type LaneFraming, type LaneLocation } from '#actors/runtime/lanes/layout.js'
 import { explore, steppedRegion } from '../support/interleave.js'
 
 const FRAMING: LaneFraming = { frameAt: 0, entryBytesMin: 16 }
 const KIND = 7
-const place: LanePlace = { ringAt: 64, ringBytes: 256, tailAt: 0, headAt: 1 }
+const place: LaneLocation = { ringAt: 64, ringBytes: 256, tailAt: 0, headAt: 1 }
 
 interface Scenario {
   sizes: number[]
@@ -43,7 +43,7 @@ function exploreLane({ sizes, tries, looks, start, stores }: Scenario): { states
     const lane = new LaneReader(region, new AtomicWords(words), place, FRAMING)
     let received = 0
     for (let look = 0; look < looks; look++) {
-      if (!lane.look()) continue
+      if (!lane.refresh()) continue
       for (let at = lane.next(); at >= 0; at = lane.next()) {
         const word = at >>> 2
         const size = region.u32[word]

@@ -9,7 +9,7 @@ import {
 } from '#actors/log/lanes/record-lane.js'
 import { LaneReader } from '#actors/runtime/lanes/lane-reader.js'
 import { LaneWriter } from '#actors/runtime/lanes/lane-writer.js'
-import { AtomicWords, KIND_PADDING, type LaneFraming, type LanePlace } from '#actors/runtime/lanes/layout.js'
+import { AtomicWords, KIND_PADDING, type LaneFraming, type LaneLocation } from '#actors/runtime/lanes/layout.js'
 import { MESSAGE_FRAMING } from '#actors/runtime/messages/message-lane.js'
 import { check, fc } from '../support/seeded.js'
 
@@ -33,7 +33,7 @@ class ModelledLane {
   readonly writer: LaneWriter
   readonly reader: LaneReader
   readonly region: Region
-  readonly place: LanePlace
+  readonly place: LaneLocation
   readonly framing: LaneFraming
   /** `queued` entries are sent but not yet returned by `next`. `held` entries are returned but not yet released. */
   readonly queued: { at: number; bytes: number; mark: number }[] = []
@@ -74,7 +74,7 @@ class ModelledLane {
   }
 
   look(): void {
-    expect(this.reader.look()).toBe(this.queued.length > 0)
+    expect(this.reader.refresh()).toBe(this.queued.length > 0)
     this.#looked = this.queued.length
   }
 
@@ -233,13 +233,13 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
     // The limit stops at the end of the ring.
     expect(writer.limit).toBe(place.ringAt + 1024)
     writer.publish(at)
-    expect(reader.look()).toBe(false)
+    expect(reader.refresh()).toBe(false)
     const again = writer.claim(96)
     const frame = (again + framing.frameAt) >>> 2
     region.u32[frame] = 96
     region.u32[frame + 1] = KIND
     writer.publish(again + 96)
-    reader.look()
+    reader.refresh()
     expect(reader.next()).toBe(again)
   })
 
@@ -253,7 +253,7 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
       const lane = new ModelledLane({ ringBytes: 256, start: 0, framing })
       lane.send(96)
       lane.region.u32[(lane.place.ringAt + framing.frameAt) >>> 2] = length
-      lane.reader.look()
+      lane.reader.refresh()
       expect(() => lane.reader.next()).toThrow(`an entry of ${length} bytes`)
       expect(lane.reader.cursor).toBe(0)
     }
@@ -273,7 +273,7 @@ describe('a lane', () => {
     const writer = new LaneWriter(lane.region, words, lane.place, MESSAGE_FRAMING)
     const paddingBytes = 80
     expect(writer.freeBytes()).toBe(512 - paddingBytes - 192)
-    reader.look()
+    reader.refresh()
     expect([reader.next(), reader.next(), reader.next()]).toEqual([lane.held[0].at, lane.queued[0].at, -1])
   })
 
@@ -282,7 +282,7 @@ describe('a lane', () => {
     const at = lane.writer.claim(BATCH_HEADER_BYTES)
     writeReference(lane.region, at, 0xfff8_0000, 0x8000_0008)
     lane.writer.publish(at + BATCH_HEADER_BYTES)
-    lane.reader.look()
+    lane.reader.refresh()
     expect(lane.reader.next()).toBe(at)
     expect(lane.region.u32[((at + RECORD_FRAMING.frameAt) >>> 2) + 1]).toBe(KIND_REFERENCE)
     expect([referencedAt(lane.region, at), referencedBytes(lane.region, at)]).toEqual([0xfff8_0000, 0x8000_0008])

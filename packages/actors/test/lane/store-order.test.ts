@@ -6,7 +6,7 @@ import { WriterLane } from '#actors/log/lanes/writer-lane.js'
 import { LEVEL_OS } from '#actors/log/shared/durability.js'
 import { LaneReader } from '#actors/runtime/lanes/lane-reader.js'
 import { LaneWriter } from '#actors/runtime/lanes/lane-writer.js'
-import { type LanePlace, POSITION_SHIFT, type SharedWords } from '#actors/runtime/lanes/layout.js'
+import { type LaneLocation, POSITION_SHIFT, type SharedWords } from '#actors/runtime/lanes/layout.js'
 import {
   CLIENT_DOORBELL_AT,
   clientAt,
@@ -29,7 +29,7 @@ import {
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { MESSAGE_FRAMING } from '#actors/runtime/messages/message-lane.js'
 
-const place: LanePlace = { ringAt: 0, ringBytes: 256, tailAt: 0, headAt: 1 }
+const place: LaneLocation = { ringAt: 0, ringBytes: 256, tailAt: 0, headAt: 1 }
 
 /** Shared words that record every access, and call `onStore` before each store. */
 class RecordingWords implements SharedWords {
@@ -90,7 +90,7 @@ describe('the memory accesses of a lane', () => {
       const at = writer.claim(bytes)
       region.u32.fill(bytes, at >>> 2, (at + bytes) >>> 2)
       writer.publish(at + bytes)
-      reader.look()
+      reader.refresh()
       while (reader.next() >= 0) {}
       reader.release()
     }
@@ -110,7 +110,7 @@ describe('the memory accesses of a lane', () => {
     }
     expect(words.accesses).toEqual(['store tail', 'store tail', 'store tail'])
     expect(writer.claim(64)).toBe(-1)
-    reader.look()
+    reader.refresh()
     while (reader.next() >= 0) {}
     reader.release()
     expect(words.accesses.slice(3)).toEqual(['load head', 'load tail', 'store head'])
@@ -180,7 +180,7 @@ describe('the signalling order of a record lane', () => {
     const largeBatches = new LargeBatches(memory, 3)
     onTestFinished(() => largeBatches.close())
     const writer = new WriterLane(memory, LANE, largeBatches)
-    writer.reader.look()
+    writer.reader.refresh()
     writer.reader.next()
     writer.setOutcome(0)
     const recorded = recordAtomics(words, {
@@ -211,7 +211,7 @@ describe('the signalling order of a record lane', () => {
     const largeBatches = new LargeBatches(memory, 3)
     onTestFinished(() => largeBatches.close())
     const writer = new WriterLane(memory, LANE, largeBatches)
-    writer.reader.look()
+    writer.reader.refresh()
     while (writer.reader.next() >= 0) writer.setOutcome(0)
     const recorded = recordAtomics(words, { [clientAt(0) + CLIENT_DOORBELL_AT]: 'bell' })
     restore = recorded.restore

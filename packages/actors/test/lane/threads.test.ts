@@ -5,7 +5,7 @@ import { Region } from '@walrus-log/core'
 import { describe, expect, it } from 'vitest'
 import { LaneReader } from '#actors/runtime/lanes/lane-reader.js'
 import { LaneWriter } from '#actors/runtime/lanes/lane-writer.js'
-import { AtomicWords, type LanePlace } from '#actors/runtime/lanes/layout.js'
+import { AtomicWords, type LaneLocation } from '#actors/runtime/lanes/layout.js'
 import { MESSAGE_FRAMING } from '#actors/runtime/messages/message-lane.js'
 import { replay, SEED } from '../support/seeded.js'
 import { checkEntry, writeEntry } from '../workers/lane-traffic.js'
@@ -21,7 +21,7 @@ const SENDER_BELL = 96
 interface LaneMemory {
   words: Int32Array
   memory: SharedArrayBuffer
-  place: LanePlace
+  place: LaneLocation
   region: Region
 }
 
@@ -137,7 +137,7 @@ class CheckingReceiver {
 
   receive(): void {
     const { region, words } = this.#memory
-    this.#lane.look()
+    this.#lane.refresh()
     for (let at = this.#lane.next(); at >= 0; at = this.#lane.next()) {
       checkEntry(region, at, region.u32[at >>> 2], this.#seed, this.received)
       this.received++

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { giveAtHand } from '#actors/log/read/buffered-batches.js'
+import { withBufferedValues } from '#actors/log/read/buffered-batches.js'
 
 const COUNT = 9
 const END = { done: true, value: undefined }
@@ -27,7 +27,7 @@ function numbers(): { values: AsyncGenerator<number, void, undefined>; taken: nu
     taken.push(next)
     return next++
   }
-  return { values: giveAtHand(generate(), takeNext), taken, ends: () => ends }
+  return { values: withBufferedValues(generate(), takeNext), taken, ends: () => ends }
 }
 
 test('a loop gets all values in order, and buffered values bypass the generator', async () => {

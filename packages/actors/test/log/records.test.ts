@@ -90,7 +90,7 @@ describe('codecs', () => {
 
 test('a json topic explains why a value cannot be serialized', async () => {
   const producer = (await topicOf<unknown>(logOf(), 'json')).producer()
-  const message = expect.stringContaining('an object was given (Do not know how to serialize a BigInt); convert it')
+  const message = expect.stringContaining('but got an object (Do not know how to serialize a BigInt); convert it')
   await expectRefusal(producer.append({ id: 1n }), 'INVALID_ARGUMENT', { message })
 })
 

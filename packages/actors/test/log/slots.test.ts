@@ -4,7 +4,7 @@ import type { TopicPlace } from '#actors/log/client/place.js'
 import { PartitionSlots } from '#actors/log/host/partition-slots.js'
 import { openLanes } from '#actors/log/lanes/lane-table.js'
 import { SharedPartition } from '#actors/log/shared/shared-partition.js'
-import { giveLaneSlot, takeLaneSlot } from '#actors/runtime/lanes/lane-slots.js'
+import { claimLaneSlot, releaseLaneSlot } from '#actors/runtime/lanes/lane-slots.js'
 import { PARTITIONS_OPEN_MAX } from '#actors/runtime/memory/layout.js'
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { performance } from '#actors/runtime/timers.js'
@@ -66,8 +66,8 @@ test("a topic in reused slots works, and a deleted topic's producer and reader d
 
 test('a free lane slot is reassigned to another writer that has none of its own', () => {
   const memory = SharedMemory.allocate(LANE_BYTES)
-  const take = (writer: number): number => takeLaneSlot(memory, { writer, slot: writer, client: 0, producerId: 1 }, 2)
-  for (const lane of [take(0), take(0)]) giveLaneSlot(memory, lane, 0)
+  const take = (writer: number): number => claimLaneSlot(memory, { writer, slot: writer, client: 0, producerId: 1 }, 2)
+  for (const lane of [take(0), take(0)]) releaseLaneSlot(memory, lane, 0)
   expect([take(1), take(1)]).toEqual([0, 1])
   expect([openLanes(memory, 0, 2), openLanes(memory, 1, 2)]).toEqual([[], [0, 1]])
   expect(() => take(0)).toThrow('all 2 lanes are taken')

@@ -6,7 +6,7 @@ import { RECORD_FRAMING } from '#actors/log/lanes/record-lane.js'
 import { lanePlace, WriterLane } from '#actors/log/lanes/writer-lane.js'
 import { SharedPartition } from '#actors/log/shared/shared-partition.js'
 import { ring, sleepUntilRung } from '#actors/runtime/lanes/doorbell.js'
-import { giveLaneSlot, takeLaneSlot } from '#actors/runtime/lanes/lane-slots.js'
+import { claimLaneSlot, releaseLaneSlot } from '#actors/runtime/lanes/lane-slots.js'
 import { LaneWriter } from '#actors/runtime/lanes/lane-writer.js'
 import { AtomicWords } from '#actors/runtime/lanes/layout.js'
 import { sharedNowMs } from '#actors/runtime/memory/clock.js'
@@ -121,11 +121,11 @@ function send({ words, arena }: SharedMemory, lane: number): number {
 }
 
 const take = (memory: SharedMemory, slot: number): number =>
-  takeLaneSlot(memory, { writer: WRITER, slot, client: 0, producerId: 1 }, LANES)
+  claimLaneSlot(memory, { writer: WRITER, slot, client: 0, producerId: 1 }, LANES)
 
 /** Frees the slot, reuses it for the second partition, and sends one batch. Returns the batch's number. */
 function reuseSlot(memory: SharedMemory): number {
-  giveLaneSlot(memory, 0, WRITER)
+  releaseLaneSlot(memory, 0, WRITER)
   return send(memory, take(memory, SECOND))
 }
 
@@ -136,10 +136,10 @@ function takeLane(memory: SharedMemory, lanes: Map<number, WriterLane>): number 
   if (!lane?.isAlive) {
     if (Atomics.load(words, laneAt(0) + LANE_STATE_AT) !== LANE_OPEN) return undefined
     lane = new WriterLane(memory, 0, {} as LargeBatches)
-    if (!lane.isSound) return undefined
+    if (!lane.isConsistent) return undefined
     lanes.set(0, lane)
   }
-  if (!lane.look()) return undefined
+  if (!lane.poll()) return undefined
   while (lane.reader.next() >= 0) lane.setOutcome(0)
   lane.release()
   return lane.slot

@@ -131,7 +131,7 @@ it.each([
   const sync = (): void => {
     const shared = new SharedPartition(memory, SLOT)
     publish()
-    shared.letGo()
+    shared.release()
     if (shared.isPublishWanted) callWriter()
   }
   // The high watermark is constant here. Skipping its eight loads keeps the search small.
@@ -150,7 +150,7 @@ it.each([
       if (!hasWork()) sleepUntilRung(words, BELL, hasWork)
       seen = Atomics.load(words, CONTROL)
       attention.take(() => {
-        if (partition.maybePublish()) partition.shared.letGo()
+        if (partition.maybePublish()) partition.shared.release()
       })
     }
   }

@@ -1,6 +1,6 @@
 import { Region } from '@walrus-log/core'
 import { describe, expect, it } from 'vitest'
-import type { LanePlace } from '#actors/runtime/lanes/layout.js'
+import type { LaneLocation } from '#actors/runtime/lanes/layout.js'
 import { MessageReceiver, MessageSender } from '#actors/runtime/messages/message-lane.js'
 import { check, fc } from '../support/seeded.js'
 
@@ -15,7 +15,7 @@ interface Pair {
 function pair(ringBytes: number, start = 0): Pair {
   const words = new Int32Array(2).fill(start)
   const region = Region.allocate(ringBytes)
-  const place: LanePlace = { ringAt: 0, ringBytes, tailAt: 0, headAt: 1 }
+  const place: LaneLocation = { ringAt: 0, ringBytes, tailAt: 0, headAt: 1 }
   let rings = 0
   let rooms = 0
   const sender = new MessageSender(region, words, place, () => rings++)

@@ -88,7 +88,7 @@ export class Sender {
     if (this.isNamed) {
       lane.collect()
       if (!this.#isNext(batch)) return false
-      lane.turnTo(batch.sequence, batch.values.length)
+      lane.prepareSequence(batch.sequence, batch.values.length)
     }
     const values = batch.values.map((value) => new TextEncoder().encode(value))
     if (!lane.sendBatch(values, { timestamp: 0, level: 0 })) return false
@@ -107,7 +107,7 @@ export class Sender {
   }
 
   /** Whether this is a named sender that must resend refused batches before it can send new ones. */
-  get hasToRepeat(): boolean {
+  get mustResend(): boolean {
     return this.isNamed && this.batches.some(({ fate }) => needsResend(fate))
   }
 

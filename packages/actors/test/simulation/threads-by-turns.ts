@@ -216,7 +216,7 @@ export class ThreadsByTurns {
     this.undo()
     this.#disk.restart()
     this.#end()
-    for (const slot of this.assignments.keys()) new SharedPartition(this.memory, slot).takeFromDead()
+    for (const slot of this.assignments.keys()) new SharedPartition(this.memory, slot).resetSyncState()
     this.restarts++
     this.#start()
     this.#as('writer', () => this.#writer.resume([...this.assignments.values()]))

@@ -259,7 +259,7 @@ class WriterStory {
     const sender = this.#any(senders)
     const records = 1 + below(this.#random, 4)
     if (sender.isNamed && this.#random() < 0.3) sender.sendRefused()
-    else if (!sender.hasToRepeat) sender.send(records, below(this.#random, this.#random() < 0.1 ? 1200 : 300), isDisk)
+    else if (!sender.mustResend) sender.send(records, below(this.#random, this.#random() < 0.1 ? 1200 : 300), isDisk)
   }
 
   #any<Value>(values: readonly Value[]): Value {

@@ -24,7 +24,7 @@ test('for any order of replies and failures, every message is eventually answere
       expect(open.length).toBe(window.inFlight)
       expect(open.length).toBeLessThanOrEqual(inFlightMax)
       if (window.isStuck) {
-        const again = window.again()
+        const again = window.rewind()
         expect(again).toBe(reach - window.handled)
         reach = window.handled
         continue

@@ -48,12 +48,12 @@ describe('a probe', () => {
     const system = new TestSystem({ seed: 7 })
     const probe = system.probe()
     probe.ref.tell.other(1)
-    await expect(probe.expectMessage('wanted')).rejects.toThrow("'wanted'  was expected, 'other' [1] came (seed 7)")
+    await expect(probe.expectMessage('wanted')).rejects.toThrow("expected 'wanted', but got 'other' [1] (seed 7)")
     await expect(probe.expectMessage('wanted', undefined, 50)).rejects.toThrow(
-      'within 50 ms, and none arrived (seed 7)',
+      'within 50 ms, but none arrived (seed 7)',
     )
     probe.ref.tell.other(2)
-    await expect(probe.expectNoMessage()).rejects.toThrow("'other' [2] came")
+    await expect(probe.expectNoMessage()).rejects.toThrow("but got 'other' [2]")
   })
 })
 

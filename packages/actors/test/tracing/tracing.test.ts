@@ -182,7 +182,7 @@ describe('a consumer', () => {
       })
     })
     expect(sdk.pathOf(sdk.named('own')[0])).toEqual(['request', `append ${topic.name}`, 'own'])
-    expect(() => inTraceOf(records[0], 5 as never)).toThrow('takes a function')
+    expect(() => inTraceOf(records[0], 5 as never)).toThrow('run must be a function')
   })
 
   test('links the batch of a subscription to its records, and continues a trace only if they all share it', async () => {

@@ -11,7 +11,7 @@ import {
   threadAt,
 } from '#actors/system/transport/layout.js'
 import { addBegun, Credit } from '#actors/system/transport/mailbox-backpressure.js'
-import { isHeadWanted, wantHead, wantHeadNoMore } from '#actors/system/transport/room.js'
+import { cancelWantHead, isHeadWanted, wantHead } from '#actors/system/transport/room.js'
 import { explore, pretendWorkerThread } from '../support/interleave.js'
 
 let restore: () => void
@@ -62,7 +62,7 @@ describe('credit, under every interleaving', () => {
         sleepUntilRung(words, SENDER_BELL, () => Atomics.load(words, ROOM) !== 0)
         take(words, ROOM)
       }
-      credit.wantNoMore()
+      credit.cancelWant()
       credit.sent += BYTES
       publish(words)
     }
@@ -110,7 +110,7 @@ describe('waiting for lane space, under every interleaving', () => {
         sleepUntilRung(words, SENDER_BELL, () => Atomics.load(words, ROOM) !== 0)
         take(words, ROOM)
       }
-      wantHeadNoMore(words, 0)
+      cancelWantHead(words, 0)
       publish(words)
     }
   }
@@ -165,9 +165,9 @@ describe('a replacement thread, under every interleaving', () => {
   }
   const open = (memory: ActorMemory, isStateFirst: boolean) => (): [number, number | undefined] => {
     const reported = Atomics.load(memory.words, REPORTED)
-    if (isStateFirst) return [reported, memory.isThere(0) ? memory.lifeOf(0) : undefined]
+    if (isStateFirst) return [reported, memory.isUp(0) ? memory.lifeOf(0) : undefined]
     const life = memory.lifeOf(0)
-    return [reported, memory.isThere(0) ? life : undefined]
+    return [reported, memory.isUp(0) ? life : undefined]
   }
   const search = (isStateFirst: boolean): void => {
     const memory = memoryOf()

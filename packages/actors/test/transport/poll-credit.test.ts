@@ -6,7 +6,7 @@ const STEPS = 1500
 
 /** Polls without finding work until the credit runs out. Returns the number of steps. */
 function pollWithoutWork(credit: PollCredit): number {
-  for (let steps = STEPS; ; steps += STEPS) if (!credit.mayGoOn(STEPS)) return steps
+  for (let steps = STEPS; ; steps += STEPS) if (!credit.mayContinue(STEPS)) return steps
 }
 
 /** Sleeps for `sleepMs` and then works for `workMs`, from `atMs` on. Returns whether the thread polls after that. */

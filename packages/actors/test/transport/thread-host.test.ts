@@ -168,7 +168,7 @@ describe('the threads of a system', () => {
       kernel.ended.length = 0
       host.release(thread, false)
       await endOf(thread)
-      while (memory.isThere(thread) || host.threads.length > 1) await new Promise((resolve) => setImmediate(resolve))
+      while (memory.isUp(thread) || host.threads.length > 1) await new Promise((resolve) => setImmediate(resolve))
       await kernel.ask(addressOf(other), 'total')
       if (round === 2) free = memory.chunks.free()
     }

@@ -12,7 +12,7 @@ import { seededNumbers } from './seeded.js'
  * @typedef {object} Traffic
  * @property {Int32Array} words
  * @property {import('@walrus-log/core').Region} region
- * @property {import('#actors/runtime/lanes/layout.js').LanePlace} place
+ * @property {import('#actors/runtime/lanes/layout.js').LaneLocation} place
  * @property {number} seed
  * @property {number} entryBytesMax
  * @property {number} receiverBell
@@ -93,9 +93,9 @@ export function receiveAll({ words, region, place, seed, entryBytesMax, receiver
   const bytesMax = Math.min(entryBytesMax, place.ringBytes / 2)
   let sleeps = 0
   for (let number = 0; number < count; ) {
-    if (!lane.look()) {
+    if (!lane.refresh()) {
       sleeps++
-      sleepUntilRung(words, receiverBell, () => lane.look())
+      sleepUntilRung(words, receiverBell, () => lane.refresh())
       continue
     }
     for (let at = lane.next(); at >= 0; at = lane.next()) {

@@ -32,7 +32,7 @@ it.each([
   want(shared)
   partition.callWriter()
   // Release it. From here on, the sync thread would fail to reacquire it.
-  shared.letGo()
+  shared.release()
   threads.turn('writer')
   partition.collect()
   expect(again.outcome).toBe(0)

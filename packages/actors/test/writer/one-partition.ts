@@ -68,7 +68,7 @@ export class OnePartition {
   /** Sends or resends `count` records from `sequence` as one batch. */
   send(sequence: number, count: number, durability: Durability = 'none'): Sent {
     const lane = this.#lane
-    lane.turnTo(sequence, count)
+    lane.prepareSequence(sequence, count)
     const values = Array.from({ length: count }, (_, index) => Buffer.from(`${sequence + index}`))
     if (!lane.sendBatch(values, { timestamp: 0, level: durabilityLevel(durability) }))
       throw new Error('the lane has no room')

@@ -11,7 +11,7 @@ import {
   publishFile,
   readWholeFile,
   registerClusterProducers,
-  removeForgotten,
+  removeTrimmed,
   saveHistory,
   segmentBases,
   type TopicConfig,
@@ -183,7 +183,7 @@ function moveTopicIn(disk: BackupDisk, target: string, { config, partitions, his
     const openBase = segmentBases(fs.list(directory)).at(-1) ?? log.next
     if (first > log.first) {
       writeState(fs, directory, { offsetFirst: first })
-      removeForgotten(fs, directory, openBase, 0)
+      removeTrimmed(fs, directory, openBase, 0)
     }
     if (stage !== null) compress(fs, directory, openBase, config)
   }

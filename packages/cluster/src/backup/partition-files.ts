@@ -52,6 +52,6 @@ export function markOf({ bytes, first }: Batches): string | undefined {
 
 /** The fingerprint of the log's last batch; undefined if the log is empty. */
 export function markOfLast(log: ReplicaLog): string | undefined {
-  const last = log.next > log.first ? log.look(log.next - 1, log.next, 1) : undefined
+  const last = log.next > log.first ? log.readView(log.next - 1, log.next, 1) : undefined
   return last && markOf(last)
 }

@@ -32,7 +32,7 @@ export class NodeWatch {
   }
 
   /** Updates the nodes' states. Returns true if a change affects the plan. */
-  look(entries: ReadonlyMap<number, NodeEntry>, isAlive: (node: number) => boolean, nowMs: number): boolean {
+  update(entries: ReadonlyMap<number, NodeEntry>, isAlive: (node: number) => boolean, nowMs: number): boolean {
     let hasChanged = false
     for (const id of this.nodes.keys()) if (!entries.has(id)) hasChanged = this.nodes.delete(id)
     for (const [id, { generation, zone, isLeaving, isDraining }] of entries) {

@@ -7,7 +7,7 @@ import { type PlannedMove, type PlannedPartition, planMoves } from './planner.js
 import { type BalanceStatus, MOVES_LISTED_MAX } from './status.js'
 
 /** Limit on the replicas that a node receives at a time. */
-export const COPIES_AT_ONCE_MAX = 4
+export const REPLICAS_AT_ONCE_MAX = 4
 /** Limit on concurrent lease moves to one node. Moves start once per beat, so this also limits their rate. */
 export const LEASES_AT_ONCE_MAX = 16
 /** A lease move that takes longer is postponed: the target replica lags, or was trimmed manually. */
@@ -69,10 +69,10 @@ export class Schedule {
   }
 
   /** Processes changes of nodes and leases, and replans if necessary. */
-  look(nowMs: number): void {
+  update(nowMs: number): void {
     const { catalog, isAlive } = this.#options
     const hadMoves = this.#movesLeft > 0
-    if (this.#watch.look(catalog.nodes, isAlive, nowMs)) {
+    if (this.#watch.update(catalog.nodes, isAlive, nowMs)) {
       // A drain or a new zone may require a move that even a pinned leader accepts.
       this.#pinned.clear()
       this.#planAtMs = 0
@@ -104,7 +104,7 @@ export class Schedule {
     const hasRoom = ({ from, to }: PlannedMove): boolean =>
       hasSameReplicas(from, to)
         ? incoming.leasesOf(to.holder) < LEASES_AT_ONCE_MAX
-        : newReplicas(from, to).every((node) => incoming.replicasOf(node) < COPIES_AT_ONCE_MAX)
+        : newReplicas(from, to).every((node) => incoming.replicasOf(node) < REPLICAS_AT_ONCE_MAX)
     for (const move of this.#running.values()) book(move)
     for (const move of this.#queue.values()) {
       if ((isHeld && move.reason !== 'drain') || !hasRoom(move)) continue

@@ -15,8 +15,8 @@ import { PARTS_MAX } from '../net/calls/append-many.js'
 import { notAnswered, type OpenCalls } from '../net/calls/open-calls.js'
 import { refusal } from '../node/api/appends.js'
 import type { Outcome } from '../replication/submission.js'
-import type { LeaderCache, PartitionLeader, Place } from './leader-cache.js'
-import { isPassing, type NodeConnections, notConnected } from './node-connections.js'
+import type { LeaderCache, PartitionLeader, PartitionRef } from './leader-cache.js'
+import { isTransient, type NodeConnections, notConnected } from './node-connections.js'
 
 /** Limit on the size of a call, unless a single batch is larger. Larger calls would delay the start of the leader's write. */
 const CALL_BYTES_MAX = 1024 * 1024
@@ -46,7 +46,7 @@ interface Part {
 /** A partition's parts that have no result yet. Invariant: `held` is empty if `open` is. */
 interface Queue {
   readonly key: string
-  readonly partition: Place
+  readonly partition: PartitionRef
   gathering: Part | undefined
   /** Parts in flight, oldest first. */
   readonly open: Part[]
@@ -72,7 +72,7 @@ export class AppendBatcher {
   }
 
   /** Resolves to the batch's offset. The bytes are copied no later than in the next microtask. */
-  add(partition: Place, { batch, isFirst, onProgress }: ProducedBatch): Promise<number> {
+  add(partition: PartitionRef, { batch, isFirst, onProgress }: ProducedBatch): Promise<number> {
     const key = this.#leaders.get(partition)?.key
     if (key === undefined)
       return this.#rejectAfterLookup(partition, notConnected('the partition leader is not known yet'))
@@ -221,13 +221,13 @@ export class AppendBatcher {
   }
 
   /** Looks up the leader first, because the rejection triggers a resend. Rejects with `UNKNOWN_TOPIC` if the topic was deleted. */
-  async #rejectAfterLookup(partition: Place, error: unknown): Promise<never> {
-    if (!isPassing(error)) throw error
+  async #rejectAfterLookup(partition: PartitionRef, error: unknown): Promise<never> {
+    if (!isTransient(error)) throw error
     // Reporting a denial would imply that this attempt stored nothing. The next attempt will report it.
     const isInDoubt = systemErrorCode(error) !== 'NOT_CONNECTED'
-    throw await this.#leaders.look(partition).then(
+    throw await this.#leaders.refresh(partition).then(
       () => error,
-      (other) => (isPassing(other) || (isInDoubt && isDenial(other)) ? error : other),
+      (other) => (isTransient(other) || (isInDoubt && isDenial(other)) ? error : other),
     )
   }
 
@@ -247,7 +247,7 @@ export class AppendBatcher {
       if (queue.open.length === 0 && queue.gathering === undefined) this.#queues.delete(queue.key)
       const overdue = queue.open.filter(({ progressMs }) => progressMs <= sinceMs)
       if (overdue.length > 0)
-        this.#leaders.look(queue.partition).then((leader) => this.#abandon(overdue, leader), ignore)
+        this.#leaders.refresh(queue.partition).then((leader) => this.#abandon(overdue, leader), ignore)
     }
     this.#overdueCheck = this.#queues.size > 0 ? this.#machine.after(OVERDUE_MS, this.#checkOverdue) : undefined
   }

@@ -19,6 +19,7 @@ import {
   backoffMs,
   CURSOR_TOPIC,
   changedTopicConfig,
+  clusterTimeoutError,
   deniedInDoubt,
   type GroupChange,
   type GroupCursors,
@@ -32,7 +33,6 @@ import {
   type TopicConfig,
   type TopicRequest,
   WalrusError,
-  waitedInVain,
 } from '@walrus-log/core'
 import { SILENT_MS } from '../groups/session-timeout.js'
 import { type NodeMachine, pause } from '../machine.js'
@@ -49,8 +49,8 @@ import type { Credentials } from '../security/access.js'
 import { AppendBatcher } from './append-batching.js'
 import { FollowerReads } from './follower-reads.js'
 import { Heartbeats } from './heartbeats.js'
-import { LeaderCache, type Place } from './leader-cache.js'
-import { isPassing, NodeConnections } from './node-connections.js'
+import { LeaderCache, type PartitionRef } from './leader-cache.js'
+import { isTransient, NodeConnections } from './node-connections.js'
 import { OpenReads } from './open-reads.js'
 
 /** The first retry comes quickly, because usually the lease has just moved to another node. */
@@ -153,7 +153,7 @@ export class ClusterDestination implements Destination {
   }
 
   /** Calls the partition's leader, retrying across failovers until the timeout. Set `isLoad` if the reply carries records. */
-  askLeader<Result>(partition: Place, call: Call<Result>, isLoad = false): Promise<Result> {
+  askLeader<Result>(partition: PartitionRef, call: Call<Result>, isLoad = false): Promise<Result> {
     return this.#callLeader(partition, call, undefined, isLoad)
   }
 
@@ -174,7 +174,7 @@ export class ClusterDestination implements Destination {
       if (typeof wanted === 'string' && !configs.some(({ name }) => name === wanted))
         await node
           .whereIs(wanted)
-          .catch((error) => (isDenial(error) || isPassing(error) ? Promise.reject(error) : null))
+          .catch((error) => (isDenial(error) || isTransient(error) ? Promise.reject(error) : null))
       return configs
     })
   }
@@ -280,7 +280,7 @@ export class ClusterDestination implements Destination {
   }
 
   /** Undefined if no follower is connected, or if the call fails. */
-  async #askFollower<Result>(partition: Place, turn: number, call: Call<Result>): Promise<Result | undefined> {
+  async #askFollower<Result>(partition: PartitionRef, turn: number, call: Call<Result>): Promise<Result | undefined> {
     const known = this.#leaders.get(partition)
     const followers = known?.followers.filter((node) => this.#connections.isConnected(node, true)) ?? []
     if (known === undefined || followers.length === 0) return undefined
@@ -419,14 +419,14 @@ export class ClusterDestination implements Destination {
   }
 
   #callLeader<Result>(
-    partition: Place,
+    partition: PartitionRef,
     call: Call<Result>,
     options: RetryOptions = { what: `a call about topic ${partition.topic}` },
     isLoad = false,
   ): Promise<Result> {
     let known = this.#leaders.get(partition)
     return this.#retry(options, async (onProgress) => {
-      const { key, holder } = known ?? (await this.#leaders.look(partition))
+      const { key, holder } = known ?? (await this.#leaders.refresh(partition))
       known = undefined
       const answer = this.#connections.ask(holder, (leader) => call(leader, key), isLoad, onProgress)
       if (options.isRead !== true) return answer
@@ -449,7 +449,7 @@ export class ClusterDestination implements Destination {
           return await attempt(onProgress)
         } catch (error) {
           if (isInDoubt && isDenial(error)) throw deniedInDoubt(options.what, error)
-          if (!isPassing(error)) throw error
+          if (!isTransient(error)) throw error
           isInDoubt ||= options.isChange === true && systemErrorCode(error) !== 'NOT_CONNECTED'
           last = error
           limit?.attemptFailed()
@@ -483,7 +483,8 @@ export class ClusterDestination implements Destination {
       const message = `no node answers at ${this.#seeds.map(nameOf).join(', ')}; start a node there, or pass the client address of another node`
       return new WalrusError('NOT_CONNECTED', message, { cause })
     }
-    if (missing.length < known.length || isChange) return waitedInVain(what, { nodes: missing }, isChange, remedy)
+    if (missing.length < known.length || isChange)
+      return clusterTimeoutError(what, { nodes: missing }, isChange, remedy)
     const addresses = known.map((node) => `node ${node.id} at ${nameOf(node)}`).join(', ')
     const message = `${what} was not done, because no node answers: ${addresses}; start them, or set --client-advertise if this client reaches them at other addresses`
     return new WalrusError('NO_QUORUM', message, { cause })

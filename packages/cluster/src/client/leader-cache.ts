@@ -7,7 +7,7 @@ import { LEADERS_MAX, type Leadership } from '../net/calls/node-calls.js'
 import type { NodeConnections } from './node-connections.js'
 
 /** Identifies a partition. `createdMs` is omitted for topics that are never deleted. */
-export interface Place {
+export interface PartitionRef {
   topic: string
   createdMs?: number
   partition: number
@@ -37,7 +37,7 @@ export class LeaderCache {
   readonly #machine: Pick<Machine, 'soon'>
   readonly #connections: NodeConnections
   readonly #topics = new Map<string, KnownTopic>()
-  readonly #byRef = new WeakMap<Place, KnownTopic>()
+  readonly #byRef = new WeakMap<PartitionRef, KnownTopic>()
   #lookup: Lookup | undefined
 
   constructor(machine: Pick<Machine, 'soon'>, connections: NodeConnections) {
@@ -46,11 +46,11 @@ export class LeaderCache {
   }
 
   /** Fastest if the caller passes the same object each time. */
-  get(ref: Place): PartitionLeader | undefined {
+  get(ref: PartitionRef): PartitionLeader | undefined {
     return this.#topicOf(ref).partitions[ref.partition]
   }
 
-  #topicOf(ref: Place): KnownTopic {
+  #topicOf(ref: PartitionRef): KnownTopic {
     let topic = this.#byRef.get(ref)
     if (topic !== undefined) return topic
     const name = `${ref.topic} ${ref.createdMs}`
@@ -61,7 +61,7 @@ export class LeaderCache {
   }
 
   /** Asks one node for the leader. Rejects with `UNKNOWN_TOPIC` if the topic was deleted, or with a denial from the leader's handshake. */
-  async look(ref: Place): Promise<PartitionLeader> {
+  async refresh(ref: PartitionRef): Promise<PartitionLeader> {
     const known = this.get(ref)
     const found = known && (await this.#askLeader(known.key))
     if (!found) {
@@ -102,7 +102,7 @@ export class LeaderCache {
     if (this.#lookup?.positions === positions) this.#lookup = undefined
     try {
       const found = await this.#connections.askAny((node) => node.leaders([...positions.keys()]))
-      await this.#connections.meet(found.flatMap((one) => one?.holder ?? []))
+      await this.#connections.ensureKnown(found.flatMap((one) => one?.holder ?? []))
       return found
     } catch (error) {
       if (systemErrorCode(error) === 'UNKNOWN_MESSAGE') return []
@@ -110,11 +110,11 @@ export class LeaderCache {
     }
   }
 
-  async #askTopic({ topic: name, createdMs }: Place, topic: KnownTopic): Promise<void> {
+  async #askTopic({ topic: name, createdMs }: PartitionRef, topic: KnownTopic): Promise<void> {
     const { id, holders, followers } = await this.#connections.askAny((node) =>
       createdMs === undefined ? node.whereIs(name) : node.whereIs(name, createdMs),
     )
-    await this.#connections.meet(holders)
+    await this.#connections.ensureKnown(holders)
     topic.partitions = holders.map((holder, partition) => ({
       key: partitionKey(id, partition),
       holder,

@@ -19,7 +19,7 @@ const GONE_MS = 3000
 /** Errors after which another node may succeed: nothing was done, or the outcome is unknown. They include failures of a node's own disk. */
 const TRANSIENT = /^(ASK_TIMEOUT|NOT_CONNECTED|CLOSED|MAILBOX_FULL|ACTOR_STOPPED|DISK_FULL|E[A-Z]+)$/
 
-export const isPassing = (error: unknown): boolean => TRANSIENT.test(systemErrorCode(error))
+export const isTransient = (error: unknown): boolean => TRANSIENT.test(systemErrorCode(error))
 
 /**
  * A client's connections to the nodes of a cluster. It starts from seed addresses, and discovers the rest from any node that replies. While
@@ -210,7 +210,7 @@ export class NodeConnections {
   }
 
   /** Refreshes the list of nodes if any of these is unknown. */
-  async meet(nodes: readonly number[]): Promise<void> {
+  async ensureKnown(nodes: readonly number[]): Promise<void> {
     if (!nodes.every((node) => this.#nodes.some(({ id }) => id === node)))
       this.#learn(await this.askAny((any) => any.nodes()))
   }

@@ -1,13 +1,13 @@
 import type { Timer } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import { notAnswered } from '../net/calls/open-calls.js'
-import type { LeaderCache, PartitionLeader, Place } from './leader-cache.js'
+import type { LeaderCache, PartitionLeader, PartitionRef } from './leader-cache.js'
 
 /** After this long without an answer, and then at this interval, the client asks whether the partition has a new leader. */
 const OVERDUE_MS = 1000
 
 interface OpenRead {
-  place: Place
+  place: PartitionRef
   node: number
   askedMs: number
   abandon: (leader: PartitionLeader) => void
@@ -27,7 +27,7 @@ export class OpenReads {
 
   /** Settles like `answer`, unless the lease moves away from `node` first. It then calls `onMoved`, and rejects with `ASK_TIMEOUT`. */
   watch<Result>(
-    place: Place,
+    place: PartitionRef,
     node: number,
     answer: Promise<Result>,
     onMoved: (leader: PartitionLeader) => void,
@@ -54,7 +54,7 @@ export class OpenReads {
   }
 
   async #abandonIfMoved(read: OpenRead): Promise<void> {
-    const leader = await this.#leaders.look(read.place)
+    const leader = await this.#leaders.refresh(read.place)
     // A reply without a lease number may be stale.
     if (leader.lease !== undefined && leader.holder !== read.node && this.#open.delete(read)) read.abandon(leader)
   }

@@ -105,7 +105,7 @@ export class CoordinatorCursors implements Cursors {
   async #status(): Promise<ReplicaStatus> {
     const status = await this.#replica.ask.status().catch(() => undefined)
     if (!status?.isHolding || status.lease !== this.#lease) this.isOver = true
-    if (this.isOver) throw notKept()
+    if (this.isOver) throw notCoordinator()
     return status!
   }
 
@@ -117,7 +117,7 @@ export class CoordinatorCursors implements Cursors {
     const { first, committed } = await this.#status()
     for (this.#readTo = Math.max(this.#readTo, first); this.#readTo < committed; ) {
       const batches = await this.#replica.ask.read(this.#readTo, PIECE_BYTES).catch(() => undefined)
-      if (batches === undefined || isError(batches)) throw notKept()
+      if (batches === undefined || isError(batches)) throw notCoordinator()
       visitRecords(batches, ({ value, key }, offset) => this.#take(value ?? new Uint8Array(), key, offset))
       this.#readTo = batches.next
     }
@@ -154,7 +154,7 @@ export class CoordinatorCursors implements Cursors {
     const values = cursors.map((cursor) => encodeCursor(cursor))
     if (!isAtomic) return this.#append(cursorBatches(values))
     // A reset or deletion counts as a commit, so that the rewind after a rescue cannot overwrite it with a stale value.
-    if (!this.#takesCommits) throw notKept()
+    if (!this.#takesCommits) throw notCoordinator()
     this.#lastCommit = this.#append([values])
     // Kafka commits take this path, and Kafka's clients do not report that the log has grown too long.
     if (this.#isLong) this.shorten().catch(ignore)
@@ -163,7 +163,7 @@ export class CoordinatorCursors implements Cursors {
 
   /** Resolves once the cursor is durable and in effect. */
   async commit(cursor: Omit<CursorEntry, 'version'>, receipt: Receipt): Promise<void> {
-    if (!this.#takesCommits) throw notKept()
+    if (!this.#takesCommits) throw notCoordinator()
     this.#lastCommit = this.#append([[encodeCursor(cursor)]], [keyOf(receipt)])
     // If this node has lost the lease meanwhile, the next coordinator shortens the log.
     if (++this.#commits % this.#sooner(COMMITS_PER_CHECK) === 0) this.shorten().catch(() => {})
@@ -179,7 +179,7 @@ export class CoordinatorCursors implements Cursors {
   /** `keys` are the record keys of the first values; the rest have none. */
   async #append(batches: readonly Uint8Array[][], keys: Uint8Array[] = []): Promise<void> {
     for (const some of batches) {
-      if (this.isOver) throw notKept()
+      if (this.isOver) throw notCoordinator()
       const batch = batchOf(
         some.map((value) => ({ value, key: keys.shift() ?? null })),
         {
@@ -194,7 +194,7 @@ export class CoordinatorCursors implements Cursors {
       // The append may or may not have succeeded. The next coordinator finds out by reading the log.
       if (!(await appended.catch(() => false))) this.isOver = true
     }
-    if (this.isOver) throw notKept()
+    if (this.isOver) throw notCoordinator()
   }
 
   /** If the log is too long, copies the live cursors to its end and trims the originals. Resolves to the offset at which it is next too long. */
@@ -236,5 +236,5 @@ export class CoordinatorCursors implements Cursors {
 
 const ignore = (): void => {}
 
-export const notKept = (): WalrusError =>
+export const notCoordinator = (): WalrusError =>
   new WalrusError('ASK_TIMEOUT', 'this node is not the group coordinator now; retry')

@@ -56,7 +56,7 @@ interface Member {
   group: Group | undefined
   /** The error that the member's next heartbeat receives. */
   failure: unknown
-  silence: Timer | undefined
+  sessionTimer: Timer | undefined
   /** Sequence numbers of the member's first and last heartbeat, counted across all members. */
   firstCall: number
   lastCall: number
@@ -152,7 +152,7 @@ export class GroupCoordinator {
       partitions,
       group: undefined,
       failure: undefined,
-      silence: undefined,
+      sessionTimer: undefined,
       ...calls,
       wake: () => {},
     }
@@ -198,8 +198,8 @@ export class GroupCoordinator {
 
   #renewSession(id: number, member: Member): void {
     member.lastCall = this.#calls++
-    member.silence?.cancel()
-    member.silence = this.#options.machine.after(SILENT_MS, () => this.leave(id))
+    member.sessionTimer?.cancel()
+    member.sessionTimer = this.#options.machine.after(SILENT_MS, () => this.leave(id))
   }
 
   /** Throws `FORBIDDEN` if the member joined with a different token. */
@@ -214,7 +214,7 @@ export class GroupCoordinator {
     const member = this.#members.get(id)
     if (member === undefined) return
     this.#members.delete(id)
-    member.silence?.cancel()
+    member.sessionTimer?.cancel()
     member.group?.group.leave(id)
     member.group = undefined
     member.wake()
@@ -293,7 +293,7 @@ export class GroupCoordinator {
   /** Stops granting partitions. Members receive `error`, and move to the next coordinator. */
   close(error: WalrusError): void {
     for (const member of this.#members.values()) {
-      member.silence?.cancel()
+      member.sessionTimer?.cancel()
       member.failure = error
       member.wake()
     }

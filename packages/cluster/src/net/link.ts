@@ -3,7 +3,7 @@ import type { WalrusError } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import { GREETING_BYTES_MAX } from './access/admission.js'
 import { type Connection, type Dial, type Ending, endingOf, KEEP_ALIVE_MS } from './connection.js'
-import { encodeMessage, FRAME_BYTES_MAX, MessageReader, writeMessage, writeShortly } from './wire/binary-protocol.js'
+import { encodeMessage, FRAME_BYTES_MAX, MessageReader, writeCompact, writeMessage } from './wire/binary-protocol.js'
 import { GatheredWrites } from './wire/gathered-writes.js'
 import { Inflow } from './wire/inflow.js'
 import type { Hello, NodeMessage, Receipt, Refusal, RefusalMessage } from './wire/messages.js'
@@ -195,7 +195,7 @@ export class Link {
   /** Returns whether the message was queued. It may still be lost. */
   send(message: NodeMessage): boolean {
     if (!this.isReady || this.#socket.writableLength > this.#waitingBytesMax) return false
-    const bytes = (this.#version >= SHORT_VERSION ? writeShortly : writeMessage)(this.#socket, message)
+    const bytes = (this.#version >= SHORT_VERSION ? writeCompact : writeMessage)(this.#socket, message)
     this.sentBytes += bytes
     if (message.to === 'copy' || message.to === 'route') this.#writes.gather()
     else this.#writes.flush()

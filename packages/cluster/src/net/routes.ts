@@ -83,7 +83,7 @@ interface Port {
   dialAtMs: number
   /** The values of `#checks` when the port was last used and last announced. */
   usedAt: number
-  toldAt: number
+  announcedAt: number
   /** The link's byte count at the last check. */
   receivedBytes: number
   isProbing: boolean
@@ -126,7 +126,7 @@ export class Routes {
     const name = `${route.port} ${route.key}`
     if (routes.partitions.size >= ROUTES_MAX || (routes.ports.size >= PORTS_MAX && !routes.ports.has(name))) return
     const port = routes.ports.get(name) ?? newPort(route)
-    port.toldAt = this.#checks
+    port.announcedAt = this.#checks
     this.#nodes.set(node, routes)
     routes.ports.set(name, port)
     routes.partitions.set(partition, { port, usedAt: this.#checks })
@@ -155,7 +155,7 @@ export class Routes {
     for (const [node, { ports, partitions }] of this.#nodes) {
       for (const [name, port] of ports) {
         if (port.link?.isReady) this.#checkAlive(port, port.link)
-        if (!isIdle(Math.max(port.usedAt, port.toldAt))) continue
+        if (!isIdle(Math.max(port.usedAt, port.announcedAt))) continue
         ports.delete(name)
         hangUp(port)
       }
@@ -203,7 +203,7 @@ const newPort = ({ port, key }: Route): Port => ({
   failures: 0,
   dialAtMs: Number.NEGATIVE_INFINITY,
   usedAt: Number.NEGATIVE_INFINITY,
-  toldAt: 0,
+  announcedAt: 0,
   receivedBytes: 0,
   isProbing: false,
 })

@@ -180,7 +180,7 @@ function coreOf(base: NodeBase, { own, system, binding }: Surroundings, setup: R
     failed: failures.replicaFailed,
     trim: (partition, lease, before, isLost = false) => void events.emit('trim', partition, lease, before, isLost),
     fetchProducers: (partition, offset) => void events.emit('fetchProducers', partition, offset),
-    upkeepFailed: failures.maintenanceFailed,
+    maintenanceFailed: failures.maintenanceFailed,
     watermarkPlace: (topic, createdMs, partition) => watermarks.take(topic, createdMs, partition),
   }))
   const reporter = system.spawn(reports, { mailbox: { bytes: MAILBOX_BYTES } })

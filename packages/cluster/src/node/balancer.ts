@@ -65,7 +65,7 @@ export class Balancer implements Part {
       leaseEntriesMax,
       watch: this.#watch,
     })
-    this.#schedule.look(machine.nowMs())
+    this.#schedule.update(machine.nowMs())
     return this.#schedule
   }
 
@@ -75,7 +75,7 @@ export class Balancer implements Part {
     this.#moved.beat()
     if (this.#planner !== node || majority.isMissing) {
       this.#schedule = undefined
-      this.#watch.look(catalog.nodes, this.#isAlive, machine.nowMs())
+      this.#watch.update(catalog.nodes, this.#isAlive, machine.nowMs())
       return
     }
     const isAsking = machine.nowMs() >= this.#askAtMs

@@ -25,7 +25,7 @@ export function clientPortOf({ machine, settings, security, text, connections }:
         machine,
         host: settings.clientHost,
         port: settings.clientPort,
-        door: text,
+        handler: text,
         onFull: (areAllTaken) => settings.onEvent?.({ type: 'connections', areAllTaken }),
         authenticator: security.ports.authenticator,
         tls: security.ports.tls,

@@ -37,7 +37,7 @@ export function dispatcherOf(options: DispatcherOptions) {
     replicating: (partition: string) => appends.progressed(partition, machine.nowMs()),
 
     gone(other: number): void {
-      peers.look()
+      peers.updateViews()
       if (raft.isStarted) raft.tell.miss(other)
     },
 

@@ -38,7 +38,7 @@ export class MaintenanceQueue {
     ...args: Parameters<MaintenanceTasks[Name]>
   ): Promise<AnswerOf<MaintenanceTasks, Name>> {
     if (this.#isClosed) throw new WalrusError('CLOSED', 'this node is closing; try another node')
-    this.#threads ??= this.#machine.startChores()
+    this.#threads ??= this.#machine.startMaintenanceThreads()
     const stop = new Int32Array(new SharedArrayBuffer(4))
     const ended = this.#threads.then((threads) => threads.run({ call: ['call', 0, name, args], stop }))
     const running = { partition, stop, ended }

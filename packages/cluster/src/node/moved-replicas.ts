@@ -16,7 +16,7 @@ export const UNUSED_MS = 10_000
 interface Surplus {
   /** The replica's end offset at the last check. */
   next: number | undefined
-  lookAtMs: number
+  checkAtMs: number
 }
 
 /**
@@ -42,7 +42,7 @@ export class MovedReplicas {
     for (const [partition, chain] of catalog.chains) {
       if (chain.at(-1)!.copies.includes(node)) this.#surplus.delete(partition)
       else if (!this.#surplus.has(partition) && (replicas.inletOf(partition) || this.#findsFiles(partition, chain)))
-        this.#surplus.set(partition, { next: undefined, lookAtMs: machine.nowMs() })
+        this.#surplus.set(partition, { next: undefined, checkAtMs: machine.nowMs() })
     }
     if (this.#surplus.size === 0) return
     this.#isBusy = true
@@ -75,9 +75,9 @@ export class MovedReplicas {
     const { machine, catalog, onRemovalFailed } = this.#options
     for (const [partition, surplus] of this.#surplus) {
       if (!catalog.chains.has(partition)) this.#surplus.delete(partition)
-      else if (machine.nowMs() >= surplus.lookAtMs) {
+      else if (machine.nowMs() >= surplus.checkAtMs) {
         await this.#check(partition, surplus).catch((error: Error) => onRemovalFailed(partition, error.message))
-        surplus.lookAtMs = machine.nowMs() + (machine.sooner?.(UNUSED_MS) ?? UNUSED_MS)
+        surplus.checkAtMs = machine.nowMs() + (machine.sooner?.(UNUSED_MS) ?? UNUSED_MS)
       }
     }
   }

@@ -22,7 +22,7 @@ import { BackgroundTasks } from './background-tasks.js'
 import type { Dispatcher } from './dispatch.js'
 import { refuseBackupAsDataDir } from './membership/adoption.js'
 import { readIdentity, refuseIfSecure } from './membership/identity.js'
-import { belong } from './membership/joining.js'
+import { joinOrFound } from './membership/joining.js'
 import { LocalPeer, PEER_NAME, starting } from './membership/local-peer.js'
 import { NodeMembership } from './membership/membership.js'
 import { Quorum } from './membership/quorum.js'
@@ -125,7 +125,7 @@ export class NodeBase {
     const port = await links.listen({ host: raftHost, port: raftPort })
     const own: Address = { host: raftAdvertiseHost ?? raftHost, port }
     membership.at = own
-    const join = (): Promise<void> => belong(machine, own, settings, membership, links)
+    const join = (): Promise<void> => joinOrFound(machine, own, settings, membership, links)
     if (store === undefined) await join()
     else {
       const thread = await this.unlessEnded(machine.startTier(store))

@@ -61,5 +61,5 @@ function canHandOver(options: ShutdownOptions): boolean {
 async function handOver({ machine, node, catalog, stamp, voters, peers, replicas }: ShutdownOptions): Promise<void> {
   await stamp.raise({ isLeaving: true })
   while (!(await replicas.leave())) await pause(machine, POLL_MS)
-  await voters.giveLead([...catalog.nodes.keys()].filter((id) => id !== node && peers.isAlive(id)))
+  await voters.transferLeadership([...catalog.nodes.keys()].filter((id) => id !== node && peers.isAlive(id)))
 }

@@ -6,7 +6,7 @@ import {
   offsetInAll,
   offsetOfTime,
   ownedTopicError,
-  removeForgotten,
+  removeTrimmed,
   settleTicket,
   type TopicConfig,
   TopicStore,
@@ -74,7 +74,7 @@ function trimReplicas({ fs }: Pick<NodeMachine, 'fs'>, trim: StoppedTrim): Trimm
     if (offsets[index] > first) writeState(fs, directory, { offsetFirst: offsets[index] })
     // Also finishes a trim that was interrupted.
     const since = trim.isHost ? undefined : loadState(fs, directory).producersSince
-    if (next > 0) removeForgotten(fs, directory, openBase, since)
+    if (next > 0) removeTrimmed(fs, directory, openBase, since)
     return { partition, first: Math.max(first, offsets[index]), next }
   })
 }

@@ -82,7 +82,7 @@ export class Failover {
 
   beat(): void {
     this.#beats++
-    this.#prefix.look()
+    this.#prefix.update()
     this.#hasProposed = false
     this.#replicator.beat(this.#lease.first)
     this.#maybePropose()

@@ -20,13 +20,13 @@ export class Follower {
     const { log, chain } = this.#state
     // A failover whose own disk has failed may restart with a shorter log.
     if (this.#source?.node !== node || this.#source.epoch !== feed.epoch || feed.next < log.next) {
-      if (hasStale(chain, log) && !log.loan.reclaim()) return undefined
+      if (hasStale(chain, log) && !log.maintenanceLock.reclaim()) return undefined
       if (this.#begin(node, feed) === 'ahead') return 'ahead'
     }
     this.#source!.session = feed.session
     const beginning = this.#restartPoint(feed)
     if (beginning !== undefined) {
-      if (!log.loan.reclaim()) return undefined
+      if (!log.maintenanceLock.reclaim()) return undefined
       log.beginAt(beginning)
     }
     const isGap = feed.from > log.next || (feed.from === log.next && !this.#append(feed))

@@ -38,9 +38,9 @@ export class Handover {
   }
 
   /** Updates which nodes outside the replica set are replicated to. */
-  look(): void {
+  update(): void {
     const joining = this.#replacements()
-    this.prefix.look()
+    this.prefix.update()
     const move = this.#reassignment
     if (move !== undefined && (move.hasLapsed || joining.length > 0 || !this.#isAllowed(move.move)))
       this.#reassignment = undefined
@@ -155,7 +155,7 @@ export class Handover {
   }
 
   /** Whether a replica's node was removed from the cluster, and should no longer count toward the majority. */
-  get isCopyRemoved(): boolean {
+  get isReplicaRemoved(): boolean {
     const { nodes, node } = this.#state
     return nodes.has(node) && this.#lease.copies.some((replica) => !nodes.has(replica))
   }
@@ -165,7 +165,7 @@ export class Handover {
    * partition ran with only one, or another replica has records that readers cannot get from this one.
    */
   get isUrgent(): boolean {
-    if (this.isCopyRemoved) return true
+    if (this.isReplicaRemoved) return true
     if (this.#former.length > 0 && this.#joining.some((id) => this.#isNear(id))) return true
     return this.#successors.length > 0
   }
@@ -191,7 +191,7 @@ export class Handover {
     const isReady = (id: number): boolean => id === node || (nodes.get(id)!.isAlive && this.#isNear(id))
     const hasSurplus = this.#lease.copies.length > limits.copiesWanted
     if (hasSurplus && staying.filter(isReady).length === limits.copiesWanted) return true
-    if (this.isCopyRemoved || this.#joining.some((id) => this.#isNear(id))) return true
+    if (this.isReplicaRemoved || this.#joining.some((id) => this.#isNear(id))) return true
     const view = nodes.get(node)
     return view !== undefined && !isFit(view) && this.choose()?.holder !== node
   }

@@ -47,7 +47,7 @@ export class MissingPrefix {
   }
 
   /** Call on each beat. */
-  look(): void {
+  update(): void {
     const { node, nodes } = this.#state
     if (!this.isSought || !nodes.has(node)) return
     const haveAnswered = this.sources.every((id) => this.#replicator.firstOf(id) !== undefined)

@@ -202,7 +202,7 @@ export class PartitionLeader {
   /** Handles the balancer's request for a different replica set or leader. */
   move(move: Move): void {
     if (!this.isOpen || move.lease !== this.#lease.number || !this.#handover.request(move)) return
-    this.#handover.look()
+    this.#handover.update()
     this.#replicator.beat(this.#committed)
   }
 
@@ -277,7 +277,7 @@ export class PartitionLeader {
 
   beat(): void {
     this.#hasProposed = false
-    this.#handover.look()
+    this.#handover.update()
     this.#checkPrefix()
     if (this.#handover.isUrgent) this.close()
     this.#replicator.beat(this.#committed)

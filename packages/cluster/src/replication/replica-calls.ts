@@ -104,7 +104,7 @@ export interface ReplicaUser {
   trim(partition: string, lease: number, before: number, isLost?: boolean): void
   /** Requests the object store's producer state at the offset from which the replica will restart. The request may be lost. */
   fetchProducers(partition: string, offset: number): void
-  upkeepFailed(partition: string, message: string): void
+  maintenanceFailed(partition: string, message: string): void
   /** Where the replica publishes its high watermark, for applications that read the node's files. */
   watermarkPlace(topic: string, createdMs: number, partition: number): WatermarkPlace
   /** Reports that the replica's files have failed, or with null, that they were repaired. */
@@ -130,7 +130,7 @@ export interface ReplicaThread {
   resting: { add(turn: () => void): void; delete(turn: () => void): void }
   outlet: ReplicaOutlet
   user: ActorRef<ReplicaUser>
-  chores: ActorRef<MaintenanceUser>
+  maintenanceUser: ActorRef<MaintenanceUser>
 }
 
 /** The arguments for starting a replica on any thread. */

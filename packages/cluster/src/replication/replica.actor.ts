@@ -37,7 +37,7 @@ function runReplica(
   { args, timers, signal, fail, stop }: ActorContext<ReplicaProtocol, ReplicaOptions>,
 ): ReplicaProtocol {
   const { key, resigned, inherited, hasStore = false } = args
-  const { machine, directory, node, generation, storage, resting, outlet, user, chores } = args.thread
+  const { machine, directory, node, generation, storage, resting, outlet, user, maintenanceUser } = args.thread
   const limits = { ...args.limits }
   let { config } = args
   const topic = config.name
@@ -62,7 +62,7 @@ function runReplica(
     get segmentEntries() {
       return config.segmentEntries
     },
-    hasUpkeep: true,
+    hasMaintenance: true,
     now: dateMs,
     markFile: markFileOf(directory, key),
   })
@@ -86,7 +86,7 @@ function runReplica(
       propose: (lease) => void user.tell.propose(key, lease),
       trim: (before) => void user.tell.trim(key, partition.lease!.number, before, true),
       fetchProducers: hasStore ? (offset) => void user.tell.fetchProducers(key, offset) : undefined,
-      warn: (message) => void user.tell.upkeepFailed(key, message),
+      warn: (message) => void user.tell.maintenanceFailed(key, message),
       random: machine.random,
       fail: end,
     },
@@ -109,14 +109,14 @@ function runReplica(
     }
     void task.then(finish, (error) => finish(undefined, error)).catch(end)
   }
-  const tasks = chores.ask.with({ timeout: Number.POSITIVE_INFINITY })
+  const tasks = maintenanceUser.ask.with({ timeout: Number.POSITIVE_INFINITY })
   const maintenance = new ReplicaMaintenance(partition, config, {
     dateMs,
     tidy: (request, done) => settle(tasks.tidy(key, partitionDirectory, request), done),
     rewrite: (request, done) => settle(tasks.rewrite(key, partitionDirectory, request), done),
-    stop: () => void chores.tell.stop(key),
+    stop: () => void maintenanceUser.tell.stop(key),
     trim: forget,
-    failed: (error) => void user.tell.upkeepFailed(key, (error as Error).message),
+    failed: (error) => void user.tell.maintenanceFailed(key, (error as Error).message),
   })
   const failureText = (): string | null => {
     const failure = partition.failure ?? partition.shortage ?? partition.unreadable
@@ -158,7 +158,7 @@ function runReplica(
       if (partition.failure === undefined) watermark.publish(partition)
       if (partition.dueMs < dueMs) turnAt(partition.dueMs)
       reportFailure()
-      calls.look()
+      calls.wakeReaders()
     } catch (error) {
       end(error)
     }
@@ -312,7 +312,7 @@ function runReplica(
   return {
     ...guarded,
     openPlace() {
-      maintenance.look()
+      maintenance.checkRetention()
       turnLater()
       return partition.isHolding ? log.openPlace(partition.committed) : undefined
     },

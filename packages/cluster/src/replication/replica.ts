@@ -4,7 +4,7 @@ import { isDiskFull, type StoredProducer, systemErrorCode, WalrusError } from '@
 import { DelayedTrim } from './copied-forward.js'
 import { Failover } from './failover.js'
 import { FailoverTimer } from './failover-timer.js'
-import { lacksLease, newestEpoch, takesFrom } from './fencing.js'
+import { acceptsFrom, lacksLease, newestEpoch } from './fencing.js'
 import { Follower } from './follower.js'
 import { isToBeCut } from './foreign-tail.js'
 import { type Chain, isEndForgotten, type Lease } from './lease.js'
@@ -203,7 +203,7 @@ export class Replica implements ReplicaState {
 
   #cutForeignTail(): void {
     const tail = this.log.foreignTail
-    if (tail === undefined || !isToBeCut(tail, this.chain, this.node) || !this.log.loan.reclaim()) return
+    if (tail === undefined || !isToBeCut(tail, this.chain, this.node) || !this.log.maintenanceLock.reclaim()) return
     this.#foreignFrom = tail.offset
     this.#committed = Math.min(this.#committed, tail.offset)
     this.log.cut(tail.offset)
@@ -245,7 +245,7 @@ export class Replica implements ReplicaState {
    */
   read(from: number, bytesMax: number): Batches | WalrusError | undefined {
     try {
-      return this.failure === undefined ? this.log.look(from, this.committed, bytesMax) : undefined
+      return this.failure === undefined ? this.log.readView(from, this.committed, bytesMax) : undefined
     } catch (error) {
       // Corruption that no other replica can repair is reported to the reader. Other disk errors may be transient.
       if (systemErrorCode(error) === 'SEGMENT_CORRUPT' && this.lease?.copies.length === 1) return error as WalrusError
@@ -360,7 +360,7 @@ export class Replica implements ReplicaState {
       this.#early = { node, feed: header }
       return
     }
-    if (!takesFrom(node, feed, lease, this.log)) return this.#refuse(node, feed, lease)
+    if (!acceptsFrom(node, feed, lease, this.log)) return this.#refuse(node, feed, lease)
     // Another replica considers this leader dead. Either its failover wins a majority, or the handover produces a new lease.
     if (this.#role instanceof PartitionLeader) return this.#role.close()
     if (this.#role instanceof Failover) {
@@ -394,7 +394,7 @@ export class Replica implements ReplicaState {
     const startsOver = this.lease!.copies.length === 1 && agreedEnd(chain, log) < this.trimmed
     if (startsOver && stored === undefined && services.fetchProducers) return services.fetchProducers(this.trimmed)
     const isCut = hasStale(chain, log) || log.next < this.trimmed
-    if (isCut && !log.loan.reclaim()) return
+    if (isCut && !log.maintenanceLock.reclaim()) return
     this.#role.end()
     this.#role = new Failover(this, this.lease!, stored ?? [])
     this.#stored = undefined
@@ -418,7 +418,8 @@ export class Replica implements ReplicaState {
 
   #beat(): void {
     const lease = this.lease
-    if (this.#failure !== undefined && this.nowMs >= this.#repairAtMs && this.log.loan.reclaim()) this.#repair()
+    if (this.#failure !== undefined && this.nowMs >= this.#repairAtMs && this.log.maintenanceLock.reclaim())
+      this.#repair()
     this.#forget()
     this.#checkFreeSpace()
     if (lease === undefined) return
@@ -518,7 +519,7 @@ export class Replica implements ReplicaState {
   #maybeReplace(node: number, feed: Feed): void {
     const { lease } = this
     if (lease === undefined || node !== lease.holder || feed.epoch !== lease.number) return
-    if (!this.log.loan.reclaim()) return
+    if (!this.log.maintenanceLock.reclaim()) return
     try {
       this.log.replace(lease.number + 2)
       this.#committed = 0

@@ -54,14 +54,14 @@ interface FollowerProgress {
   /** The trim offset that was last sent. */
   trimmed: number
   /** The end offsets of the chunks in flight. */
-  underWay: number[]
+  inFlight: number[]
   /** The committed offset at the last beat. A follower that has reached it counts as caught up. */
   goal: number
   /** The last commit did not need this replica. */
   isSpare: boolean
   /** When the replica was last sent everything up to the end of the log, and the log's byte count at that time. */
-  fedMs: number
-  fedBytes: number
+  sentAllMs: number
+  sentAllBytes: number
   /** When the replica was last sent any batches. */
   sentMs: number
 }
@@ -108,11 +108,11 @@ export class Replicator {
       divergedAt: undefined,
       committed: 0,
       trimmed: 0,
-      underWay: [],
+      inFlight: [],
       goal: this.#state.committed,
       isSpare: false,
-      fedMs: Number.NEGATIVE_INFINITY,
-      fedBytes: 0,
+      sentAllMs: Number.NEGATIVE_INFINITY,
+      sentAllBytes: 0,
       sentMs: Number.NEGATIVE_INFINITY,
     }
     this.#followers.set(node, follower)
@@ -156,10 +156,10 @@ export class Replicator {
     if (follower.sent === undefined) follower.sent = next
     else if (isGap) {
       follower.sent = next
-      follower.underWay.length = 0
+      follower.inFlight.length = 0
       follower.session = this.#state.nextSession()
     }
-    while (follower.underWay.length > 0 && follower.underWay[0] <= next) follower.underWay.shift()
+    while (follower.inFlight.length > 0 && follower.inFlight[0] <= next) follower.inFlight.shift()
     follower.synced = Math.max(follower.synced, synced)
     follower.committed = committed
     return true
@@ -167,7 +167,7 @@ export class Replicator {
 
   /** Something else has appended to the replica's files. It does not count until it has been rebuilt. */
   #diverged(node: number, follower: FollowerProgress, next: number): void {
-    Object.assign(follower, { sent: undefined, synced: -1, first: undefined, next: -1, underWay: [], divergedAt: next })
+    Object.assign(follower, { sent: undefined, synced: -1, first: undefined, next: -1, inFlight: [], divergedAt: next })
     this.#state.services.send(node, { type: 'diverged', epoch: this.#writer.epoch, next })
   }
 
@@ -211,19 +211,19 @@ export class Replicator {
     return sent !== undefined && sent < log.first && sent < log.base
   }
 
-  #spareDueMs({ fedMs }: FollowerProgress): number {
+  #spareDueMs({ sentAllMs }: FollowerProgress): number {
     const { committed, next, waitingSinceMs } = this.#progress
-    const slowMs = committed < next ? Math.max(waitingSinceMs, fedMs) + SLOW_COMMIT_MS : Number.POSITIVE_INFINITY
-    return Math.min(fedMs + SPARE_MS, slowMs)
+    const slowMs = committed < next ? Math.max(waitingSinceMs, sentAllMs) + SLOW_COMMIT_MS : Number.POSITIVE_INFINITY
+    return Math.min(sentAllMs + SPARE_MS, slowMs)
   }
 
   #maybeSendPiece(node: number, follower: FollowerProgress, committed: number): boolean {
     const { log, nowMs } = this.#state
     const from = follower.sent
-    if (from === undefined || from >= log.next || follower.underWay.length >= PIECES_MAX) return false
+    if (from === undefined || from >= log.next || follower.inFlight.length >= PIECES_MAX) return false
     if (this.#endsBeforeBase(follower)) return false
     const dueMs =
-      follower.isSpare && log.counted.bytes < follower.fedBytes + SPARE_BYTES ? this.#spareDueMs(follower) : nowMs
+      follower.isSpare && log.counted.bytes < follower.sentAllBytes + SPARE_BYTES ? this.#spareDueMs(follower) : nowMs
     if (nowMs < dueMs) {
       this.dueMs = Math.min(this.dueMs, dueMs)
       return false
@@ -238,10 +238,10 @@ export class Replicator {
     if (bytes === undefined) return false
     follower.sent = batches.next
     follower.sentMs = nowMs
-    follower.underWay.push(batches.next)
+    follower.inFlight.push(batches.next)
     if (batches.next < log.next) return true
-    follower.fedMs = nowMs
-    follower.fedBytes = log.counted.bytes
+    follower.sentAllMs = nowMs
+    follower.sentAllBytes = log.counted.bytes
     return true
   }
 
@@ -250,7 +250,7 @@ export class Replicator {
     const { log } = this.#state
     const producers = this.#read(follower, () => log.producersAtBase(committed))
     follower.sent = undefined
-    follower.underWay.length = 0
+    follower.inFlight.length = 0
     if (producers !== undefined) this.#send(node, follower, committed, { producers: tableOf(producers, log.base) })
   }
 

@@ -93,7 +93,7 @@ export class WaitingCalls {
   }
 
   /** Call after each turn of the replica. */
-  look(): void {
+  wakeReaders(): void {
     if (this.#readers.length === 0) return
     const nowMs = this.#machine.nowMs()
     const { isHolding, committed } = this.#partition

@@ -18,7 +18,7 @@ export interface ListenerOptions
   /** 0 selects any free port. */
   port: number
   /** If omitted, only the `other` protocol is served. */
-  door?: TextHandler
+  handler?: TextHandler
   /** Omitted if the node has no secret. */
   authenticator?: Authenticator | undefined
   /** A second protocol on the same port, selected by these four opening bytes. `accept` admits or refuses the connection. */
@@ -41,7 +41,7 @@ export const CONNECTIONS_MAX = 1000
 
 /** Serves the text protocol (docs/reference/text-protocol.md). Resolves when clients can connect. */
 export async function startListener(options: ListenerOptions): Promise<ClientListener> {
-  const { machine, host, port, door: handler, other, authenticator, tls, onFull, onRefusal } = options
+  const { machine, host, port, handler, other, authenticator, tls, onFull, onRefusal } = options
   const { connectionsMax = CONNECTIONS_MAX, waitingBytesMax = 256 * 1024 * 1024 } = options
   const { requestsMax = 4096, bytesMax = 4 * 1024 * 1024 } = options
   const waiting = { bytes: 0, bytesMax: waitingBytesMax }

@@ -43,7 +43,7 @@ export class SimulatedBank {
   readonly seats = new Map<number, Seat>()
   readonly acknowledged: Acknowledgement[] = []
   /** Deposits that were booked before an operator discarded their partition. */
-  depositsGivenUp: Books['deposits'] = []
+  depositsDiscarded: Books['deposits'] = []
   /** How long the receipt consumer's handler takes per call. */
   workMs: (seat: number) => number = () => 0
   readonly #setting: Setting
@@ -160,7 +160,7 @@ export class SimulatedBank {
 
   async readBooks(): Promise<Books> {
     const books = await this.inspect('the books are read', readBooks)
-    return { ...books, deposits: [...this.depositsGivenUp, ...books.deposits] }
+    return { ...books, deposits: [...this.depositsDiscarded, ...books.deposits] }
   }
 
   #inAll<Result>(what: string, call: (application: Application) => Promise<Result>): Promise<Result[]> {

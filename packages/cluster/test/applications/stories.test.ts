@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { accountName, type BankOptions, openTopics } from '../bank/bank.js'
 import { checkConsistent } from '../bank/oracle.js'
-import { isWell } from '../world/checks.js'
+import { isClusterHealthy } from '../world/checks.js'
 import { start } from '../world/events.js'
 import { World, type WorldNode } from '../world/world.js'
 import { adoptBank, BACKUP_FOLDER, Backups } from './backups.js'
@@ -106,7 +106,7 @@ describe('the bank', () => {
       await world.pass(8000)
       world.pause(third)
       await world.pass(10_000)
-      world.goOn(third)
+      world.unpause(third)
       world.start(leader)
       await trade(bank, 2)
       await bank.finish()
@@ -116,7 +116,9 @@ describe('the bank', () => {
     onBank({ copies: 2 }, async (bank, world) => {
       await world.settled('the application has stopped', bank.stop(bank.seats.get(0)!))
       await depositForAll(bank, 'waiting')
-      await world.until('the cluster is healthy', () => world.settled('the status', isWell(world, { copiesMin: 2 })))
+      await world.until('the cluster is healthy', () =>
+        world.settled('the status', isClusterHealthy(world, { copiesMin: 2 })),
+      )
       const { topics } = await world.settled('the status', world.at(world.serving[0]).status())
       const { copies } = topics.find(({ name }) => name === 'deposits')!.partitions[0]
       const [intact, trimmed] = copies.map((id) => world.nodes[id - 1])
@@ -140,7 +142,7 @@ describe('the bank', () => {
       await backups.take()
       backups.disk.removeTree(`${BACKUP_FOLDER}/deposits/0`)
       const adopted = await adoptBank(world.successor(), bank, backups, true)
-      adopted.depositsGivenUp = deposits
+      adopted.depositsDiscarded = deposits
       // The producer returns first, and fills the partition beyond the old offsets.
       for (const prefix of ['new', 'newer']) await depositForAll(adopted, prefix)
       adopted.start(0, 0)

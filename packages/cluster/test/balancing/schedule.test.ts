@@ -3,8 +3,8 @@ import { DOWN_MS, FLAPPING_FAILURES, NodeWatch, UP_MS } from '#cluster/balancing
 import { newReplicas } from '#cluster/balancing/placement.js'
 import type { PlannedMove } from '#cluster/balancing/planner.js'
 import {
-  COPIES_AT_ONCE_MAX,
   LEASES_AT_ONCE_MAX,
+  REPLICAS_AT_ONCE_MAX,
   ROTATION_MS,
   Schedule,
   STALLED_MS,
@@ -37,7 +37,7 @@ function clusterOf(nodeCount: number, holders: readonly number[]) {
   let nowMs = 0
   const after = (ms: number): PlannedMove[] => {
     nowMs += ms
-    schedule.look(nowMs)
+    schedule.update(nowMs)
     return schedule.advance(nowMs)
   }
   const lease = (partition: string, change: Partial<Lease>): void => {
@@ -61,7 +61,7 @@ test('a new node gets nothing until it has been up for a moment, and then a few 
   let copied = 0
   for (let moves = after(1); moves.length > 0; moves = after(750)) {
     const received = moves.flatMap(({ from, to }) => newReplicas(from, to))
-    expect(received).toHaveLength(Math.min(COPIES_AT_ONCE_MAX, 18 - copied))
+    expect(received).toHaveLength(Math.min(REPLICAS_AT_ONCE_MAX, 18 - copied))
     copied += received.length
     for (const { partition, to } of moves) lease(partition, to)
   }
@@ -111,7 +111,7 @@ test('a flapping node does not block other moves, and receives nothing until it 
   expect(moves.map(({ to }) => to.holder)).toEqual([2, 2])
   for (const { partition, to } of moves) lease(partition, to)
   expect(after(DOWN_MS - UP_MS)).toEqual([])
-  expect(status().waitingFor).toEqual(['node 3 has failed repeatedly, and must stay well for a minute'])
+  expect(status().waitingFor).toEqual(['node 3 has failed repeatedly, and must stay healthy for a minute'])
   expect(after(1).map(({ to }) => to.holder)).toEqual([3])
 })
 

@@ -74,7 +74,7 @@ export class Chaos {
   /** @type {(error: unknown) => void} */
   #onFault = () => {}
 
-  /** @param {string} directory for the nodes' data and all logs @param {() => number} random @param {(line: string) => void} say */
+  /** @param {string} directory for the nodes' data and all logs @param {() => number} random @param {(line: string) => void} log */
   constructor(directory, random, log) {
     this.#directory = directory
     this.#random = random

@@ -124,7 +124,7 @@ describe('Raft membership', () => {
     const { id, peerGroup } = group.leader!
     const [gone, next] = [1, 2, 3].filter((other) => other !== id)
     group.crash(gone)
-    await group.until(peerGroup.giveLead())
+    await group.until(peerGroup.transferLeadership())
     expect(group.leader!.id).toBe(next)
   })
 

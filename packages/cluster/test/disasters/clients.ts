@@ -3,7 +3,7 @@ import { isWalrusError, systemErrorCode } from '@walrus-log/core'
 import type { ApiName, ErrorName } from '#kafka/wire/index.js'
 import { below } from '../../../core/test/support/random.js'
 import { isOutage } from '../bank/bank.js'
-import { Brokers, type Setting, TOPIC, type Told } from '../kafka/simulation/brokers.js'
+import { Brokers, type ResultName, type Setting, TOPIC } from '../kafka/simulation/brokers.js'
 import { ClassicConsumer } from '../kafka/simulation/classic-consumer.js'
 import type { KafkaConsumer } from '../kafka/simulation/consumer.js'
 import { HeartbeatConsumer } from '../kafka/simulation/heartbeat-consumer.js'
@@ -36,9 +36,9 @@ class Client extends Brokers {
     return oneOf(this.setting.world.random, this.addresses())
   }
 
-  override told(api: ApiName, code: number | undefined, harmless: readonly ErrorName[]): Told {
+  override checkResult(api: ApiName, code: number | undefined, harmless: readonly ErrorName[]): ResultName {
     const forgotten = api === 'Produce' ? (['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID'] as const) : []
-    return super.told(api, code, [...harmless, ...forgotten])
+    return super.checkResult(api, code, [...harmless, ...forgotten])
   }
 }
 

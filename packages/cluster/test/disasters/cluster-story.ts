@@ -12,7 +12,7 @@ import { NO_LOCK } from '../applications/stopped-node.js'
 import { isOutage } from '../bank/bank.js'
 import { KAFKA_PORT, TOPIC } from '../kafka/simulation/brokers.js'
 import { seedsOf, settingOf } from '../programs/programs.js'
-import { isWell } from '../world/checks.js'
+import { isClusterHealthy } from '../world/checks.js'
 import { chosen, EVENTS, OUTAGES, oneOf, start, type WorldEvent } from '../world/events.js'
 import { addressOf, World, type WorldNode } from '../world/world.js'
 import { BACKUP, STORE_URL, WorldStore } from '../world/world-store.js'
@@ -138,7 +138,7 @@ export class ClusterStory {
     const { world } = this
     const isHealthy = async (): Promise<boolean> =>
       world.nodes.every(({ node, isExcluded }) => isExcluded || node !== undefined) &&
-      world.settled('the status', isWell(world, { copiesMin }))
+      world.settled('the status', isClusterHealthy(world, { copiesMin }))
     return world.until('all nodes are up, and all replicas have caught up', isHealthy)
   }
 

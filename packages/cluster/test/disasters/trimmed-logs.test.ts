@@ -7,7 +7,7 @@ import { onVirtualTime } from '../../../actors/test/simulation/virtual-time.js'
 import { SimulatedProcess, withProcesses } from '../applications/simulated-process.js'
 import { numbers, sorted, valuesOf } from '../face/hosts.js'
 import { settingOf } from '../programs/programs.js'
-import { isWell } from '../world/checks.js'
+import { isClusterHealthy } from '../world/checks.js'
 import { start } from '../world/events.js'
 import { World, type WorldNode } from '../world/world.js'
 import { WorldStore } from '../world/world-store.js'
@@ -33,7 +33,9 @@ async function clusterFor(topic: string, { hasStore = false } = {}) {
     world.kill(node, false)
   }
   const untilWell = () =>
-    world.until('all replicas have caught up', () => world.settled('the status', isWell(world, { copiesMin: 3 })))
+    world.until('all replicas have caught up', () =>
+      world.settled('the status', isClusterHealthy(world, { copiesMin: 3 })),
+    )
   const rescue = (end: number | null) => world.settled('the rescue', world.at(late).rescue(topic, 0, end))
   async function run<Result>(use: (mails: Topic<number>, walrus: Walrus) => Promise<Result>): Promise<Result> {
     const process = new SimulatedProcess(settingOf(world, 60_000, () => 0.1))

@@ -71,7 +71,7 @@ export function commandTests(host: ClusterHost): void {
     const consumer = bills.consumer('g')
     const running = consumer.each(({ offset }) => offset >= 2 || Promise.reject('no'), { deadLetters: 'bills.dead' })
     await until('both records are dead letters', async () => consumer.stats().deadLetters === 2)
-    expect(await printed('redrive', 'bills.dead')).toBe('Put back 2 dead letters of bills.dead\n')
+    expect(await printed('redrive', 'bills.dead')).toBe('Redrove 2 dead letters of bills.dead\n')
     await until('both are handled', async () => consumer.stats().handled === 2)
     await Promise.all([consumer.close(), running])
   })

@@ -6,11 +6,11 @@ import { groupAdminTests, groupCommandTests } from './group-admin.js'
 import { groupTests } from './groups.js'
 import { clusterHost, logHost, securedHost } from './hosts.js'
 import { joinedTests } from './joined.js'
-import { clusterKeepingTests, keepingTests } from './keeping.js'
 import { outageTests } from './outage.js'
 import { pauseTests } from './pauses.js'
 import { programTests } from './programs.js'
 import { recordTests } from './records.js'
+import { clusterRetentionTests, retentionTests } from './retention.js'
 import { schedulingTests } from './scheduling.js'
 import { securedTests } from './secured.js'
 import { clusterEntityTests, storedEntityTests } from './stored-entities.js'
@@ -24,7 +24,7 @@ const secured = securedHost()
 
 describe.each([logHost(), secured, cluster])('with a $kind', (host) => {
   recordTests(host)
-  keepingTests(host)
+  retentionTests(host)
   groupTests(host)
   groupAdminTests(host)
   deliveryTests(host)
@@ -38,7 +38,7 @@ describe.each([logHost(), secured, cluster])('with a $kind', (host) => {
 
 describe('credentials', () => securedTests(secured))
 describe('cluster clients', () => programTests(cluster))
-describe('trimming and deletion in a cluster', () => clusterKeepingTests(cluster))
+describe('trimming and deletion in a cluster', () => clusterRetentionTests(cluster))
 describe('topic administration in a cluster', () => clusterTopicAdminTests(cluster))
 describe('the command with --cluster', () => commandTests(cluster))
 describe('walrus group with --cluster', () => groupCommandTests(cluster))

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { Writable } from 'node:stream'
 import { crc32 } from 'node:zlib'
 import { test } from 'vitest'
-import { decodedBytes, decodeMessage, MessageReader, writeShortly } from '#cluster/net/wire/binary-protocol.js'
+import { decodedBytes, decodeMessage, MessageReader, writeCompact } from '#cluster/net/wire/binary-protocol.js'
 import { FrameReader, frameOf } from '#cluster/net/wire/frame-reader.js'
 import type { NodeMessage } from '#cluster/net/wire/messages.js'
 import { SHORT, shortHeadEnd } from '#cluster/net/wire/short-messages.js'
@@ -41,7 +41,7 @@ function framed(message: NodeMessage): Buffer {
       onSent?.()
     },
   }
-  writeShortly(socket as unknown as Writable, message)
+  writeCompact(socket as unknown as Writable, message)
   return Buffer.concat(pieces)
 }
 

@@ -13,7 +13,7 @@ import { caKeyOf } from '#cluster/security/secret.js'
 import type { TlsClientSettings } from '#cluster/tls.js'
 import { runSeeds, type Trace } from '../../../core/test/simulation/run-seeds.js'
 import { below } from '../../../core/test/support/random.js'
-import { requireGivenOnce, requireKept } from '../world/checks.js'
+import { requireDeliveredOnce, requireKept } from '../world/checks.js'
 import { Client, newLedger, Traffic } from '../world/clients.js'
 import { oneOf } from '../world/events.js'
 import { CLIENT_HELLO, RawConnection } from '../world/raw-connection.js'
@@ -66,7 +66,7 @@ class FuzzedNode {
     for (let count = 0; count < CASES_PER_SEED; count++)
       await oneOf(world.random, [this.#stranger, this.#stranger, this.#calls, this.#calls, this.#text, this.#peer])()
     await world.settled('the node still serves', traffic.pass())
-    requireGivenOnce(traffic.ledger, await requireKept(world, traffic.ledger))
+    requireDeliveredOnce(traffic.ledger, await requireKept(world, traffic.ledger))
     const topics = await world.settled('the topics', world.at(world.nodes[0]).topicConfigs())
     assert.deepEqual(
       topics.filter(({ name }) => !/^(own|trips$|__cursors$)/.test(name)),

@@ -94,7 +94,7 @@ test("a backup of a node's files is refused if it has no replicas or runs withou
   // Hold the lock, like a node that is running but unresponsive.
   const lock = lockDirectory(path.join(dataDir, 'node-1'))
   const refused = await backUp().finally(() => lock.release())
-  expect(refused).toMatchObject({ code: 2, stderr: expect.stringMatching(/no consistent cut.*--cluster/) })
+  expect(refused).toMatchObject({ code: 2, stderr: expect.stringMatching(/not form a consistent cut.*--cluster/) })
   const warned = { code: 0, stderr: expect.stringContaining("a copy of a stopped node's files") }
   expect(await backUp()).toMatchObject(warned)
   expect(await run(...adopt)).toMatchObject(warned)

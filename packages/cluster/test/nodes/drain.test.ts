@@ -39,6 +39,6 @@ test('the drain command reports that a node keeps its replicas if no other node 
   expect(drained).toMatchObject({ code: 0, stdout: expect.stringContaining('until 3 more nodes join') })
   expect(await state()).toBe('draining')
   const undone = await walrus(['cluster', 'drain', '1', '--undo', ...address])
-  expect(undone).toEqual({ code: 0, stdout: 'node 1 takes leases and replicas again\n', stderr: '' })
+  expect(undone).toEqual({ code: 0, stdout: 'node 1 accepts leases and replicas again\n', stderr: '' })
   expect(await state()).toBe('up')
 })

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { PassThrough, Writable } from 'node:stream'
 import { freeBytes } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { encodeMessage, MessageReader, writeMessage, writeShortly } from '#cluster/net/wire/binary-protocol.js'
+import { encodeMessage, MessageReader, writeCompact, writeMessage } from '#cluster/net/wire/binary-protocol.js'
 import type { Fed, Feed, ReplicaMessage } from '#cluster/replication/messages.js'
 
 const CHUNK_BYTES = 64 * 1024
@@ -69,7 +69,7 @@ const FEED: Feed = { type: 'feed', ...NUMBERS, lease: 2, first: 4, trimmed: 6, p
 
 function writtenShort(message: ReplicaMessage, partition = 'trips/0'): Buffer {
   const socket = new PassThrough({ highWaterMark: 2 ** 24 })
-  writeShortly(socket, { to: 'copy', partition, message })
+  writeCompact(socket, { to: 'copy', partition, message })
   return socket.read(socket.readableLength)
 }
 
@@ -124,7 +124,7 @@ test('batches queued on a slow socket are freed only after they are written', ()
   const batches = new Uint8Array(100_000)
   const takes: (() => void)[] = []
   const socket = new Writable({ writev: (_, done) => void takes.push(done) })
-  writeShortly(socket, { to: 'copy', partition: 'trips/0', message: { ...FEED, batches } })
+  writeCompact(socket, { to: 'copy', partition: 'trips/0', message: { ...FEED, batches } })
   freeBytes(batches)
   expect(batches).toHaveLength(100_000)
   takes[0]()

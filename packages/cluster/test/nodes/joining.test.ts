@@ -42,7 +42,7 @@ test('a node that finds no member at its join address reports that, and stops cl
     [join(clientPort), `127.0.0.1:${clientPort} is not the raft port of a node; trying again`],
   ]
   for (const [command, line] of waiting) {
-    await command.told(line)
+    await command.waitForStderr(line)
     command.child.kill('SIGTERM')
     const { code, stderr } = await command.ended
     expect(code).toBe(0)

@@ -7,7 +7,7 @@ import { NodeProcesses } from './node-processes.js'
 test('each lasting loss or return of the majority is reported once', () => {
   const told: [boolean, Votes][] = []
   const majority = new Quorum((isThere, votes) => told.push([isThere, votes]))
-  const observe = (answering: number, nowMs: number): void => majority.look({ answering, voters: 5 }, nowMs)
+  const observe = (answering: number, nowMs: number): void => majority.update({ answering, voters: 5 }, nowMs)
   observe(3, 0)
   observe(2, 1000)
   observe(3, 3000)
@@ -50,7 +50,7 @@ test('a node without a majority reports that, still answers status requests, and
   expect(status).toMatchObject({ code: 1, stdout: expect.stringMatching(/^no majority: /) })
   await nodes.start(2)
   expect(await waiting).toEqual(['OK'])
-  const { told, output } = nodes.running.get(1)!
+  const { waitForStderr: told, output } = nodes.running.get(1)!
   await told('there is a majority again: 2 of 3 voters answer')
   expect(await connect().ask('GET trips', 'GET trips')).toEqual(['OK first', 'EMPTY'])
   expect(output.stderr.match(/majority.*/g)).toEqual([

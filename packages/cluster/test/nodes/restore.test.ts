@@ -88,7 +88,7 @@ test("a running node's backup can be restored into a new cluster without duplica
   const { walrus, ask, restore } = await startOne()
   expect(await restore('trips', ...early)).toMatchObject({ code: 0, stdout: '7 records of trips restored\n' })
   const rest = await restore('trips', ...late)
-  expect(rest).toMatchObject({ code: 0, stdout: '2,493 records of trips restored, behind 7 that were there\n' })
+  expect(rest).toMatchObject({ code: 0, stdout: '2,493 records of trips restored, after 7 already present\n' })
   expect((await restore('trips', ...early, '--json')).stdout).toBe('{"topic":"trips","restored":0,"there":2500}\n')
   expect(await recordsOf(await walrus.topic('trips'))).toEqual(tripRecords)
   expect(await ask('GET trips')).toEqual([`OK ${entries[0]}`])

@@ -33,7 +33,7 @@ test('cluster wait succeeds once a node that was down has caught up', async () =
   await nodes.kill(3)
   await until('node 3 is reported gone', async () => (await nodes.status(1)).nodes[2]!.state === 'gone')
   await startWalrus(['put', 'trips', 'to Rome', ...at]).ended
-  const late = { code: 1, stdout: '', stderr: 'not whole after 0.1 s: node 3 is gone\n' }
+  const late = { code: 1, stdout: '', stderr: 'still degraded after 0.1 s: node 3 is gone\n' }
   expect(await cluster('wait', '--timeout', '0.1')).toEqual(late)
   const { code, stdout } = await cluster('status', '--json')
   expect(code).toBe(3)

@@ -7,7 +7,7 @@ import type { Change } from '#cluster/metadata/registers.js'
 import { refusalOf } from '#cluster/node/membership/node-admission.js'
 import { replayWals } from '#cluster/replication/storage/replica-storage.js'
 import { NO_RIGHTS } from '#cluster/security/rights.js'
-import { isWell } from '../world/checks.js'
+import { isClusterHealthy } from '../world/checks.js'
 import { Client } from '../world/clients.js'
 import { World, type WorldNode } from '../world/world.js'
 
@@ -198,7 +198,7 @@ test('a replica whose last lease was pruned discards its uncommitted tail', asyn
   world.start(away)
   await world.until(
     'the cluster is healthy',
-    async () => away.node !== undefined && (await done(isWell(world, { copiesMin: 3 }))),
+    async () => away.node !== undefined && (await done(isClusterHealthy(world, { copiesMin: 3 }))),
   )
   await world.pass(3000)
   const textOf = (disk: WorldNode['disk']) =>

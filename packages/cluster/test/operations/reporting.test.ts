@@ -11,7 +11,7 @@ test('a failing background task is reported once with its cause, and is retried'
   await world.pass(3000)
   expect(beat.mock.calls.length).toBeGreaterThan(2)
   expect(
-    lines.filter((line) => line.includes('pruning the metadata failed, and is tried again: out of luck')),
+    lines.filter((line) => line.includes('pruning the metadata failed and will be retried: out of luck')),
   ).toHaveLength(1)
 })
 

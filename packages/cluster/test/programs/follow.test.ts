@@ -65,7 +65,7 @@ test('fetching stops while a reader does not pull, and resumes once it has caugh
   for (const value of numbered(30)) await done(append(elsewhere, value))
   const paused = calls('follow').length
   expect(paused).toBeLessThanOrEqual(10)
-  world.goOn(opener)
+  world.unpause(opener)
   await world.until('it has caught up', () => values.length === 30)
   await done(append(elsewhere, 'last'))
   await world.pass(100)
@@ -137,7 +137,7 @@ test('a record that only the leader has is not returned', async () => {
   const appended = append(elsewhere, 'a')
   await world.pass(500)
   expect(values).toEqual([])
-  for (const node of followers) world.goOn(node)
+  for (const node of followers) world.unpause(node)
   await done(appended)
   await world.until('it is read', () => values.length > 0)
   expect(values).toEqual(['a'])

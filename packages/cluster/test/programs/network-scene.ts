@@ -36,7 +36,7 @@ export async function networkScene(size: number, timeoutMs: number, dataThreads 
     const stopped = threads.map((program) => ({ id: 0, program }) as WorldNode)
     for (const thread of stopped) world.pause(thread)
     return () => {
-      for (const thread of stopped) world.goOn(thread)
+      for (const thread of stopped) world.unpause(thread)
     }
   }
   return { world, lines, client, host: client.program.host, topic, leader, done, freeze }

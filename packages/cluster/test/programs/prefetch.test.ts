@@ -28,7 +28,7 @@ test("the next record is fetched once, even while the reader's thread is blocked
   await appendElsewhere(70_000)
   await world.pass(500)
   expect(reads).toHaveBeenCalledTimes(1)
-  world.goOn(opener)
+  world.unpause(opener)
   expect((await done(next))[0]).toHaveLength(70_000)
   expect(reads).toHaveBeenCalledTimes(1)
 })

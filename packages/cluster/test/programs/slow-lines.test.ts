@@ -89,6 +89,6 @@ test('an append and a call succeed although the process is suspended for longer 
   await world.pass(60_000)
   wake()
   await world.pass(500)
-  world.goOn(leader)
+  world.unpause(leader)
   expect(await done(calls)).toMatchObject([1, [{ name: 'jobs' }]])
 })

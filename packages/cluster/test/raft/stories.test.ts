@@ -440,11 +440,11 @@ describe('messages', () => {
     const wrong: [Message, RegExp][] = [
       [{ ...heartbeat, to: 3 }, /for node 3/],
       [{ ...heartbeat, from: 3 }, /node 3 and node 1 lead the same term/],
-      [{ ...heartbeat, entries: [entryOf(5, 2)] }, /entry 5 follows on 2/],
-      [{ ...heartbeat, entries: [entryOf(3, 1)] }, /has term 1, and the one before 2/],
-      [{ ...heartbeat, entries: [entryOf(3, 9)] }, /has term 9, and its leader 2/],
+      [{ ...heartbeat, entries: [entryOf(5, 2)] }, /entry 5 follows entry 2/],
+      [{ ...heartbeat, entries: [entryOf(3, 1)] }, /has term 1, but the previous entry has term 2/],
+      [{ ...heartbeat, entries: [entryOf(3, 9)] }, /has term 9, but its leader has term 2/],
       [{ ...heartbeat, entries: [{ ...entryOf(3, 2), members: [] }] }, /no member has a vote/],
-      [{ ...heartbeat, committed: 3 }, /entry 3 is committed, and 2 the last/],
+      [{ ...heartbeat, committed: 3 }, /entry 3 is committed, but the last entry is 2/],
       [{ ...heartbeat, previousTerm: 1 }, /entry 2 is committed with term 2, not 1/],
     ]
     for (const [message, what] of wrong) expect(raft!.receive(message)).toMatch(what)

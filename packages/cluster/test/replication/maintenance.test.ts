@@ -5,16 +5,16 @@ import { MaintenanceLock } from '#cluster/replication/maintenance/maintenance-lo
 import type { Replica } from '#cluster/replication/replica.js'
 
 test('a segment is not rewritten while its seal may be retried, because the retry would see it as corrupt', () => {
-  const loan = new MaintenanceLock()
+  const maintenanceLock = new MaintenanceLock()
   const rolled = [{ baseOffset: 10, offsetEnd: 20 }]
   const log = {
-    loan,
+    maintenanceLock,
     rolled,
     first: 0,
     synced: 30,
     purged: 0,
     openPlace: () => ({ baseOffset: 20 }),
-    lend: () => loan.begin(),
+    lend: () => maintenanceLock.begin(),
   }
   const partition = { log, nowMs: 0, first: 0, committed: 30, isHolding: false }
   const config = newTopicConfig('trips', { cleanup: 'compact' }, { durability: 'disk', createdMs: 0 })

@@ -23,12 +23,12 @@ test.skipIf(!existsSync(FILES))('many topics accept records with only a few hund
       failed() {},
       trim() {},
       fetchProducers() {},
-      upkeepFailed() {},
+      maintenanceFailed() {},
       watermarkPlace: () => ({ file: path.join(directory, 'watermarks'), at: 64, synced: 0, key: '', opening: 1 }),
     })),
   )
   const none = (): Promise<never> => Promise.reject(new Error('no segment is full'))
-  const chores = system.spawn(defineActor<MaintenanceUser>(() => ({ tidy: none, rewrite: none, stop() {} })))
+  const maintenanceUser = system.spawn(defineActor<MaintenanceUser>(() => ({ tidy: none, rewrite: none, stop() {} })))
   const limits = {
     leaseEntriesMax: 1000,
     leaseCheckMs: 1000,
@@ -47,7 +47,7 @@ test.skipIf(!existsSync(FILES))('many topics accept records with only a few hund
   stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
   const submission = { producer: NAMED_PRODUCER_ID_MIN, batch: region.u8.slice(0, length) }
   const shared = { storage, resting: new RestingReplicas(machine), outlet: { send() {}, settle() {} } }
-  const thread = { machine, directory, node: 1, generation: 1, user, chores, ...shared }
+  const thread = { machine, directory, node: 1, generation: 1, user, maintenanceUser, ...shared }
   const definition = replicaOn()
   const appendTo = async (topic: number): Promise<boolean> => {
     const config = newTopicConfig(`t${topic}`, {}, { durability: 'disk', createdMs: 1 })

@@ -146,7 +146,7 @@ export class PartitionStory {
       directory: DIRECTORY,
       partition: 0,
       segmentBytes: this.#settings.segmentBytes ?? 16 * 1024,
-      hasUpkeep: true,
+      hasMaintenance: true,
       now: () => Math.floor(this.time.nowMs()),
       markFile: MARK_FILE,
     })

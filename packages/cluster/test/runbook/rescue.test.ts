@@ -94,7 +94,7 @@ onClusters((procedure) => {
       const copySurvivor = twoLost.command('walrus backup copy --dir disk2')
       const env = variant.hasSecret ? { WALRUS_SECRET_FILE: 'secret' } : {}
       // The operator forgets step 1.
-      expect((await site.run(copySurvivor, 2, env)).stderr).toContain('no consistent cut')
+      expect((await site.run(copySurvivor, 2, env)).stderr).toContain('not form a consistent cut')
       await nodes.stop(2)
       await site.expectUnchanged(['disk2'], async () => {
         await site.run(copySurvivor, null, { WALRUS_TEST_KILL_AT: 'copy/.*/0+20000\\.log' })

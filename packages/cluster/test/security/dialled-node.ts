@@ -70,7 +70,7 @@ export async function clientPort(machine: NodeMachine, at: Address, secrets: str
     ...at,
     authenticator,
     tls: () => tls,
-    door: { metrics: async () => ({}) } as unknown as TextHandler,
+    handler: { metrics: async () => ({}) } as unknown as TextHandler,
     other: { opening: OPENING, accept: (socket, incoming) => connections.accept(socket, incoming) },
   })
   const setTokens = (valid: string[], lines = secrets): void => authenticator!.update(stateOf(valid, lines))

@@ -80,7 +80,7 @@ export class TextConnection {
 }
 
 export interface ServedHandler<Served> {
-  door: Served
+  handler: Served
   server: ClientListener
   connect(): TextConnection
 }
@@ -90,14 +90,14 @@ export async function serve<Served extends MemoryHandler = MemoryHandler>(
   handler: Served = new MemoryHandler() as Served,
   options: Partial<ListenerOptions> = {},
 ): Promise<ServedHandler<Served>> {
-  const server = await startListener({ machine: thisMachine, host: '127.0.0.1', port: 0, door: handler, ...options })
+  const server = await startListener({ machine: thisMachine, host: '127.0.0.1', port: 0, handler, ...options })
   const connections: TextConnection[] = []
   onTestFinished(async () => {
     for (const { socket } of connections) socket.destroy()
     await server.close()
   })
   return {
-    door: handler,
+    handler,
     server,
     connect() {
       const connection = new TextConnection(server.port)

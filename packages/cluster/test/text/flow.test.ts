@@ -40,7 +40,7 @@ async function pendingPuts(count: number, options = {}) {
 
 describe('requests in flight', () => {
   it('are answered in order, even if they complete out of order', async () => {
-    const { client, door: handler } = await pendingPuts(2)
+    const { client, handler } = await pendingPuts(2)
     await handler.has(2)
     handler.waiting.get('2')!.resolve()
     await new Promise(setImmediate)
@@ -50,7 +50,7 @@ describe('requests in flight', () => {
   })
 
   it('see the effects of earlier requests, even when they are pipelined', async () => {
-    const { client, door: handler } = await pendingPuts(2)
+    const { client, handler } = await pendingPuts(2)
     client.socket.write(Buffer.concat(['GET t', 'GET t', 'GET t', 'PUT t 3', 'GET t'].map((text) => frame(text))))
     await handler.has(2)
     handler.waiting.get('1')!.resolve()
@@ -62,7 +62,7 @@ describe('requests in flight', () => {
   })
 
   it('are not started after an append whose outcome is unknown', async () => {
-    const { client, door: handler } = await pendingPuts(1)
+    const { client, handler } = await pendingPuts(1)
     client.socket.write(Buffer.concat([frame('REGISTER late'), frame('PUT t 2')]))
     await handler.has(1)
     await new Promise(setImmediate)
@@ -73,7 +73,7 @@ describe('requests in flight', () => {
   })
 
   it('can be pipelined by the thousands', async () => {
-    const { connect, door: handler } = await serve()
+    const { connect, handler } = await serve()
     const client = connect()
     const count = 20_000
     const requests = Array.from({ length: count }, (_, n) => `PUT t ${n}`)
@@ -87,7 +87,7 @@ describe('requests in flight', () => {
     ['requests', { requestsMax: 3 }],
     ['bytes', { bytesMax: 3 * 'PUT t 1'.length }],
   ])('are limited in %s, and the rest are read as earlier ones are answered', async (_, limits) => {
-    const { client, door: handler, connect } = await pendingPuts(9, limits)
+    const { client, handler, connect } = await pendingPuts(9, limits)
     await handler.has(3)
     // Other clients are still served.
     expect(await connect().ask('GET t')).toEqual(['EMPTY'])
@@ -100,7 +100,7 @@ describe('requests in flight', () => {
   })
 
   it('pause while a client does not read its answers, and none is lost when it resumes', async () => {
-    const { connect, door: handler } = await serve()
+    const { connect, handler } = await serve()
     const client = connect()
     await client.ask('REGISTER t')
     const count = 600
@@ -121,7 +121,7 @@ describe('requests in flight', () => {
   })
 
   it('are aborted when their client disconnects', async () => {
-    const { client, door: handler } = await pendingPuts(2)
+    const { client, handler } = await pendingPuts(2)
     await handler.has(2)
     const { signal } = handler.waiting.get('1')!
     expect(signal.aborted).toBe(false)
@@ -132,7 +132,7 @@ describe('requests in flight', () => {
   })
 
   it('are answered even after the client has half-closed the connection', async () => {
-    const { client, door: handler } = await pendingPuts(2)
+    const { client, handler } = await pendingPuts(2)
     client.socket.end(frame('METRICS').subarray(0, 6))
     await handler.has(2)
     expect(handler.waiting.get('1')!.signal.aborted).toBe(false)
@@ -143,7 +143,7 @@ describe('requests in flight', () => {
 
 describe('an append that fails', () => {
   it('is answered with a one-line ERR if nothing was appended', async () => {
-    const { client, door: handler } = await pendingPuts(1)
+    const { client, handler } = await pendingPuts(1)
     await handler.has(1)
     handler.waiting.get('1')!.reject(new WalrusError('DISK_FULL', 'no room\nat all'))
     expect(await client.answers(2)).toEqual(['OK', 'ERR DISK_FULL: no room at all'])
@@ -154,7 +154,7 @@ describe('an append that fails', () => {
     ['with an unknown outcome', new WalrusError('UNKNOWN_OUTCOME', 'the holder is gone')],
     ['with an unexpected error', new TypeError('x is not a function')],
   ])('%s closes the connection after the earlier answers', async (_, error) => {
-    const { client, door: handler } = await pendingPuts(4)
+    const { client, handler } = await pendingPuts(4)
     await handler.has(4)
     const { signal } = handler.waiting.get('4')!
     handler.waiting.get('2')!.reject(error)
@@ -180,7 +180,7 @@ describe('an append that fails', () => {
 
 describe('the client listener', () => {
   it('answers the requests that it has accepted before it closes', async () => {
-    const { client, door: handler, server, connect } = await pendingPuts(2)
+    const { client, handler, server, connect } = await pendingPuts(2)
     const idle = connect()
     await idle.ask('METRICS')
     await handler.has(2)
@@ -196,7 +196,7 @@ describe('the client listener', () => {
   })
 
   it('closes even if a client neither reads nor disconnects', async () => {
-    const { connect, door: handler, server } = await serve()
+    const { connect, handler, server } = await serve()
     const client = connect()
     await client.ask('REGISTER t')
     for (let n = 0; n < 200; n++) handler.topics.get('t')!.entries.push('x'.repeat(60_000))
@@ -243,7 +243,7 @@ describe('the client listener', () => {
   })
 
   it('makes room for a new connection by closing the oldest one that has never sent anything', async () => {
-    const { connect, door: handler } = await serve(new MemoryHandler(), { connectionsMax: 3 })
+    const { connect, handler } = await serve(new MemoryHandler(), { connectionsMax: 3 })
     const idle = connect()
     expect(await idle.ask('REGISTER t')).toEqual(['OK'])
     const oldest = connect()
@@ -285,7 +285,7 @@ describe('the client listener', () => {
 
   it('listens on both addresses of localhost', async () => {
     const handler = new MemoryHandler()
-    const { port, close } = await startListener({ machine: thisMachine, host: 'localhost', port: 0, door: handler })
+    const { port, close } = await startListener({ machine: thisMachine, host: 'localhost', port: 0, handler })
     onTestFinished(close)
     const hasBoth = Object.values(networkInterfaces()).some((all) => all!.some(({ address }) => address === '::1'))
     for (const host of hasBoth ? ['127.0.0.1', '::1'] : ['127.0.0.1']) {
@@ -297,9 +297,9 @@ describe('the client listener', () => {
   })
 
   it('names the port if it is already in use', async () => {
-    const { server, door: handler } = await serve()
+    const { server, handler } = await serve()
     await expect(
-      startListener({ machine: thisMachine, host: '127.0.0.1', port: server.port, door: handler }),
+      startListener({ machine: thisMachine, host: '127.0.0.1', port: server.port, handler }),
     ).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       field: 'port',

@@ -22,7 +22,7 @@ describe('the text protocol', () => {
   })
 
   it('answers METRICS with indented JSON', async () => {
-    const { connect, door: handler } = await serve()
+    const { connect, handler } = await serve()
     const [metrics] = await connect().ask('METRICS')
     expect(metrics).toMatch(/^\{\n {2}"id": 1,\n/)
     expect(JSON.parse(metrics)).toEqual(await handler.metrics())
@@ -79,7 +79,7 @@ describe('the text protocol', () => {
   })
 
   it('replaces only the invalid bytes of a record that is not UTF-8', async () => {
-    const { connect, door: handler } = await serve()
+    const { connect, handler } = await serve()
     const payload = Buffer.from('efbbbf61ff62', 'hex')
     vi.spyOn(handler, 'get').mockResolvedValue(payload)
     expect(await connect().ask('GET t')).toEqual(['OK \ufeffa\ufffdb'])
@@ -93,7 +93,7 @@ describe('the text protocol', () => {
   })
 
   it('never parses a refused body as requests', async () => {
-    const { connect, door: handler } = await serve()
+    const { connect, handler } = await serve()
     const client = connect()
     const inner = frame('PUT t smuggled')
     expect(await client.ask('REGISTER t', Buffer.concat(Array(5000).fill(inner)), 'GET t')).toEqual([
@@ -112,7 +112,7 @@ describe('the text protocol', () => {
   })
 
   it('parses requests wherever they are split', async () => {
-    const { connect, door: handler } = await serve()
+    const { connect, handler } = await serve()
     const [client, other] = [connect(), connect()]
     await client.ask('REGISTER t')
     const bytes = Buffer.concat([frame('PUT t é1'), frame('x'.repeat(70_000)), frame('PUT t 2')])

@@ -8,7 +8,7 @@ import {
   producerIdOf,
   Region,
   registerProducers,
-  removeForgotten,
+  removeTrimmed,
   TopicStore,
   verifyLog,
   writeState,
@@ -18,7 +18,7 @@ import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { adopt } from '#cluster/node/membership/adoption.js'
 import { randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
-import { isWell } from './checks.js'
+import { isClusterHealthy } from './checks.js'
 import { addressOf, CLIENT_PORT, World } from './world.js'
 
 const LOG = '/data/default'
@@ -54,7 +54,7 @@ function writeLog(disk: SimulatedDisk): void {
     log.close()
   }
   writeState(disk, PARTITION, { offsetFirst: FIRST })
-  removeForgotten(disk, PARTITION, 20)
+  removeTrimmed(disk, PARTITION, 20)
   openWatermarks(disk, LOG, { opening: 1, pid: 1, openedMs: 0 })
 }
 
@@ -143,7 +143,9 @@ test('nodes that join an adopted log replicate its records and producer names, a
   await world.until('the first node serves', () => world.serving.length === 1)
   const others = [world.add(), world.add()]
   await world.until('all nodes serve', () => world.serving.length === 3)
-  await world.until('all nodes have replicas', () => world.settled('the status', isWell(world, { copiesMin: 3 })))
+  await world.until('all nodes have replicas', () =>
+    world.settled('the status', isClusterHealthy(world, { copiesMin: 3 })),
+  )
   world.kill(first, true)
   const seeds = [{ host: addressOf(others[0].host), port: CLIENT_PORT }]
   const cluster = new ClusterDestination(world.program().machine, seeds, 30_000)
@@ -167,7 +169,9 @@ test('nodes that join an adopted log replicate its records and producer names, a
   const added = await world.settled('it has a leader', cluster.openProducer('till', [{ ...place, partition: 1 }]))
   expect(added.lastSequences).toEqual([-1])
   world.start(first)
-  await world.until('the cluster is healthy', () => world.settled('the status', isWell(world, { copiesMin: 3 })))
+  await world.until('the cluster is healthy', () =>
+    world.settled('the status', isClusterHealthy(world, { copiesMin: 3 })),
+  )
   await world.pass(1000)
   for (const { id, disk } of world.nodes) expect(findingsOf(disk, `/data/node-${id}`)).toEqual([])
 })

@@ -12,7 +12,7 @@ import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { append, ConnectedProgram } from '../programs/connected-program.js'
 import { settingOf } from '../programs/programs.js'
 import { requireBalanced, setBalancing, untilBalanced } from './balance.js'
-import { isWell } from './checks.js'
+import { isClusterHealthy } from './checks.js'
 import type { Ways } from './program.js'
 import { Rules } from './rules.js'
 import { World, type WorldNode } from './world.js'
@@ -80,7 +80,7 @@ async function sceneOf(world: World, partitions = PARTITIONS, copies = 3) {
 }
 
 const requireWell = (world: World): Promise<void> =>
-  world.until('the cluster is healthy', () => world.settled('the status', isWell(world)))
+  world.until('the cluster is healthy', () => world.settled('the status', isClusterHealthy(world)))
 
 test('a joining node gets its share of replicas, the others free their disk space, and the cluster becomes idle', async () => {
   const world = await worldOf('---')

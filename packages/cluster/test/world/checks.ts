@@ -17,7 +17,10 @@ interface Wanted {
 }
 
 /** Whether all nodes are up and all replicas have caught up. */
-export async function isWell(world: World, { copiesMin = 1, nodesMin = 1, onDraining }: Wanted = {}): Promise<boolean> {
+export async function isClusterHealthy(
+  world: World,
+  { copiesMin = 1, nodesMin = 1, onDraining }: Wanted = {},
+): Promise<boolean> {
   const [asked] = world.serving
   const status = await (asked &&
     world
@@ -107,7 +110,7 @@ export async function requireKept(world: World, ledger: Ledger): Promise<string[
 }
 
 /** Asserts that each entry was delivered to one client, in order. Call after the topic is drained. */
-export function requireGivenOnce({ topic, gets, getsLost }: Ledger, entries: readonly string[]): void {
+export function requireDeliveredOnce({ topic, gets, getsLost }: Ledger, entries: readonly string[]): void {
   const offsets = new Map(entries.map((value, offset) => [value, offset]))
   const readers = new Map<string, number>()
   const last = new Map<number, number>()

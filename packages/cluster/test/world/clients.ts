@@ -18,7 +18,7 @@ const RETRY_MS = 500
 
 /** A text protocol client. It has one connection at a time, and may choose another node for each. */
 export class Client {
-  patienceMs = TIMEOUT_MS
+  timeoutMs = TIMEOUT_MS
   /** How many connections have ended. */
   connections = 0
   /** Used for the next connection: a token, one line of the secret, or neither. Defaults to the world's credentials. */
@@ -135,7 +135,7 @@ export class Client {
 
   #wait(): void {
     this.#timeout?.cancel()
-    if (this.#answers.length > 0) this.#timeout = this.#program.machine.after(this.patienceMs, () => this.hangUp())
+    if (this.#answers.length > 0) this.#timeout = this.#program.machine.after(this.timeoutMs, () => this.hangUp())
   }
 
   /** Closes the connection without waiting for replies. */
@@ -145,7 +145,7 @@ export class Client {
 
   /** Disables the timeout, so that a lost reply fails the story. A connection to a dead node is still closed. */
   insist(): void {
-    this.patienceMs = Number.POSITIVE_INFINITY
+    this.timeoutMs = Number.POSITIVE_INFINITY
     this.#wait()
     if (this.#socket?.isOrphan || this.#socket?.connecting) this.hangUp()
   }

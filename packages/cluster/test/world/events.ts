@@ -1,7 +1,7 @@
 import { chooseFaults } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
-import { isWell } from './checks.js'
+import { isClusterHealthy } from './checks.js'
 import { Client } from './clients.js'
 import type { World, WorldNode } from './world.js'
 
@@ -182,7 +182,7 @@ function stop({ world, node }: Scene): () => void {
 function freeze(world: World, nodes: readonly WorldNode[]): () => void {
   for (const node of nodes) world.pause(node)
   return () => {
-    for (const node of nodes) world.goOn(node)
+    for (const node of nodes) world.unpause(node)
   }
 }
 
@@ -305,7 +305,7 @@ export async function damage(scene: Scene, harm: (scene: Scene) => void, nodesMi
   if (harmed.has(world)) return
   harmed.add(world)
   const isPossible =
-    (await isWell(world, { copiesMin: 2, nodesMin })) &&
+    (await isClusterHealthy(world, { copiesMin: 2, nodesMin })) &&
     world.serving.includes(node) &&
     world.serving.length >= nodesMin
   if (!isPossible || world.isCalm || world.commands > 0) {

@@ -40,7 +40,7 @@ test('a leader that wakes up cannot commit with a follower that was fenced meanw
   const [{ host }] = fenced()
   world.net.cut.add(`${host}>${leader.host}`)
   await world.pass(10_000, () => fenced().length === 2)
-  world.goOn(leader)
+  world.unpause(leader)
   await world.pass(3000)
   world.ways.journalSyncMsMax = 10
   world.net.cut.clear()

@@ -1,5 +1,5 @@
 import { type Machine, pause } from '#cluster/machine.js'
-import { LineLog } from '../../../command/dist/output/output.js'
+import { LineLog } from '../../../command/dist/output/line-log.js'
 
 const POLL_MS = 100
 /** Small, so that even a short story overflows the buffer. */

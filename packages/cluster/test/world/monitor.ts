@@ -16,7 +16,7 @@ export async function monitor(world: World, rules: Rules): Promise<void> {
     const asked = oneOf(world.random, world.serving)
     const status = await (asked && world.at(asked, program).status())?.catch(() => undefined)
     // A leader that was frozen may answer before it has checked its followers.
-    if (status === undefined || world.wentOnMs >= sinceMs) continue
+    if (status === undefined || world.unpausedMs >= sinceMs) continue
     const up = status.nodes.filter(({ state }) => state === 'up')
     for (const { name, partitions } of status.topics) {
       for (const { partition, copies, first, next } of partitions) {

@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { measured } from '../../../core/test/support/measured.js'
 import { timesOf } from '../../../core/test/support/stride.js'
-import { isWell } from './checks.js'
+import { isClusterHealthy } from './checks.js'
 import { newLedger, Traffic } from './clients.js'
 import { World } from './world.js'
 
@@ -49,5 +49,5 @@ test.each([
   expect(late.events).toBeLessThan(1.2 * early.events)
   measured('heap bytes that an outage adds', late.heapBytes - early.heapBytes, KEPT_BYTES_MAX)
   for (const node of world.nodes) world.start(node)
-  await world.until('the cluster is healthy', () => world.settled('the status', isWell(world)))
+  await world.until('the cluster is healthy', () => world.settled('the status', isClusterHealthy(world)))
 })

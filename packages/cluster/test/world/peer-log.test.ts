@@ -35,6 +35,6 @@ test('a node that was frozen does not report its peers as unresponsive', async (
   const { world, node, news } = await logging()
   world.pause(node)
   expect(await news()).toEqual(both('does not answer'))
-  world.goOn(node)
+  world.unpause(node)
   expect(await news()).toEqual(both('is back'))
 })

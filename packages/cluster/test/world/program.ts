@@ -131,7 +131,7 @@ export class Program implements Owner {
       startActors: async (options) => this.#startActors(options),
       startTier: async (store) => this.#options.startTier!(this.machine, String(store)),
       loadKafka: async () => kafkaListener,
-      startChores: async () => ({
+      startMaintenanceThreads: async () => ({
         run: ({ call, stop }) =>
           new Promise((resolve) => {
             after(random() * MAINTENANCE_MS_MAX, () =>

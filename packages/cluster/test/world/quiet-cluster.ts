@@ -1,5 +1,5 @@
 import type { ClusterStatus } from '#cluster/net/calls/node-calls.js'
-import { isWell } from './checks.js'
+import { isClusterHealthy } from './checks.js'
 import { Client, newLedger, Traffic } from './clients.js'
 import type { Ways } from './program.js'
 import { Rules } from './rules.js'
@@ -16,7 +16,7 @@ export async function joinedCluster(count: number, ways: Partial<Ways> = {}) {
   const traffic = new Traffic(world, newLedger('trips'))
   const requireNew = (node?: WorldNode): Promise<void> => world.settled('a new entry is delivered', traffic.pass(node))
   const requireWell = (): Promise<void> =>
-    world.until('the cluster is healthy', () => world.settled('the status', isWell(world)))
+    world.until('the cluster is healthy', () => world.settled('the status', isClusterHealthy(world)))
   const ask = (node: WorldNode, ...requests: string[]): Promise<unknown[]> => {
     const client = new Client(world, node)
     return world.settled(requests[0], Promise.all(requests.map((request) => client.ask(request))))

@@ -1,6 +1,6 @@
 import { expect, onTestFailed, test } from 'vitest'
 import type { PartitionStatus } from '#cluster/net/calls/node-calls.js'
-import { isWell, requireKept } from './checks.js'
+import { isClusterHealthy, requireKept } from './checks.js'
 import { Client } from './clients.js'
 import { World, type WorldNode } from './world.js'
 
@@ -75,7 +75,7 @@ test.each([1, 2])(
 
     // The lost nodes return.
     for (const node of [leader, other]) world.start(node)
-    await world.until('all replicas have caught up', () => world.settled('the status', isWell(world)))
+    await world.until('all replicas have caught up', () => world.settled('the status', isClusterHealthy(world)))
     await world.until('there are three replicas', async () => (await partition()).copies.length === 3)
     await world.pass(1000)
     const left = ['one', 'two', 'three', 'four', 'five']
@@ -100,7 +100,7 @@ test('a replica that moves or restarts does not restore a watermark from before 
   await world.pass(8000)
   await rescue('trips', 2)
   for (const node of [leader, other]) world.start(node)
-  await world.until('all replicas have caught up', () => world.settled('the status', isWell(world)))
+  await world.until('all replicas have caught up', () => world.settled('the status', isClusterHealthy(world)))
   await world.until('it is a replica again', async () => (await partition()).copies.includes(leader.id))
   await world.moveAll('trips/0', 1)
   await world.pass(1000)
@@ -129,5 +129,5 @@ test('a topic whose files are lost on two nodes is rescued from the third withou
   await rescue('trips', 2)
   await fill('three')
   for (const value of ['one', 'two', 'three']) expect(await ask('GET trips')).toBe(`OK ${value}`)
-  await world.until('all replicas have caught up', () => world.settled('the status', isWell(world)))
+  await world.until('all replicas have caught up', () => world.settled('the status', isClusterHealthy(world)))
 })

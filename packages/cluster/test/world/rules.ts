@@ -219,7 +219,7 @@ export class Rules {
   }
 
   /** Call after each event on the node. Throws if an invariant is violated. */
-  look(node: number): void {
+  check(node: number): void {
     for (const replica of this.#replicas.get(node)?.values() ?? []) this.#broken ??= this.#check(replica)
     if (this.#broken !== undefined) throw new Error(this.#broken)
   }

@@ -4,7 +4,7 @@ import type { ClusterStatus } from '#cluster/net/calls/node-calls.js'
 import type { FilledNodeOptions } from '#cluster/node/options.js'
 import type { Rights } from '#cluster/security/access.js'
 import { caKeyOf, keyIdOf } from '#cluster/security/secret.js'
-import { isWell } from './checks.js'
+import { isClusterHealthy } from './checks.js'
 import { oneOf } from './events.js'
 import type { Program } from './program.js'
 import { newToken } from './tokens.js'
@@ -112,7 +112,8 @@ export class SecuringOperator {
   /** Resolves when the node serves again, or when `hasEnded` returns true. */
   async restart(node: WorldNode, flags: Partial<FilledNodeOptions>, hasEnded = (): boolean => false): Promise<void> {
     const world = this.#world
-    if (this.#isCareful && node.node !== undefined) await this.until('the cluster is healthy', () => isWell(world))
+    if (this.#isCareful && node.node !== undefined)
+      await this.until('the cluster is healthy', () => isClusterHealthy(world))
     const { program } = node
     world.say(`OPERATOR: restarts node ${node.id} with ${JSON.stringify(flags)}`)
     Object.assign(node.flags, flags)

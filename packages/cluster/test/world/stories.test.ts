@@ -2,7 +2,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { Metadata } from '#cluster/controller/metadata.js'
 import { pause } from '#cluster/machine.js'
 import { RaftVoters } from '#cluster/node/membership/raft-voters.js'
-import { isWell } from './checks.js'
+import { isClusterHealthy } from './checks.js'
 import { Client, newLedger, Traffic } from './clients.js'
 import { joinedCluster } from './quiet-cluster.js'
 import { World, type WorldNode } from './world.js'
@@ -103,7 +103,7 @@ test('a node that first started without --join rejoins even if the given member 
   world.kill(astray, false)
   world.start(astray)
   await world.pass(3000)
-  world.goOn(member)
+  world.unpause(member)
   await world.until('the node has started over and joined', () => world.serving.length === 2)
 })
 
@@ -112,7 +112,7 @@ test('an entry sent to a node that was cut off is not stored after its client ha
   const node = await holderOf('trips')
   const others = world.nodes.filter((other) => other !== node)
   const client = new Client(world, node)
-  client.patienceMs = 1000
+  client.timeoutMs = 1000
   for (const { host } of others) world.net.cut.add(`${host}>${node.host}`).add(`${node.host}>${host}`)
   expect(await world.settled('the client gives up', client.ask('PUT trips late'))).toBe(undefined)
   await world.pass(12_000)
@@ -129,7 +129,7 @@ test('nodes reconnect within seconds after a network outage of minutes', async (
   world.net.cut.add(`${one.host}>${other.host}`).add(`${other.host}>${one.host}`)
   await world.pass(120_000)
   world.net.cut.clear()
-  await world.until('the cluster is healthy', () => world.settled('the status', isWell(world)), 15_000)
+  await world.until('the cluster is healthy', () => world.settled('the status', isClusterHealthy(world)), 15_000)
 })
 
 test("a leader continues when both followers have lost the topic's files", async () => {
@@ -187,7 +187,7 @@ test("no entry is delivered twice when the coordinator's commit is very slow", a
   await world.settled('one is answered', second)
   // The next coordinator answers the first client's node from the cursor log.
   await world.settled('the coordinator has stopped', world.stop(coordinator))
-  world.goOn(others[0])
+  world.unpause(others[0])
   expect((await world.settled('both are answered', Promise.all([first, second]))).sort()).toEqual([
     'OK three',
     'OK two',
@@ -212,7 +212,7 @@ test('an entry is not acknowledged early when its node installs a metadata snaps
   world.pause(late)
   world.net.reset(late.host, true)
   for (let topic = 0; topic < 8; topic++) await ask(leader, `REGISTER topic-${topic}`)
-  world.goOn(late)
+  world.unpause(late)
   await world.pass(2500)
   expect((await world.settled('its state', late.node!.parts.text.state('topic-7'))).current_segment).toBe(1)
   expect(isAnswered).toBe(false)
@@ -333,7 +333,7 @@ test('a node that missed the reply to a GET receives it from the next coordinato
   await world.settled('the coordinator has stopped', world.stop(coordinator))
   world.start(coordinator)
   await world.until('the node serves', () => coordinator.node !== undefined)
-  world.goOn(node)
+  world.unpause(node)
   expect(await world.settled('the request is answered', answer)).toBe('OK 1')
 })
 

@@ -10,7 +10,7 @@ import {
 } from '@walrus-log/core'
 import { openPartition } from '#cluster/backup/partition-files.js'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
-import { isPassing } from '#cluster/client/node-connections.js'
+import { isTransient } from '#cluster/client/node-connections.js'
 import { type NodeMachine, pause } from '#cluster/machine.js'
 import type { Batches } from '#cluster/replication/storage/replica-log.js'
 import { batchOf, valuesOf } from '#cluster/replication/values.js'
@@ -55,7 +55,7 @@ export class TierClient {
       try {
         return await ask(this.cluster)
       } catch (error) {
-        if (!isPassing(error) && !/^(NO_QUORUM|UNKNOWN_OUTCOME|STORE_UNAVAILABLE)$/.test(systemErrorCode(error)))
+        if (!isTransient(error) && !/^(NO_QUORUM|UNKNOWN_OUTCOME|STORE_UNAVAILABLE)$/.test(systemErrorCode(error)))
           throw error
       }
       await pause(this.machine, 200)

@@ -2,7 +2,7 @@ import { systemErrorCode, type TopicRequest } from '@walrus-log/core'
 import { below, type Random } from '../../../core/test/support/random.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { randomFaults } from '../../../store/test/support/simulated-store.js'
-import { isWell } from './checks.js'
+import { isClusterHealthy } from './checks.js'
 import { chosen, EVENTS, moveReplicas, OUTAGES, oneOf, start, type WorldEvent } from './events.js'
 import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'
 import { World } from './world.js'
@@ -27,7 +27,8 @@ const faultsOf = (random: Random) => ({ ...randomFaults(random), lateMsMax: LATE
 const untilHealthy = (world: World): Promise<void> =>
   world.until(
     'the cluster is healthy',
-    async () => world.serving.length === world.nodes.length && (await world.settled('the status', isWell(world))),
+    async () =>
+      world.serving.length === world.nodes.length && (await world.settled('the status', isClusterHealthy(world))),
   )
 
 /** All nodes' disks at one moment, and the story's state at that moment. */

@@ -102,7 +102,7 @@ test('during a store outage, appends, hot reads and restarts work, metrics show 
   bucket.outage = 'transient'
   expect(await restart(node)).toBe('')
   await done(client.append(12))
-  await logged('the object store fails uploads')
+  await logged('object store uploads are failing')
   await world.pass(5000)
   await expect(done(client.readAt(1))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
   await done(client.readAt(60))
@@ -113,7 +113,7 @@ test('during a store outage, appends, hot reads and restarts work, metrics show 
   expect(await metric('walrus_store_lag_seconds')).toBeGreaterThan(5)
   bucket.heal()
   expect(await done(got)).toBe(`OK ${client.records[1]!.value}`)
-  await logged('the object store serves uploads again')
+  await logged('object store uploads are working again')
   await world.until('the disk has only the tail', () => firstOnDisk(node) > 60)
   await world.pass(1000)
   expect(await metric('walrus_store_lag_bytes')).toBe(0)
@@ -203,7 +203,7 @@ test('an upload that finishes late replaces nothing, and its object is deleted',
   await world.until('another leader has uploaded', () => store.objects().some(({ next }) => next! > 85))
   bucket.intercept = undefined
   release('ok')
-  world.goOn(leader)
+  world.unpause(leader)
   await world.pass(5000)
   const objects = store.objects().filter(({ level }) => level === 0)
   expect(objects.map(({ first }) => first)).toEqual([0, ...objects.slice(0, -1).map(({ next }) => next)])
@@ -271,7 +271,7 @@ async function rescued(missed: number) {
   await world.pass(5000)
   const { end } = await done(world.at(late).rescue(TOPIC, 0, 0))
   release('ok')
-  world.goOn(leader)
+  world.unpause(leader)
   await world.pass(8000)
   client.records.length = end
   expect(await done(client.readAll())).toBe(0)

@@ -9,11 +9,11 @@ import {
   TopicStore,
 } from '@walrus-log/core'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
-import { isPassing } from '#cluster/client/node-connections.js'
+import { isTransient } from '#cluster/client/node-connections.js'
 import { type NodeMachine, pause } from '#cluster/machine.js'
 import { valuesOf } from '#cluster/replication/values.js'
 import { below } from '../../../core/test/support/random.js'
-import { isWell } from './checks.js'
+import { isClusterHealthy } from './checks.js'
 import { chosen, EVENTS, OUTAGES, oneOf, start } from './events.js'
 import { addressOf, CLIENT_PORT, World, type WorldNode } from './world.js'
 
@@ -89,7 +89,7 @@ export class TopicAdminStory {
     for (const node of world.nodes) start(world, node)
     await world.until(
       'the cluster is healthy',
-      async () => world.serving.length === size && (await world.settled('the status', isWell(world))),
+      async () => world.serving.length === size && (await world.settled('the status', isClusterHealthy(world))),
     )
     await world.settled('the client reads', this.#read())
     await this.#requireReplicas()
@@ -120,7 +120,7 @@ export class TopicAdminStory {
       try {
         return await ask(this.#cluster)
       } catch (error) {
-        if (!isPassing(error) && !['NO_QUORUM', 'UNKNOWN_OUTCOME'].includes(systemErrorCode(error))) throw error
+        if (!isTransient(error) && !['NO_QUORUM', 'UNKNOWN_OUTCOME'].includes(systemErrorCode(error))) throw error
       }
       await pause(this.#machine, 200)
     }

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises'
 import { DOWN_MS } from '#cluster/balancing/node-watch.js'
 import { below } from '../../../core/test/support/random.js'
 import { requireBalanced, zoneOf } from './balance.js'
-import { isWell, requireGivenOnce, requireKept } from './checks.js'
+import { isClusterHealthy, requireDeliveredOnce, requireKept } from './checks.js'
 import { newLedger, Traffic } from './clients.js'
 import { chosen, EVENTS, moveReplicas, OUTAGES, oneOf, type Scene, start, type WorldEvent } from './events.js'
 import { monitor } from './monitor.js'
@@ -118,7 +118,7 @@ export class WorldStory {
       const traffic = new Traffic(world, newLedger(topic))
       for (let count = below(random, 2); count >= 0; count--) traffic.write(1000 + random() * 4000)
       for (let count = below(random, 2); count >= 0; count--) traffic.read(1000 + random() * 6000)
-      for (const client of traffic.clients) client.patienceMs = oneOf(random, [1000, 5000, 20_000])
+      for (const client of traffic.clients) client.timeoutMs = oneOf(random, [1000, 5000, 20_000])
       this.#traffic.push(traffic)
     }
     await world.pass(random() * 500)
@@ -247,7 +247,7 @@ export class WorldStory {
     const isHealthy = (): Promise<boolean> =>
       world.settled(
         'the status',
-        isWell(world, { copiesMin: Math.min(copiesMin, world.serving.length), onDraining: stay }),
+        isClusterHealthy(world, { copiesMin: Math.min(copiesMin, world.serving.length), onDraining: stay }),
       )
     return world.until('all nodes are up, and all replicas have caught up', isHealthy, HEALED_MS)
   }
@@ -286,7 +286,7 @@ export class WorldStory {
         await this.world.settled('late entries are delivered', traffic.drain(), HEALED_MS)
         entries = await requireKept(this.world, ledger)
       }
-      requireGivenOnce(ledger, entries)
+      requireDeliveredOnce(ledger, entries)
     }
   }
 

@@ -108,7 +108,7 @@ export class World {
   /** The number of operator commands in flight. */
   commands = 0
   /** When a frozen node was last resumed. */
-  wentOnMs = Number.NEGATIVE_INFINITY
+  unpausedMs = Number.NEGATIVE_INFINITY
   #failure: Error | undefined
 
   constructor(seed: number, trace?: (line: string) => void) {
@@ -362,11 +362,11 @@ export class World {
     node.program.isStopped = true
   }
 
-  goOn(node: WorldNode): void {
+  unpause(node: WorldNode): void {
     const { program } = node
     if (program === undefined || !program.isStopped) return
     this.say(`node ${node.id} is resumed`)
-    this.wentOnMs = this.clock.nowMs()
+    this.unpausedMs = this.clock.nowMs()
     this.resume(program)
   }
 
@@ -442,7 +442,7 @@ export class World {
     const node = this.nodes.find(({ program }) => program === owner)
     if (node !== undefined) {
       this.events++
-      this.rules?.look(node.id)
+      this.rules?.check(node.id)
       // The disk has reached the call at which the process was set to die.
       if (node.disk.isDead) this.kill(node, node.disk.isPowerLostWithProcess)
     }

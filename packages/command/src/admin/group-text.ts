@@ -3,7 +3,7 @@
 import type { GroupDescription, GroupReset } from '@walrus-log/actors'
 import type { ListedGroup } from '@walrus-log/console/internal/operations/groups.js'
 import type { CommonOptions } from '../context.js'
-import { placeOf } from '../log/open-log.js'
+import { locationOf } from '../log/open-log.js'
 import { count } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { printable } from '../output/record-text.js'
@@ -17,7 +17,8 @@ export function listText(
   options: CommonOptions,
   stdout: Output,
 ): string {
-  if (groups.length === 0) return `There are no groups in ${topic === undefined ? placeOf(options) : `topic ${topic}`}`
+  if (groups.length === 0)
+    return `There are no groups in ${topic === undefined ? locationOf(options) : `topic ${topic}`}`
   const hasMembers = options.cluster !== undefined || groups.some(({ members }) => members.length > 0)
   const memberColumn = (cell: string): string[] => (hasMembers ? [cell] : [])
   const rows = groups.map((each) => [

@@ -5,7 +5,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
-import { placeOf } from '../log/open-log.js'
+import { locationOf } from '../log/open-log.js'
 import { perform, timeAsText } from '../log/perform.js'
 import { parseCount, parseFrom } from '../options/option-values.js'
 import { deletionText, descriptionText, listText, pauseText, resetText } from './group-text.js'
@@ -25,7 +25,7 @@ export function addGroup(program: Command, context: CommandContext, action: Comm
   const groupCommand = (name: string, description: string): Command =>
     parent.command(name).description(description).argument('<topic>').argument('<group>')
   const print = (options: CommonOptions, result: object, text: () => string): number => {
-    stdout.line(options.json ? JSON.stringify({ dir: placeOf(options), ...result }) : text())
+    stdout.line(options.json ? JSON.stringify({ dir: locationOf(options), ...result }) : text())
     return EXIT_OK
   }
 

@@ -6,7 +6,7 @@ import { type Command, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
-import { placeOf } from '../log/open-log.js'
+import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { addSettingOptions, type SettingFlags, settingRows, settingsOf } from '../options/topic-settings.js'
 import { count, counted } from '../output/numbers.js'
@@ -62,7 +62,12 @@ async function createTopic(name: string, options: CreateOptions, { stdout, stder
   const { config, created } = await perform('createTopic', input, options, { stderr, create: true })
   if (options.json)
     stdout.line(
-      JSON.stringify({ dir: placeOf(options), topic: name, created, config: { ...config, replicas: config.copies } }),
+      JSON.stringify({
+        dir: locationOf(options),
+        topic: name,
+        created,
+        config: { ...config, replicas: config.copies },
+      }),
     )
   else if (created) stdout.line(`Created topic ${name} with ${counted(config.partitions, 'partition')}`)
   else stdout.line(`Topic ${name} already exists, and was not changed`)
@@ -76,7 +81,7 @@ async function describeTopic(
 ): Promise<number> {
   const { config, stats } = await perform('topic', { topic: name }, options, { stderr })
   if (options.json)
-    stdout.line(JSON.stringify({ dir: placeOf(options), ...stats, config: { ...config, replicas: config.copies } }))
+    stdout.line(JSON.stringify({ dir: locationOf(options), ...stats, config: { ...config, replicas: config.copies } }))
   else {
     stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))
     showContents(stats, stdout)
@@ -106,7 +111,9 @@ async function alterTopic(
     stderr,
   })
   if (options.json) {
-    stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, config: { ...config, replicas: config.copies } }))
+    stdout.line(
+      JSON.stringify({ dir: locationOf(options), topic: name, config: { ...config, replicas: config.copies } }),
+    )
     return EXIT_OK
   }
   stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))

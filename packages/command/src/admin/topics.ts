@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
-import { placeOf, withLog } from '../log/open-log.js'
+import { locationOf, withLog } from '../log/open-log.js'
 import { listedTopicStats } from '../log/topic-stats.js'
 import { count, durabilityText } from '../output/numbers.js'
 import { renderTable } from '../output/table.js'
@@ -31,9 +31,9 @@ async function listTopics(options: CommonOptions, { stdout }: CommandContext): P
     { readOnly: true },
   )
   if (options.json) {
-    stdout.line(JSON.stringify({ dir: placeOf(options), topics }))
+    stdout.line(JSON.stringify({ dir: locationOf(options), topics }))
   } else if (topics.length === 0) {
-    stdout.line(`There are no topics in ${placeOf(options)}`)
+    stdout.line(`There are no topics in ${locationOf(options)}`)
   } else {
     const head = ['topic', 'partitions', 'codec', 'durability', 'records', 'bytes']
     const rows = topics.map(({ name, partitions, codec, durability, records, bytes }) => {

@@ -3,7 +3,7 @@
 import type { ClusterStatus, PartitionStatus } from '@walrus-log/cluster/internal/net/calls/node-calls.js'
 import { isMajoritySilent } from '@walrus-log/cluster/internal/replication/lease.js'
 import { statusWithReplicas } from '@walrus-log/core'
-import { EXIT_FAILED, EXIT_NOT_WHOLE, EXIT_OK } from '../exit-code.js'
+import { EXIT_DEGRADED, EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { counted } from '../output/numbers.js'
 
 /** A cluster's status, with the health derived from it. */
@@ -30,7 +30,7 @@ export function healthOf(status: ClusterStatus): ClusterHealth {
 
 export function exitCodeOfHealth({ stopped, lacks }: ClusterHealth): number {
   if (stopped.length > 0) return EXIT_FAILED
-  return lacks.length > 0 ? EXIT_NOT_WHOLE : EXIT_OK
+  return lacks.length > 0 ? EXIT_DEGRADED : EXIT_OK
 }
 
 function stoppedWithout({ nodes, topics }: ClusterStatus, answering: readonly number[], stopped?: number): string[] {

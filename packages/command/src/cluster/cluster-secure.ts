@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext } from '../context.js'
-import { EXIT_NOT_WHOLE, EXIT_OK } from '../exit-code.js'
+import { EXIT_DEGRADED, EXIT_OK } from '../exit-code.js'
 import { withCluster } from '../options/hints.js'
 import { ALIVE_S, clusterOption, timeoutOption } from '../text-protocol/ask.js'
 import { hostsText } from './security-text.js'
@@ -48,5 +48,5 @@ async function secure(options: SecretOptions & { undo?: boolean }, context: Comm
   }
   for (const id of unconfirmed)
     stderr.line(`warning: node ${id} has not confirmed the change; repeat the command when that node is up`)
-  return unconfirmed.length === 0 ? EXIT_OK : EXIT_NOT_WHOLE
+  return unconfirmed.length === 0 ? EXIT_OK : EXIT_DEGRADED
 }

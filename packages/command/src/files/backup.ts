@@ -5,7 +5,7 @@ import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_INTERRUPTED, EXIT_OK } from '../exit-code.js'
-import { placeOf, withLog } from '../log/open-log.js'
+import { locationOf, withLog } from '../log/open-log.js'
 import { count, counted } from '../output/numbers.js'
 import { ProgressReporter, transferShown } from '../output/progress-reporter.js'
 
@@ -50,7 +50,7 @@ async function runBackup(target: string, options: BackupCommandOptions, context:
     )
     reporter.end()
     const seconds = (performance.now() - beganMs) / 1000
-    if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), target, ...report, seconds }))
+    if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), target, ...report, seconds }))
     else stdout.line(reportText(target, report))
     return EXIT_OK
   } catch (error) {

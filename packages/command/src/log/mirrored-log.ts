@@ -31,7 +31,7 @@ export async function storeOfDirectory(options: CommonOptions): Promise<StoreOpt
 }
 
 /** Refuses a mirrored directory whose restore has not finished. */
-export async function requireWholeLog(directory: string): Promise<void> {
+export async function requireRestoredLog(directory: string): Promise<void> {
   const [{ readStoreNote }, { requireRestored }] = await Promise.all([
     import('@walrus-log/store/internal/opening/store-note.js'),
     import('@walrus-log/store/internal/opening/local-log.js'),

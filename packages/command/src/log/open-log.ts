@@ -49,7 +49,7 @@ export async function eventReporter(
   reporter: ProgressReporter | undefined,
 ): Promise<NonNullable<OpenOptions['onEvent']>> {
   const { warnOfFailures } = await import('@walrus-log/actors/internal/log/host/unheard-events.js')
-  const warn = warnOfFailures(placeOf(options))
+  const warn = warnOfFailures(locationOf(options))
   if (reporter === undefined) return warn
   const report = storeReporter(reporter)
   return (event) => (event.type.startsWith('store-') ? report(event) : warn(event))
@@ -99,7 +99,7 @@ export function timeoutMsOf({ timeout }: CommonOptions): number | undefined {
 }
 
 /** The log's name in the output: its directory, or the cluster's addresses. */
-export function placeOf({ dir, cluster }: CommonOptions): string {
+export function locationOf({ dir, cluster }: CommonOptions): string {
   return cluster?.join() ?? dir
 }
 

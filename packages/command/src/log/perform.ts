@@ -30,7 +30,7 @@ export async function perform<Name extends OperationName>(
   const here = (walrus: Walrus) => run({ ...call, walrus }, input) as Promise<OutputOf<Name>>
   if (isAction)
     return withLog(options, here, opening).catch<OutputOf<Name>>(
-      async (error): Promise<OutputOf<Name>> => (await besideLock(error, options, call.signal))(name, input, call),
+      async (error): Promise<OutputOf<Name>> => (await reachLockHolder(error, options, call.signal))(name, input, call),
     )
   const application = prefersWriter ? await applicationOf(options) : undefined
   try {
@@ -43,14 +43,18 @@ export async function perform<Name extends OperationName>(
 }
 
 /** Runs an operation in the application. */
-export type Beside = <Name extends OperationName>(
+export type RunInApplication = <Name extends OperationName>(
   name: Name,
   input: InputOf<Name>,
   call?: Call,
 ) => Promise<OutputOf<Name>>
 
 /** Connects to the console of the lock's holder after an action failed with `LOCKED`. Rethrows any other `error`. */
-export async function besideLock(error: unknown, options: CommonOptions, signal: AbortSignal): Promise<Beside> {
+export async function reachLockHolder(
+  error: unknown,
+  options: CommonOptions,
+  signal: AbortSignal,
+): Promise<RunInApplication> {
   if (!isWalrusError(error) || error.code !== 'LOCKED' || options.cluster !== undefined) throw error
   const application = await applicationOf(options)
   const locked = (why: string): WalrusError => {
@@ -74,7 +78,7 @@ interface Application {
   pid: number
   readOnly: boolean
   /** Rejects with `NOT_CONNECTED` unless the application's console responds within `withinMs`. */
-  reach(withinMs: number, signal: AbortSignal): Promise<Beside>
+  reach(withinMs: number, signal: AbortSignal): Promise<RunInApplication>
 }
 
 async function applicationOf(options: CommonOptions): Promise<Application | undefined> {
@@ -83,7 +87,7 @@ async function applicationOf(options: CommonOptions): Promise<Application | unde
   for (const directory of isUrl(options.dir) ? await scratchDirectoriesOf(options) : [logDirectory(options)]) {
     const note = await readNote(directory)
     if (note === undefined) continue
-    const beside: Beside = (name, input, call = { signal: NEVER, progress: () => {} }) =>
+    const beside: RunInApplication = (name, input, call = { signal: NEVER, progress: () => {} }) =>
       callConsole(note, name, input, call) as never
     return { ...note, reach: (withinMs, signal) => requireAnswering(note, withinMs, signal).then(() => beside) }
   }

@@ -9,7 +9,7 @@ import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
 import { isUrl, logDirectory } from '../log/log-directory.js'
-import { openLog, placeOf } from '../log/open-log.js'
+import { locationOf, openLog } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { countFrom, repeatable } from '../options/option-values.js'
 
@@ -52,9 +52,9 @@ async function serve(options: ConsoleOptions, { stdout, interruptible }: Command
       host,
       allowedHosts,
       readOnly,
-      title: placeOf(options),
+      title: locationOf(options),
     })
-    stdout.line(json ? JSON.stringify({ dir: placeOf(options), url: server.url }) : server.url)
+    stdout.line(json ? JSON.stringify({ dir: locationOf(options), url: server.url }) : server.url)
     if (!signal.aborted) await once(signal, 'abort')
     await server.close()
   } finally {

@@ -6,12 +6,12 @@ import type { CommandAction } from '../action.js'
 import { lettersHints } from '../admin/group-text.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
-import { placeOf } from '../log/open-log.js'
+import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { parseCount } from '../options/option-values.js'
 import { count, counted } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
-import { fitted, printable, shownText, timeText, WHOLE_LENGTH } from '../output/record-text.js'
+import { fitted, printable, shownText, timeText, UNLIMITED_LENGTH } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
 
 interface LetterOptions extends CommonOptions {
@@ -51,9 +51,9 @@ export function addDeadLetters(program: Command, context: CommandContext, action
     .action((topic: string, options: LetterOptions) =>
       action(async () => {
         const { stdout, stderr } = context
-        const input = { topic, ...choiceOf(options), limit: options.limit, lengthMax: WHOLE_LENGTH }
+        const input = { topic, ...choiceOf(options), limit: options.limit, lengthMax: UNLIMITED_LENGTH }
         const list = await perform('deadLetters', input, options, { stderr, signal: context.interruptible() })
-        if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, ...list }))
+        if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, ...list }))
         else showLetters(topic, list, stdout)
         if (list.count === 0) await hintAtOtherTopics(topic, options, stderr)
         return EXIT_OK
@@ -128,7 +128,7 @@ async function change(
   if (skipped > 0) stderr.line(`skipped ${counted(skipped, 'record')} without a dead-letter header`)
   const [member, did, would] =
     how === 'redrive' ? ['redriven', 'Redrove', 'Would redrive'] : ['discarded', 'Discarded', 'Would discard']
-  if (json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, dryRun, [member]: done, skipped }))
+  if (json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, dryRun, [member]: done, skipped }))
   else stdout.line(`${dryRun ? would : did} ${counted(done, 'dead letter')} of ${topic}`)
   if (done === 0 && skipped > 0) await hintAtOtherTopics(topic, options, stderr)
   if (done > 0 || !isChosen(options) || limit === 0) return EXIT_OK

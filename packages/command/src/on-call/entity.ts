@@ -7,7 +7,7 @@ import { type Command, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
-import { placeOf, withLog } from '../log/open-log.js'
+import { locationOf, withLog } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { countFrom } from '../options/option-values.js'
 import { count, counted } from '../output/numbers.js'
@@ -58,7 +58,7 @@ async function remove(
   { stdout, stderr, interruptible }: CommandContext,
 ): Promise<number> {
   const { deleted } = await perform('deleteEntity', { topic, key }, options, { stderr, signal: interruptible() })
-  if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, key, deleted }))
+  if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, key, deleted }))
   else if (deleted) stdout.line(printable(`Deleted entity ${JSON.stringify(key)} of ${topic}`))
   else stderr.line(printable(`There is no entity ${JSON.stringify(key)} in ${topic}`))
   return deleted ? EXIT_OK : EXIT_FAILED
@@ -87,7 +87,7 @@ export function addReminder(
         const listed = await perform('reminders', { topic, only: options.only, limit: options.limit }, options, {
           stderr,
         })
-        if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, ...listed }))
+        if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, ...listed }))
         else {
           stdout.line(
             `${counted(listed.pending, 'reminder')} in ${topic}: ${count(listed.failing)} failing, ${count(listed.overdue)} overdue`,
@@ -112,7 +112,7 @@ export function addReminder(
           signal: interruptible(),
         })
         const which = `reminder ${JSON.stringify(name)} of ${JSON.stringify(key)} in ${topic}`
-        if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, key, name, isDue }))
+        if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, key, name, isDue }))
         else if (isDue) stdout.line(printable(`The ${which} is due now`))
         else stderr.line(printable(`There is no ${which}`))
         return isDue ? EXIT_OK : EXIT_FAILED
@@ -124,7 +124,7 @@ export function addReminder(
 async function list(topic: string, options: ListOptions, { stdout }: CommandContext): Promise<number> {
   const { prefix, json, limit = json ? undefined : TABLE_ROWS } = options
   const { entities, hasMore } = await perform('entities', { topic, prefix, limit }, options)
-  if (json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, entities, hasMore }))
+  if (json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, entities, hasMore }))
   else if (entities.length === 0) stdout.line(`There are no ${prefix ? 'such ' : ''}entities in ${topic}`)
   else {
     const rows = entities.map(({ key, partition, version, eventsAfterState, reminders }) => [
@@ -142,7 +142,7 @@ async function get(topic: string, key: string, options: CommonOptions, context: 
   const entity = await withLog(options, async (walrus) => (await walrus.storedEntities(topic)).get(key), {
     readOnly: true,
   })
-  if (options.json) stdout.line(toJson({ dir: placeOf(options), topic, entity: entity ?? null }))
+  if (options.json) stdout.line(toJson({ dir: locationOf(options), topic, entity: entity ?? null }))
   else if (entity === undefined) stderr.line(printable(`There is no entity ${JSON.stringify(key)} in ${topic}`))
   else for (const line of linesOf(topic, entity)) stdout.line(printable(line))
   return entity === undefined ? EXIT_FAILED : EXIT_OK

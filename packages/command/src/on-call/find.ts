@@ -5,12 +5,12 @@ import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK } from '../exit-code.js'
-import { placeOf } from '../log/open-log.js'
+import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { countFrom } from '../options/option-values.js'
 import { count, counted } from '../output/numbers.js'
 import { ProgressReporter } from '../output/progress-reporter.js'
-import { fitted, printable, shownText, timeText, WHOLE_LENGTH } from '../output/record-text.js'
+import { fitted, printable, shownText, timeText, UNLIMITED_LENGTH } from '../output/record-text.js'
 import { reminderText } from './entity.js'
 
 type FindOptions = CommonOptions & { limit: number }
@@ -45,11 +45,11 @@ async function find(
     if (performance.now() - beganMs < QUIET_MS) return
     reporter.update({ phase: 'find', fraction: found.topicsSearched / found.topics, text: () => coverageText(found) })
   }
-  const input = { key, limit: options.limit, lengthMax: WHOLE_LENGTH }
+  const input = { key, limit: options.limit, lengthMax: UNLIMITED_LENGTH }
   const found = await perform('find', input, options, { signal: interruptible(), progress }).finally(() =>
     reporter.end(),
   )
-  if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), ...found }))
+  if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), ...found }))
   else {
     for (const sighting of found.timeline) for (const line of linesOf(sighting)) stdout.line(fitted(line, stdout))
     for (const { topic, state, eventsAfterState } of found.entities) {

@@ -4,11 +4,11 @@ import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
-import { placeOf } from '../log/open-log.js'
+import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { parseCount } from '../options/option-values.js'
 import { counted } from '../output/numbers.js'
-import { fitted, printable, shownText, timeText, WHOLE_LENGTH } from '../output/record-text.js'
+import { fitted, printable, shownText, timeText, UNLIMITED_LENGTH } from '../output/record-text.js'
 
 export function addScheduled(program: Command, { stdout, stderr }: CommandContext, action: CommandAction): Command {
   const parent = program.command('scheduled').description('list and cancel scheduled records')
@@ -21,9 +21,9 @@ export function addScheduled(program: Command, { stdout, stderr }: CommandContex
     .option('--json', 'print one JSON object')
     .action((topic: string, options: CommonOptions & { key?: string; limit: number }) =>
       action(async () => {
-        const input = { topic, key: options.key, limit: options.limit, lengthMax: WHOLE_LENGTH }
+        const input = { topic, key: options.key, limit: options.limit, lengthMax: UNLIMITED_LENGTH }
         const listed = await perform('scheduled', input, options, { stderr })
-        if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, ...listed }))
+        if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, ...listed }))
         else {
           stdout.line(`${counted(listed.count, 'record')} scheduled for ${topic}`)
           for (const { id, dueMs, key, value } of listed.records)
@@ -46,7 +46,7 @@ export function addScheduled(program: Command, { stdout, stderr }: CommandContex
     .action((topic: string, id: string, options: CommonOptions) =>
       action(async () => {
         const { cancelled } = await perform('unschedule', { topic, id }, options, { stderr })
-        if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, id, cancelled }))
+        if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, id, cancelled }))
         else if (cancelled) stdout.line(printable(`Cancelled record ${id} of ${topic}`))
         else
           stderr.line(

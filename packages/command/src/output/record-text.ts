@@ -88,7 +88,7 @@ export function gapAsLine({ partition, gap, from, to }: Pick<Gap, 'partition' | 
 }
 
 /** A `lengthMax` that never truncates a record. */
-export const WHOLE_LENGTH = 2 ** 27
+export const UNLIMITED_LENGTH = 2 ** 27
 
 export function shownText(shown: Shown | null): string {
   if (shown === null) return '(no value)'

@@ -13,7 +13,7 @@ import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK } from '../exit-code.js'
 import { hasStore, storeOfDirectory } from '../log/mirrored-log.js'
 import { eventReporter, requireListener, timeoutMsOf } from '../log/open-log.js'
-import { besideLock } from '../log/perform.js'
+import { reachLockHolder } from '../log/perform.js'
 import type { CredentialFlags } from '../options/credential-options.js'
 import { countFrom, parseDelimiter, parseDurability, parseNames } from '../options/option-values.js'
 import { ingestShown, ProgressReporter } from '../output/progress-reporter.js'
@@ -180,7 +180,7 @@ async function ingestInApplication(
   }
   // Other symbolic links are not resolved, because the topic and the format may be derived from the link's name.
   const real = files.map((file) => (/^\/(dev|proc)\//.test(resolve(file)) ? realpathSync(file) : resolve(file)))
-  return (await besideLock(locked, options, signal))(
+  return (await reachLockHolder(locked, options, signal))(
     'ingest',
     { options: { ...settings, files: real } },
     { signal, progress },

@@ -10,7 +10,7 @@ import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_INTERRUPTED, EXIT_OK } from '../exit-code.js'
 import { hasStore } from '../log/mirrored-log.js'
 import { existingTopic, withLog } from '../log/open-log.js'
-import { type Beside, besideLock, timeAsText } from '../log/perform.js'
+import { type RunInApplication, reachLockHolder, timeAsText } from '../log/perform.js'
 import { parseCheckpoint, parseCount, parseFrom, type ReadFrom, repeatable } from '../options/option-values.js'
 import type { Output } from '../output/output.js'
 import { gapAsJson, gapAsLine, recordAsJson, recordAsLine, valueAsText } from '../output/record-text.js'
@@ -104,7 +104,7 @@ async function readTopic(name: string, options: ReadOptions, context: CommandCon
     return await readLog(name, options, signal, context)
   } catch (error) {
     if (options.group === undefined || systemErrorCode(error) !== 'LOCKED') throw error
-    return readLog(name, options, signal, context, await besideLock(error, options, signal))
+    return readLog(name, options, signal, context, await reachLockHolder(error, options, signal))
   }
 }
 
@@ -114,7 +114,7 @@ function readLog(
   options: ReadOptions,
   signal: AbortSignal,
   context: CommandContext,
-  beside?: Beside,
+  beside?: RunInApplication,
 ): Promise<number> {
   return withLog(
     options,
@@ -219,7 +219,7 @@ async function consumeRecords(
   options: ReadOptions,
   signal: AbortSignal,
   { stdout, stderr }: CommandContext,
-  beside: Beside | undefined,
+  beside: RunInApplication | undefined,
 ): Promise<void> {
   const { from, to, follow = false, checkpoint, limit = Number.POSITIVE_INFINITY } = options
   const print = printerOf(options, topic.config.codec, stdout)
@@ -253,7 +253,7 @@ const OFFSETS_AT_ONCE = 1000
 
 /** Joins the group inside the application. `left` returns how many more records the command wants. */
 async function consumerInApplication(
-  beside: Beside,
+  beside: RunInApplication,
   topic: Topic,
   group: string,
   { from, to, checkpoint, signal }: ConsumerOptions,

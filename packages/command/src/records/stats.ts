@@ -7,14 +7,14 @@ import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_INTERRUPTED, EXIT_OK } from '../exit-code.js'
 import { isUrl } from '../log/log-directory.js'
 import { hasStore } from '../log/mirrored-log.js'
-import { existingTopic, placeOf, withLog } from '../log/open-log.js'
+import { existingTopic, locationOf, withLog } from '../log/open-log.js'
 import { listedTopicStats } from '../log/topic-stats.js'
 import { parseCount, parseSeconds } from '../options/option-values.js'
 import { count } from '../output/numbers.js'
 import { printable } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
-import type { Look } from './watch.js'
-import { lagText, lookLines, lookTables, rowsOf } from './watch-text.js'
+import type { Sample } from './watch.js'
+import { lagText, rowsOf, sampleLines, sampleTables } from './watch-text.js'
 
 interface StatsOptions extends CommonOptions {
   watch?: boolean
@@ -55,10 +55,10 @@ async function watchStats(
   const signal = interruptible()
   const isRemote = options.cluster !== undefined || isUrl(options.dir)
   let rows = 0
-  const show = (sample: Look): string => {
+  const show = (sample: Sample): string => {
     if (json) return printable(JSON.stringify(sample))
-    if (!stdout.isTerminal) return lookLines(sample, isRemote).join('\n')
-    const tables = lookTables(sample, stdout, isRemote)
+    if (!stdout.isTerminal) return sampleLines(sample, isRemote).join('\n')
+    const tables = sampleTables(sample, stdout, isRemote)
     rows = rowsOf(tables, stdout.columns)
     return tables
   }
@@ -101,7 +101,7 @@ async function showStats(
     { readOnly: true, stderr },
   )
   if (options.json) {
-    stdout.line(JSON.stringify({ dir: placeOf(options), topics, store }))
+    stdout.line(JSON.stringify({ dir: locationOf(options), topics, store }))
     return EXIT_OK
   }
   // The scratch directory of a URL says nothing about the writer's disk.
@@ -125,7 +125,7 @@ async function showStats(
       },
     )
   })
-  stdout.line(rows.length > 0 ? renderTable(head, rows, stdout, 2) : `There are no topics in ${placeOf(options)}`)
+  stdout.line(rows.length > 0 ? renderTable(head, rows, stdout, 2) : `There are no topics in ${locationOf(options)}`)
   if (store !== undefined)
     stdout.line(store === null ? 'store: the lag is unknown, because no process is writing' : lagText(store))
   const hasDeliveries = topics.some(({ groups }) => groups.some(({ deliveries }) => deliveries !== undefined))

@@ -14,8 +14,8 @@ import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
 import { existingLogDirectory, isUrl } from '../log/log-directory.js'
-import { hasStore, requireWholeLog, withFiles } from '../log/mirrored-log.js'
-import { placeOf } from '../log/open-log.js'
+import { hasStore, requireRestoredLog, withFiles } from '../log/mirrored-log.js'
+import { locationOf } from '../log/open-log.js'
 import { perform, timeAsText } from '../log/perform.js'
 import { parseBefore, parseCount, type TrimBefore } from '../options/option-values.js'
 import { count } from '../output/numbers.js'
@@ -53,7 +53,7 @@ async function trimTopic(name: string, options: TrimOptions, { stdout, stderr }:
   if (isNode)
     stderr.line('only the replicas of this node were trimmed; start it, and then repeat the trim with --cluster')
   if (options.json) {
-    stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, before, partitions }))
+    stdout.line(JSON.stringify({ dir: locationOf(options), topic: name, before, partitions }))
   } else {
     const rows = partitions.map(({ partition, first, next }) => [count(partition), count(first), count(next)])
     stdout.line(renderTable(['partition', 'first offset', 'next offset'], rows, stdout))
@@ -80,7 +80,7 @@ async function trimInOutage(
 ): Promise<TrimmedPartition[]> {
   const cannotOpen = ['STORE_UNAVAILABLE', 'DISK_FULL'].includes(systemErrorCode(error))
   if (!cannotOpen || directory === undefined || !hasStore(options)) throw error
-  await requireWholeLog(directory)
+  await requireRestoredLog(directory)
   const partitions = await withFiles(directory, (fs) => trimNode(directory, topic, options, fs))
   stderr.line(
     `warning: only the directory was trimmed, and the bucket follows when the log is next opened: ${(error as Error).message}`,

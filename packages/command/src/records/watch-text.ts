@@ -6,7 +6,7 @@ import { count, decimal } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { printable } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
-import type { Look } from './watch.js'
+import type { Sample } from './watch.js'
 
 const rate = (perSecond: number | null): string => (perSecond === null ? '-' : decimal(perSecond))
 const megabytes = (perSecond: number | null): string => (perSecond === null ? '-' : decimal(perSecond / BYTES_PER_MB))
@@ -17,8 +17,8 @@ export function lagText({ lagBytes, lagSeconds }: { lagBytes: number; lagSeconds
 }
 
 /** `isRemote`: the writer is a cluster or another host, so its process statistics are unavailable. */
-export function lookTables(
-  { topics, process }: Look,
+export function sampleTables(
+  { topics, process }: Sample,
   output: Pick<Output, 'colours' | 'columns'>,
   isRemote = false,
 ): string {
@@ -74,7 +74,7 @@ export function rowsOf(text: string, columns: number | undefined): number {
   return lengths.reduce((rows, length) => rows + Math.max(Math.ceil(length / (columns || length || 1)), 1), 0)
 }
 
-export function lookLines({ timeMs, topics, process }: Look, isRemote = false): string[] {
+export function sampleLines({ timeMs, topics, process }: Sample, isRemote = false): string[] {
   const time = new Date(timeMs).toISOString()
   const lines: string[] = []
   for (const { topic, records, recordsPerSecond, bytesPerSecond, groups } of topics) {

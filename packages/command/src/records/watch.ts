@@ -6,7 +6,7 @@ import { isWalrusError } from '@walrus-log/core'
 import { existingTopic } from '../log/open-log.js'
 
 /** One sample of a log's statistics, with the rates since the previous sample. */
-export interface Look {
+export interface Sample {
   timeMs: number
   /** Time since the previous sample. Null in the first sample, as are all rates. */
   seconds: number | null
@@ -63,7 +63,7 @@ interface Reading {
 export async function* watchLog(
   walrus: Walrus,
   options: { topic: string | undefined; intervalMs: number; signal: AbortSignal },
-): AsyncGenerator<Look, void, undefined> {
+): AsyncGenerator<Sample, void, undefined> {
   const { topic, intervalMs, signal } = options
   let before: Reading | undefined
   for (;;) {
@@ -93,7 +93,7 @@ async function takeReading(walrus: Walrus, only: string | undefined): Promise<Re
 }
 
 /** Computes the rates between two readings of the statistics. */
-export function compare(reading: Reading, before: Reading | undefined): Look {
+export function compare(reading: Reading, before: Reading | undefined): Sample {
   const seconds = before === undefined ? null : (reading.atMs - before.atMs) / 1000
   const rate = (now: number, then: number | undefined, over = seconds): number | null =>
     then === undefined || over === null || over <= 0 ? null : Math.max(now - then, 0) / over

@@ -25,7 +25,7 @@ export interface RunningCommand {
   /** The output so far. */
   output: { stdout: string; stderr: string }
   /** Resolves once standard error contains the text. Rejects if the command exits first. */
-  told(text: string | RegExp): Promise<void>
+  waitForStderr(text: string | RegExp): Promise<void>
   ended: Promise<CommandResult>
 }
 
@@ -68,7 +68,7 @@ export function startWalrus(commandArguments: string[], options: StartOptions = 
     child,
     output,
     ended,
-    async told(text) {
+    async waitForStderr(text) {
       const has = () => (typeof text === 'string' ? output.stderr.includes(text) : text.test(output.stderr))
       while (!has()) {
         const isEnd = await Promise.race([once(child.stderr, 'data').then(() => false), ended.then(() => true)])

@@ -12,14 +12,14 @@ import { checkSettings, encodeSettings } from '../log/topics/topic-file.js'
 import { CONFIG_FILE, removeTopic, TopicStore } from '../log/topics/topic-store.js'
 import type { TopicView } from '../log/topics/view-topic.js'
 import type { FileSystem } from '../storage/file-system.js'
-import { publishFile, readWholeFile, removeIfThere } from '../storage/publish-file.js'
+import { publishFile, readWholeFile, removeIfExists } from '../storage/publish-file.js'
 import {
   anotherLog,
   type BackupTally,
   backupBytes,
   backupPartition,
   hasSealed,
-  requirePast,
+  requireEarlierBackup,
 } from './backup-partition.js'
 import { type Cut, type CutPartition, type CutTopic, changesTooFast, cutLog, isGone } from './cut.js'
 import { registerClusterProducers } from './node-copy.js'
@@ -160,7 +160,7 @@ function* copyCut(
   }
   markIncomplete(fs, target)
   // Opening the backup as a log leaves watermarks, which would hide the records copied now.
-  removeIfThere(fs, path.join(target, WATERMARKS_FILE))
+  removeIfExists(fs, path.join(target, WATERMARKS_FILE))
   let isComplete = true
   // Cursors are copied last, so that an interruption cannot leave a cursor past the end of its partition.
   for (const plan of plans.sort((left, right) => rankOf(left) - rankOf(right))) {
@@ -250,7 +250,7 @@ function isSameTopic({ fs, target }: BackupOptions, { config }: TopicView): bool
 function requireEarlierBackups({ target }: BackupOptions, { config, partitions }: CutTopic): void {
   for (const view of partitions) {
     try {
-      requirePast({ fs: view.pinned.fs, view, target: path.join(target, config.name, String(view.partition)) })
+      requireEarlierBackup({ fs: view.pinned.fs, view, target: path.join(target, config.name, String(view.partition)) })
     } catch (error) {
       // A segment was deleted during the check. The partition is checked again before it is written.
       if (systemErrorCode(error) !== 'ENOENT') throw error

@@ -10,11 +10,11 @@ import { loadState, writeState } from '../log/state-file.js'
 import type { PartitionView } from '../log/topics/view-topic.js'
 import { settleTicket } from '../log/wal/wal-replay.js'
 import { identifySegment, loadGaps } from '../segment/gaps.js'
-import { finishReplacement, isSegmentOf, loadIndexToCome } from '../segment/replace-segment.js'
+import { finishReplacement, isSegmentOf, loadNextIndex } from '../segment/replace-segment.js'
 import { scanSegment } from '../segment/scan.js'
 import { loadIndex, loadSegmentHeader, readSegmentHeader } from '../segment/seal.js'
 import { openSegmentFile } from '../segment/segment-file.js'
-import { indexFileName, indexToComeFileName, segmentBases, segmentFileName } from '../segment/segment-name.js'
+import { indexFileName, nextIndexFileName, segmentBases, segmentFileName } from '../segment/segment-name.js'
 import { SegmentReader } from '../segment/segment-reader.js'
 import { isStubFile } from '../segment/stub-file.js'
 import type { FileSystem } from '../storage/file-system.js'
@@ -86,7 +86,7 @@ export function backupBytes({ fs, view, target }: Pick<PartitionBackup, 'fs' | '
 }
 
 /** Throws unless the backup is an earlier state of this partition. Writes nothing. */
-export function requirePast({ fs, view, target }: Pick<PartitionBackup, 'fs' | 'view' | 'target'>): void {
+export function requireEarlierBackup({ fs, view, target }: Pick<PartitionBackup, 'fs' | 'view' | 'target'>): void {
   if (!fs.exists(target) || !fs.exists(view.directory)) return
   const { bases, first } = liveSegments(fs, view)
   requireSameLog({ fs, view, target }, segmentBases(fs.list(target)), bases, first.offsetFirst)
@@ -213,7 +213,7 @@ function* copySealed(backup: PartitionBackup, base: number, tally: BackupTally):
     const index = loadIndex(fs, stage, base)
     if (index !== undefined && isSegmentOf(fs, stage, index)) return
     // A crash interrupted a replacement. Only the next open finishes it, which may not happen soon.
-    const pendingIndex = loadIndexToCome(fs, view.directory, base)
+    const pendingIndex = loadNextIndex(fs, view.directory, base)
     if (pendingIndex === undefined || !isSegmentOf(fs, stage, pendingIndex)) continue
     publishFile(fs, stage, indexFileName(base), encodeIndex(pendingIndex))
     return
@@ -227,7 +227,7 @@ function moveIn(fs: FileSystem, stage: string, target: string, base: number): vo
   let own = filesOfSegment(fs.list(stage), base)
   if (isReplaced && own.includes(indexFileName(base))) {
     // Replace the segment and its index together, or a crash in between would leave files of different generations.
-    fs.rename(path.join(stage, indexFileName(base)), path.join(target, indexToComeFileName(base)))
+    fs.rename(path.join(stage, indexFileName(base)), path.join(target, nextIndexFileName(base)))
     fs.syncDirectory(target)
     own = own.filter((name) => name !== indexFileName(base))
   } else if (isReplaced) {

@@ -20,7 +20,7 @@ import {
   listIfDirectory,
   publishFile,
   readWholeFile,
-  removeIfThere,
+  removeIfExists,
   TEMPORARY_SUFFIX,
 } from '../storage/publish-file.js'
 import { INCOMPLETE_FILE, isIncomplete, markIncomplete, READY_FILE, STAGE_FOLDER } from './whole-backup.js'
@@ -142,7 +142,7 @@ export class StagedBackup implements FileSystem {
     const staged = this.#staged(file)!
     const wasKept = this.#isKept(file)
     this.#hide(file, staged)
-    if (wasKept) removeIfThere(this.#fs, staged)
+    if (wasKept) removeIfExists(this.#fs, staged)
     else this.#fs.remove(staged)
   }
 
@@ -156,11 +156,11 @@ export class StagedBackup implements FileSystem {
   commit(): void {
     const fs = this.#fs
     if (!fs.exists(this.#stage)) return
-    removeIfThere(fs, path.join(this.#stage, BASE_FILE))
+    removeIfExists(fs, path.join(this.#stage, BASE_FILE))
     fs.syncDirectory(this.#stage)
     this.#moveBeside(this.#stage, this.#target, NEXT_PREFIX)
     // Opening the backup as a log leaves this file. If it exists after this point, the backup has been opened again.
-    removeIfThere(fs, path.join(this.#target, WATERMARKS_FILE))
+    removeIfExists(fs, path.join(this.#target, WATERMARKS_FILE))
     fs.syncDirectory(this.#target)
     publishFile(fs, this.#stage, READY_FILE, new Uint8Array())
     finishStagedBackup(fs, this.#target)
@@ -201,7 +201,7 @@ export function finishStagedBackup(fs: FileSystem, target: string): void {
 export function dropStage(fs: FileSystem, target: string): void {
   const stage = path.join(target, STAGE_FOLDER)
   if (!fs.exists(stage)) return
-  for (const name of [BASE_FILE, READY_FILE]) removeIfThere(fs, path.join(stage, name))
+  for (const name of [BASE_FILE, READY_FILE]) removeIfExists(fs, path.join(stage, name))
   fs.syncDirectory(stage)
   for (const [, directory] of stagedDirectories(fs, stage, target)) {
     const left = suffixesOf(fs, directory, NEXT_PREFIX)
@@ -249,7 +249,7 @@ function moveFile(fs: FileSystem, from: string, to: string): void {
 }
 
 function replaceByCopy(fs: FileSystem, from: string, to: string): void {
-  removeIfThere(fs, to + TEMPORARY_SUFFIX)
+  removeIfExists(fs, to + TEMPORARY_SUFFIX)
   copyFile(fs, from, to + TEMPORARY_SUFFIX)
   fs.rename(to + TEMPORARY_SUFFIX, to)
 }

@@ -5,7 +5,7 @@ import { isNodeFolder } from '../log/node-folder.js'
 import { TopicStore } from '../log/topics/topic-store.js'
 import { segmentBases } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
-import { publishFile, removeIfThere } from '../storage/publish-file.js'
+import { publishFile, removeIfExists } from '../storage/publish-file.js'
 
 /** Exists in a backup while its partitions may be from different moments. */
 export const INCOMPLETE_FILE = '.incomplete'
@@ -31,8 +31,8 @@ export function markIncomplete(fs: FileSystem, directory: string): void {
 
 export function markComplete(fs: FileSystem, directory: string, isOfStoppedNode = false): void {
   if (isOfStoppedNode) publishFile(fs, directory, STOPPED_NODE_FILE, Buffer.from(`${stoppedNodeWarning('This')}\n`))
-  else removeIfThere(fs, path.join(directory, STOPPED_NODE_FILE))
-  removeIfThere(fs, path.join(directory, INCOMPLETE_FILE))
+  else removeIfExists(fs, path.join(directory, STOPPED_NODE_FILE))
+  removeIfExists(fs, path.join(directory, INCOMPLETE_FILE))
   fs.syncDirectory(directory)
 }
 

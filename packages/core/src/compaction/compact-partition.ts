@@ -19,7 +19,7 @@ import { openSegmentFile } from '../segment/segment-file.js'
 import { segmentBases, segmentFileName } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, readWholeFile } from '../storage/publish-file.js'
-import { compactSegment, unsound } from './compact-segment.js'
+import { compactSegment, indexMismatch } from './compact-segment.js'
 import { LatestKeys } from './latest-keys.js'
 import { chooseRecords } from './thin-batch.js'
 
@@ -141,7 +141,7 @@ function noteSegment(
   try {
     const identity = identifySegment(fs, directory, base, file, { name, skip: false })
     const index = loadIndex(fs, directory, base)
-    if (identity === undefined || index === undefined) throw unsound(name, 0, base)
+    if (identity === undefined || index === undefined) throw indexMismatch(name, 0, base)
     const scan = scanSegment({
       file,
       segmentId: identity.segmentId,
@@ -156,7 +156,7 @@ function noteSegment(
     })
     if (scan.offsetNext === endOf(index)) return scan.offsetNext
     if (scan.damage !== undefined || !(isStopped() || latest.isFull))
-      throw unsound(name, scan.position, scan.offsetNext)
+      throw indexMismatch(name, scan.position, scan.offsetNext)
     return undefined
   } finally {
     file.close()

@@ -14,7 +14,7 @@ import { loadIndex, readSegmentHeader } from '../segment/seal.js'
 import { openSegmentFile } from '../segment/segment-file.js'
 import { gapsFileName, segmentFileName, TEMPORARY_SUFFIX } from '../segment/segment-name.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
-import { writeBeside } from '../storage/publish-file.js'
+import { writeTemporary } from '../storage/publish-file.js'
 import type { LatestKeys } from './latest-keys.js'
 import { chooseRecords, type KeptRecord, thinnedBytes } from './thin-batch.js'
 import { ThinnedSegment } from './thinned-segment.js'
@@ -62,7 +62,7 @@ export function compactSegment(options: CompactSegmentOptions): CompactedSegment
   try {
     const header = readSegmentHeader(file, name)
     if (header === undefined || header.segmentId !== index.segmentId || header.generation !== index.generation) {
-      throw unsound(name, 0, baseOffset)
+      throw indexMismatch(name, 0, baseOffset)
     }
     const source = { file, name, header, index }
     const survey = surveySegment(source, options)
@@ -71,7 +71,9 @@ export function compactSegment(options: CompactSegmentOptions): CompactedSegment
     if (survey.dropped === 0) return { outcome: 'clean', hasTombstones: tombstones > 0, digest: index.digest }
     if (survey.bytes > SEGMENT_BYTES_MAX || survey.batchBytesMax > BATCH_BYTES_MAX)
       return { outcome: 'stuck', ...unchanged }
-    const rebuilt = writeBeside(fs, name + TEMPORARY_SUFFIX, (target) => writeThinned(source, survey, options, target))
+    const rebuilt = writeTemporary(fs, name + TEMPORARY_SUFFIX, (target) =>
+      writeThinned(source, survey, options, target),
+    )
     if (rebuilt === undefined) return { outcome: 'stopped', ...unchanged }
     thinned = { index: rebuilt, hasTombstones: tombstones > 0 }
   } finally {
@@ -131,7 +133,8 @@ function surveySegment({ file, name, index }: Source, options: CompactSegmentOpt
   })
   if (isStopped) return STOPPED
   const found = builder.finish({ segmentId, baseOffset, dataBytes: scan.position, sealedMs, generation })
-  if (Buffer.compare(encodeIndex(found), encodeIndex(index)) !== 0) throw unsound(name, scan.position, scan.offsetNext)
+  if (Buffer.compare(encodeIndex(found), encodeIndex(index)) !== 0)
+    throw indexMismatch(name, scan.position, scan.offsetNext)
   return survey
 }
 
@@ -196,10 +199,10 @@ function verifyThinned(file: OpenFile, rebuilt: SegmentIndex, index: SegmentInde
   const { segmentId, baseOffset, sealedMs, generation } = rebuilt
   const { index: found, scan } = rebuildIndex(file, { segmentId, baseOffset, sealedMs, generation })
   const isSame = Buffer.compare(encodeIndex(found), encodeIndex(rebuilt)) === 0
-  if (!isSame || rebuilt.recordCount !== index.recordCount) throw unsound(name, scan.position, scan.offsetNext)
+  if (!isSame || rebuilt.recordCount !== index.recordCount) throw indexMismatch(name, scan.position, scan.offsetNext)
 }
 
-export function unsound(file: string, position: number, offset: number): WalrusError {
+export function indexMismatch(file: string, position: number, offset: number): WalrusError {
   return new WalrusError(
     'SEGMENT_CORRUPT',
     `${file} does not match its index, starting at byte ${position} (offset ${offset}); compaction of the partition has stopped: run 'walrus verify'`,

@@ -99,8 +99,8 @@ export class ConsumerProgress {
   }
 
   /** Whether the partition (by default, any partition) has records that are handed out but not handled. */
-  isInHand(partition?: number): boolean {
-    if (partition === undefined) return [...this.#positions.keys()].some((each) => this.isInHand(each))
+  isInFlight(partition?: number): boolean {
+    if (partition === undefined) return [...this.#positions.keys()].some((each) => this.isInFlight(each))
     const position = this.#position(partition)
     return position.next !== position.handled
   }

@@ -161,11 +161,11 @@ export function checkBatch(region: Region, at: number, available: number): Batch
   const header = checkBatchHeader(region, at, available)
   if (header !== 'sound') return header
   if (batchLength(region, at) > available) return 'torn'
-  return isBodySound(region, at) ? 'sound' : 'bad-checksum'
+  return isBodyIntact(region, at) ? 'sound' : 'bad-checksum'
 }
 
 /** Verifies the body's checksum. The header must be valid, and the complete batch must be in the region. */
-export function isBodySound(region: Region, at: number): boolean {
+export function isBodyIntact(region: Region, at: number): boolean {
   return batchChecksum(region, at) === region.hash(at + BATCH_CHECKSUM_FROM, at + batchLength(region, at))
 }
 

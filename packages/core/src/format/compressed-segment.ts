@@ -2,13 +2,13 @@ import { WalrusError } from '../errors.js'
 import { BLOCK_BYTES_MAX, SEGMENT_BYTES_MAX } from '../limits.js'
 import { checksum, checksumSmall } from './crc32.js'
 import {
-  BLOCK_AS_IT_IS,
   BLOCK_CHECK_AT,
   BLOCK_COMPRESSED,
   BLOCK_ENTRY_BYTES,
   BLOCK_FORM_AT,
   BLOCK_RAW_BYTES_AT,
   BLOCK_STORED_BYTES_AT,
+  BLOCK_UNCOMPRESSED,
   COMPRESSED_HEAD_BYTES,
   COMPRESSED_VERSION,
   COMPRESSION_BLOCK_COUNT_AT,
@@ -68,7 +68,7 @@ export function encodeCompressedEnds(
     before.u32[(at + BLOCK_RAW_BYTES_AT) >>> 2] = block.rawBytes
     before.u32[(at + BLOCK_STORED_BYTES_AT) >>> 2] = block.storedBytes
     before.u32[(at + BLOCK_CHECK_AT) >>> 2] = block.check
-    before.u32[(at + BLOCK_FORM_AT) >>> 2] = block.isCompressed ? BLOCK_COMPRESSED : BLOCK_AS_IT_IS
+    before.u32[(at + BLOCK_FORM_AT) >>> 2] = block.isCompressed ? BLOCK_COMPRESSED : BLOCK_UNCOMPRESSED
     rawBytes += block.rawBytes
     fileBytes += block.storedBytes
   }
@@ -139,7 +139,7 @@ export function decodeBlockTable(region: Region, head: CompressedHead): Block[] 
     const form = region.u32[(at + BLOCK_FORM_AT) >>> 2]
     const isCompressed = form === BLOCK_COMPRESSED
     if (raw === 0 || raw > BLOCK_BYTES_MAX || stored === 0 || stored > raw) return undefined
-    if (!isCompressed && (form !== BLOCK_AS_IT_IS || stored !== raw)) return undefined
+    if (!isCompressed && (form !== BLOCK_UNCOMPRESSED || stored !== raw)) return undefined
     const check = region.u32[(at + BLOCK_CHECK_AT) >>> 2]
     blocks.push({ rawAt, rawBytes: raw, fileAt, storedBytes: stored, check, isCompressed })
     rawAt += raw

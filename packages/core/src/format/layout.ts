@@ -53,7 +53,7 @@ export const BLOCK_RAW_BYTES_AT = 0
 export const BLOCK_STORED_BYTES_AT = 4
 export const BLOCK_CHECK_AT = 8
 export const BLOCK_FORM_AT = 12
-export const BLOCK_AS_IT_IS = 0
+export const BLOCK_UNCOMPRESSED = 0
 export const BLOCK_COMPRESSED = 1
 
 // Batch header.

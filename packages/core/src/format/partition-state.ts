@@ -132,7 +132,7 @@ export function olderTicket(bytes: Uint8Array, placed: PlacedState, file: string
 const BETWEEN_SLOTS = new Uint8Array(SLOT_DISTANCE_BYTES - STATE_SLOT_BYTES)
 
 /** Whether a decodable file has two intact slots and zeroed padding. An update would not repair the padding. */
-export function isWholeState(bytes: Uint8Array, file: string): boolean {
+export function isStateIntact(bytes: Uint8Array, file: string): boolean {
   if (bytes.length !== STATE_BYTES) return true
   for (let slot = 0; slot < 2; slot++) {
     const at = slot * SLOT_DISTANCE_BYTES
@@ -144,7 +144,7 @@ export function isWholeState(bytes: Uint8Array, file: string): boolean {
 }
 
 /** The slots of an intact file differ only if the last update failed or its second write was lost. */
-export function isEvenState(bytes: Uint8Array): boolean {
+export function areSlotsEqual(bytes: Uint8Array): boolean {
   const second = bytes.subarray(SLOT_DISTANCE_BYTES, SLOT_DISTANCE_BYTES + STATE_SLOT_BYTES)
   return Buffer.compare(bytes.subarray(0, STATE_SLOT_BYTES), second) === 0
 }

@@ -127,7 +127,7 @@ export function watermarkKeyAt(region: Region, at: number): string {
 }
 
 /** Maps each key to the position of its entry. Slots are never reused, so the last entry of a key wins. */
-export function watermarkPlaces(region: Region): Map<string, number> {
+export function watermarkPositions(region: Region): Map<string, number> {
   const positions = new Map<string, number>()
   for (let at = WATERMARK_BYTES; at + WATERMARK_BYTES <= region.byteLength; at += WATERMARK_BYTES) {
     const key = watermarkKeyAt(region, at)

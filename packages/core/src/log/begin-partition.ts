@@ -3,7 +3,7 @@ import { COMPACTION_STATE_FILE } from '../format/compaction-state.js'
 import { encodeProducers, type StoredProducer } from '../format/producers-file.js'
 import { basesWithSuffix, PRODUCERS_SUFFIX, producersFileName, segmentBases } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
-import { publishFile, removeIfThere } from '../storage/publish-file.js'
+import { publishFile, removeIfExists } from '../storage/publish-file.js'
 import { removeSegments } from './cut-partition.js'
 import { ID_LOST, loadProducers } from './producers/producer-file.js'
 import { loadState, writeState } from './state-file.js'
@@ -29,7 +29,7 @@ export function beginPartition(
 ): void {
   removeSegments(fs, directory, segmentBases(fs.list(directory)))
   const tables = basesWithSuffix(fs.list(directory), PRODUCERS_SUFFIX).map(producersFileName)
-  for (const name of [...tables, COMPACTION_STATE_FILE]) removeIfThere(fs, path.join(directory, name))
+  for (const name of [...tables, COMPACTION_STATE_FILE]) removeIfExists(fs, path.join(directory, name))
   fs.syncDirectory(directory)
   // With the segments gone, it does not matter whether the WAL is complete.
   settleTicket(fs, directory, 'tail')

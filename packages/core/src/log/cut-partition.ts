@@ -5,7 +5,7 @@ import { loadIndex, sealSegment } from '../segment/seal.js'
 import {
   gapsFileName,
   indexFileName,
-  indexToComeFileName,
+  nextIndexFileName,
   producersFileName,
   segmentBases,
   segmentFileName,
@@ -67,7 +67,7 @@ export function removeSegments(fs: FileSystem, directory: string, bases: readonl
     removeIndex(fs, directory, base)
     fs.remove(path.join(directory, segmentFileName(base)))
     // Remove these last: without them, a segment that is still present would look corrupt.
-    for (const name of [gapsFileName(base), indexToComeFileName(base)]) {
+    for (const name of [gapsFileName(base), nextIndexFileName(base)]) {
       if (fs.exists(path.join(directory, name))) fs.remove(path.join(directory, name))
     }
     fs.syncDirectory(directory)

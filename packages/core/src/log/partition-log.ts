@@ -13,7 +13,7 @@ import type { ProducerTable } from './producers/idempotence.js'
 import { noteBatch, recoverProducers, snapshotProducers } from './producers/producer-recovery.js'
 import { producersSince, settleProducersSince } from './producers/producer-since.js'
 import { recoverPartition } from './recovery/partition-recovery.js'
-import { finishForgetting } from './recovery/trimmed-segments.js'
+import { finishTrim } from './recovery/trimmed-segments.js'
 import { ensureState } from './state-file.js'
 import { notePartition } from './topics/known-partitions.js'
 import type { Wal } from './wal/wal.js'
@@ -136,7 +136,7 @@ export class PartitionLog {
         const { fs, directory } = options
         const sinceNow = settleProducersSince(fs, directory, recovered, since, isIncomplete)
         // This comes last, because trimmed segments may have been the only source of the producers' state.
-        finishForgetting(fs, directory, recovered, sinceNow)
+        finishTrim(fs, directory, recovered, sinceNow)
       }
       this.offsetFirst = recovered.offsetFirst
       this.#member = options.shared && this.#attach(options.shared.wal, options.shared.owner)

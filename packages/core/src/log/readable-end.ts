@@ -10,7 +10,7 @@ import { loadIndex, readSegmentHeader } from '../segment/seal.js'
 import { openSegmentFile } from '../segment/segment-file.js'
 import { segmentBases, segmentFileName } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
-import { corrupt, endsEarly, witnessBehind } from './recovery/recovered-segment.js'
+import { corrupt, endsEarly, witnessAfter } from './recovery/recovered-segment.js'
 import { requireFirst } from './recovery/trimmed-segments.js'
 import { loadState } from './state-file.js'
 import { WalCheck } from './wal/wal-check.js'
@@ -187,7 +187,7 @@ class Tail {
   #requireTorn(ordinal: number, ...later: Witness[]): void {
     const { fs, directory, partition, skip } = this.#options
     if (skip) return
-    const witness = witnessBehind({
+    const witness = witnessAfter({
       options: { fs, directory, partition },
       result: { bases: [...this.#bases] },
       ordinal,

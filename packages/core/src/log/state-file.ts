@@ -1,10 +1,10 @@
 import path from 'node:path'
 import { isDiskFull, WalrusError } from '../errors.js'
 import {
+  areSlotsEqual,
   decodePartitionState,
   encodePartitionState,
-  isEvenState,
-  isWholeState,
+  isStateIntact,
   olderTicket,
   type PartitionState,
   type PlacedState,
@@ -42,7 +42,7 @@ function placedState(
   const name = path.join(directory, STATE_FILE)
   if (!fs.exists(name)) return undefined
   const bytes = readWholeFile(fs, name, STATE_BYTES)
-  return { ...decodePartitionState(bytes, name), isWhole: isWholeState(bytes, name), isEven: isEvenState(bytes) }
+  return { ...decodePartitionState(bytes, name), isWhole: isStateIntact(bytes, name), isEven: areSlotsEqual(bytes) }
 }
 
 /** Creates or repairs the state file. A new file starts at `offsetFirst`. On a full disk, this is left to the next open. */

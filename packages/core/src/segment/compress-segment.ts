@@ -10,7 +10,7 @@ import { SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import type { SegmentHeader } from '../format/segment-header.js'
 import { BLOCK_BYTES_MAX, READ_CHUNK_BYTES } from '../limits.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
-import { removeAgain, writeBeside } from '../storage/publish-file.js'
+import { removeQuietly, writeTemporary } from '../storage/publish-file.js'
 import { rebuildIndex } from './rebuild-index.js'
 import { finishReplacement } from './replace-segment.js'
 import { scanSegment } from './scan.js'
@@ -48,7 +48,7 @@ export function compressSegment(
     const header = readSegmentHeader(file, name)
     if (header === undefined || header.segmentId !== index.segmentId) throw indexMismatch(name, 0, baseOffset)
     const writing = { file, header, index, name, compression, isStopped }
-    if (!writeBeside(fs, temporary, (target) => writeCompressed(writing, target))) return 'stopped'
+    if (!writeTemporary(fs, temporary, (target) => writeCompressed(writing, target))) return 'stopped'
   } finally {
     file.close()
   }
@@ -62,7 +62,7 @@ function renameOver(fs: FileSystem, temporary: string, name: string): void {
   try {
     fs.rename(temporary, name)
   } catch (error) {
-    removeAgain(fs, temporary)
+    removeQuietly(fs, temporary)
     throw error
   }
 }
@@ -182,7 +182,7 @@ export function inflateSegment(fs: FileSystem, directory: string, baseOffset: nu
   const file = openSegmentFile(fs, name, 'read')
   try {
     if (!isImmutable(file)) return
-    writeBeside(fs, temporary, (target) => {
+    writeTemporary(fs, temporary, (target) => {
       const chunk = new Uint8Array(READ_CHUNK_BYTES)
       const end = Math.min(rawBytes ?? file.size(), file.size())
       for (let position = 0; position < end; ) {

@@ -29,7 +29,7 @@ export interface SegmentIdentity {
   generation?: number
 }
 
-export function isHeaderGivenUp(gaps: readonly SegmentGap[]): boolean {
+export function hasHeaderGap(gaps: readonly SegmentGap[]): boolean {
   return gaps[0]?.positionFrom === 0
 }
 
@@ -57,7 +57,7 @@ export function identifySegment(
     const { segmentId, generation } = header
     return { segmentId, generation, gaps: known?.segmentId === segmentId ? known.gaps : [] }
   }
-  if (known !== undefined && isHeaderGivenUp(known.gaps)) return { segmentId: known.segmentId, gaps: known.gaps }
+  if (known !== undefined && hasHeaderGap(known.gaps)) return { segmentId: known.segmentId, gaps: known.gaps }
   if (!skip) return undefined
   const segmentId =
     unlessDamaged(true, () => loadIndex(fs, directory, baseOffset))?.segmentId ?? findSegmentId(file, baseOffset)

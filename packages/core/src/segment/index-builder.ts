@@ -70,7 +70,7 @@ export class IndexBuilder {
   }
 
   /** A view of the entries after the first `count`. */
-  entriesBehind(count: number): IndexEntries {
+  entriesAfter(count: number): IndexEntries {
     return this.#entries.subarray(count * INDEX_ENTRY_NUMBERS, this.#entryNumbers)
   }
 

@@ -145,7 +145,7 @@ export class OpenSegment {
     indexed.positionNext = this.positionWritten + INDEX_PART_INTERVAL_BYTES
     if (this.#builder === undefined) return
     const name = path.join(path.dirname(this.path), growingIndexFileName(this.header.baseOffset))
-    const part = encodeIndexPart(this.header.segmentId, this.#builder.entriesBehind(indexed.entryCount))
+    const part = encodeIndexPart(this.header.segmentId, this.#builder.entriesAfter(indexed.entryCount))
     try {
       // An existing file belongs to an earlier segment with the same name.
       if (indexed.bytes === 0 && this.#fs.exists(name)) this.#fs.remove(name)

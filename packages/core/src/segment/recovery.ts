@@ -9,7 +9,7 @@ export type RecoveryMode = 'strict' | 'tail' | 'skip'
  *   then lost power.
  * - `acknowledged`: a later batch proves that the damaged one had been acknowledged. This is corruption.
  */
-export type Behind = 'nothing' | 'unacknowledged' | 'acknowledged'
+export type AfterDamage = 'nothing' | 'unacknowledged' | 'acknowledged'
 
 export type RecoveryAction =
   /** Truncate at the damage. */
@@ -20,7 +20,7 @@ export type RecoveryAction =
   | 'refuse'
 
 /** Covers every combination, as does `recovery.test.ts`. */
-const DECISIONS: Record<RecoveryMode, Record<Behind, RecoveryAction>> = {
+const DECISIONS: Record<RecoveryMode, Record<AfterDamage, RecoveryAction>> = {
   strict: { nothing: 'cut', unacknowledged: 'cut', acknowledged: 'refuse' },
   tail: { nothing: 'cut', unacknowledged: 'cut', acknowledged: 'cut' },
   skip: { nothing: 'cut', unacknowledged: 'keep-and-skip', acknowledged: 'keep-and-skip' },
@@ -33,11 +33,11 @@ export interface Witness {
 }
 
 /** `offset` is the first damaged or missing offset. */
-export function classifyDamage(offset: number, ...witnesses: Witness[]): Behind {
+export function classifyDamage(offset: number, ...witnesses: Witness[]): AfterDamage {
   if (witnesses.some(({ acknowledgedOffset }) => acknowledgedOffset > offset)) return 'acknowledged'
   return witnesses.some(({ batchCount }) => batchCount > 0) ? 'unacknowledged' : 'nothing'
 }
 
-export function decideRecovery(mode: RecoveryMode, after: Behind): RecoveryAction {
+export function decideRecovery(mode: RecoveryMode, after: AfterDamage): RecoveryAction {
   return DECISIONS[mode][after]
 }

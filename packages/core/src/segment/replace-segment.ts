@@ -2,10 +2,10 @@ import path from 'node:path'
 import { decodeIndex, encodeIndex, type SegmentIndex } from '../format/index-file.js'
 import { INDEX_BYTES_MAX } from '../limits.js'
 import type { FileSystem } from '../storage/file-system.js'
-import { publishFile, readWholeFile, removeAgain } from '../storage/publish-file.js'
+import { publishFile, readWholeFile, removeQuietly } from '../storage/publish-file.js'
 import { loadSegmentId, unlessDamaged } from './gaps.js'
 import { loadSegmentHeader } from './seal.js'
-import { indexFileName, indexToComeFileName, segmentFileName, TEMPORARY_SUFFIX } from './segment-name.js'
+import { indexFileName, nextIndexFileName, segmentFileName, TEMPORARY_SUFFIX } from './segment-name.js'
 
 /**
  * Replaces a sealed segment and its index. The new segment must be in `<offset>.log.tmp`, and synced. The two must change together,
@@ -15,11 +15,11 @@ import { indexFileName, indexToComeFileName, segmentFileName, TEMPORARY_SUFFIX }
 export function replaceSegment(fs: FileSystem, directory: string, index: SegmentIndex): void {
   const name = path.join(directory, segmentFileName(index.baseOffset))
   try {
-    publishFile(fs, directory, indexToComeFileName(index.baseOffset), encodeIndex(index))
+    publishFile(fs, directory, nextIndexFileName(index.baseOffset), encodeIndex(index))
     fs.rename(name + TEMPORARY_SUFFIX, name)
   } catch (error) {
     // If the disk has no room for the index, the unused segment would keep it full.
-    removeAgain(fs, name + TEMPORARY_SUFFIX)
+    removeQuietly(fs, name + TEMPORARY_SUFFIX)
     throw error
   }
   fs.syncDirectory(directory)
@@ -27,24 +27,24 @@ export function replaceSegment(fs: FileSystem, directory: string, index: Segment
 }
 
 function installIndex(fs: FileSystem, directory: string, baseOffset: number): void {
-  const [from, to] = [indexToComeFileName(baseOffset), indexFileName(baseOffset)]
+  const [from, to] = [nextIndexFileName(baseOffset), indexFileName(baseOffset)]
   fs.rename(path.join(directory, from), path.join(directory, to))
   fs.syncDirectory(directory)
 }
 
 /** Installs a pending index if it matches the current segment, and removes it otherwise. */
 export function finishReplacement(fs: FileSystem, directory: string, baseOffset: number): void {
-  const index = loadIndexToCome(fs, directory, baseOffset)
+  const index = loadNextIndex(fs, directory, baseOffset)
   if (index !== undefined && isSegmentOf(fs, directory, index)) installIndex(fs, directory, baseOffset)
-  else if (fs.exists(path.join(directory, indexToComeFileName(baseOffset)))) {
-    fs.remove(path.join(directory, indexToComeFileName(baseOffset)))
+  else if (fs.exists(path.join(directory, nextIndexFileName(baseOffset)))) {
+    fs.remove(path.join(directory, nextIndexFileName(baseOffset)))
     fs.syncDirectory(directory)
   }
 }
 
 /** Reads a segment's pending index. Returns undefined if it is missing or damaged. */
-export function loadIndexToCome(fs: FileSystem, directory: string, baseOffset: number): SegmentIndex | undefined {
-  const name = path.join(directory, indexToComeFileName(baseOffset))
+export function loadNextIndex(fs: FileSystem, directory: string, baseOffset: number): SegmentIndex | undefined {
+  const name = path.join(directory, nextIndexFileName(baseOffset))
   if (!fs.exists(name)) return undefined
   return unlessDamaged(true, () => decodeIndex(readWholeFile(fs, name, INDEX_BYTES_MAX), name))
 }

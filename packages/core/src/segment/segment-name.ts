@@ -6,7 +6,7 @@ export const INDEX_SUFFIX = '.index'
 export const GAPS_SUFFIX = '.gaps'
 export const PRODUCERS_SUFFIX = '.producers'
 /** The pending index of a segment that is being replaced. See `replaceSegment`. */
-export const INDEX_TO_COME_SUFFIX = '.next-index'
+export const NEXT_INDEX_SUFFIX = '.next-index'
 /** Marks a file that is still being written, such as an open segment's partial index. The next open removes it. */
 export const TEMPORARY_SUFFIX = '.tmp'
 
@@ -20,7 +20,7 @@ export function segmentStem(baseOffset: number): string {
 export const segmentFileName = (baseOffset: number): string => segmentStem(baseOffset) + SEGMENT_SUFFIX
 export const indexFileName = (baseOffset: number): string => segmentStem(baseOffset) + INDEX_SUFFIX
 export const growingIndexFileName = (baseOffset: number): string => indexFileName(baseOffset) + TEMPORARY_SUFFIX
-export const indexToComeFileName = (baseOffset: number): string => segmentStem(baseOffset) + INDEX_TO_COME_SUFFIX
+export const nextIndexFileName = (baseOffset: number): string => segmentStem(baseOffset) + NEXT_INDEX_SUFFIX
 export const gapsFileName = (baseOffset: number): string => segmentStem(baseOffset) + GAPS_SUFFIX
 
 export const producersFileName = (baseOffset: number): string => segmentStem(baseOffset) + PRODUCERS_SUFFIX

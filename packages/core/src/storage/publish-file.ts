@@ -15,7 +15,7 @@ export function publishFile(fs: FileSystem, directory: string, name: string, byt
     handle.write(bytes, 0, bytes.length, 0)
     handle.sync()
   } catch (error) {
-    removeAgain(fs, temporary)
+    removeQuietly(fs, temporary)
     throw error
   } finally {
     handle.close()
@@ -28,7 +28,7 @@ export function publishFile(fs: FileSystem, directory: string, name: string, byt
  * Creates a temporary file for `write` to fill and sync. The file is removed if `write` returns undefined or throws. If the removal
  * fails, the next open removes it.
  */
-export function writeBeside<Result>(
+export function writeTemporary<Result>(
   fs: FileSystem,
   temporary: string,
   write: (file: OpenFile) => Result | undefined,
@@ -44,12 +44,12 @@ export function writeBeside<Result>(
     }
     return result
   } finally {
-    if (result === undefined) removeAgain(fs, temporary)
+    if (result === undefined) removeQuietly(fs, temporary)
   }
 }
 
 /** Removes a partial file, ignoring errors, so that it does not use up a nearly full disk. */
-export function removeAgain(fs: FileSystem, temporary: string): void {
+export function removeQuietly(fs: FileSystem, temporary: string): void {
   try {
     fs.remove(temporary)
   } catch {
@@ -57,7 +57,7 @@ export function removeAgain(fs: FileSystem, temporary: string): void {
   }
 }
 
-export function removeIfThere(fs: FileSystem, name: string): void {
+export function removeIfExists(fs: FileSystem, name: string): void {
   try {
     fs.remove(name)
   } catch (error) {

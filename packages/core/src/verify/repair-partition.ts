@@ -1,6 +1,6 @@
 import path from 'node:path'
 import { isWalrusError } from '../errors.js'
-import { giveUpProducers } from '../log/producers/producer-since.js'
+import { discardProducerState } from '../log/producers/producer-since.js'
 import { Aside } from '../log/recovery/aside.js'
 import { recoverPartition } from '../log/recovery/partition-recovery.js'
 import { loadState, publishState, STATE_FILE } from '../log/state-file.js'
@@ -48,7 +48,7 @@ export function repairPartition(
     if (finding.kind === 'state') replaceState(fs, directory, aside)
     else if (isReplaceable(finding)) {
       // Do this first: after a crash in between, the next repair would find nothing to do.
-      giveUpProducers(fs, directory)
+      discardProducerState(fs, directory)
       aside.move(path.basename(finding.file))
     } else if (finding.kind === 'compression') {
       aside.copy(path.basename(finding.file))
@@ -67,7 +67,7 @@ export function repairPartition(
   const losses = findings.filter((finding) => ['batches', 'tail', 'header', 'missing', 'gaps'].includes(finding.kind))
   // Truncation invalidates the producers' sequences. Record that first: after a crash, the next repair would find nothing to do.
   const ends = mode === 'cut' ? losses : losses.filter(({ kind }) => kind === 'tail')
-  if (ends.length > 0) giveUpProducers(fs, directory, Math.min(...ends.map(baseOf)))
+  if (ends.length > 0) discardProducerState(fs, directory, Math.min(...ends.map(baseOf)))
   if (mode === 'cut') cutAfterLoss(fs, directory, losses, aside)
   const recovered = recoverPartition({
     fs,
@@ -81,7 +81,7 @@ export function repairPartition(
     acknowledged: mode === 'skip' ? acknowledged : undefined,
   })
   recovered.open?.close()
-  giveUpProducers(fs, directory)
+  discardProducerState(fs, directory)
   return aside.files
 }
 

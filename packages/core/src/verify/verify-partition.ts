@@ -14,9 +14,9 @@ import type { Region } from '../format/region.js'
 import { PARTITIONS_MAX } from '../limits.js'
 import { checkState, loadState, STATE_FILE } from '../log/state-file.js'
 import { checkName } from '../log/topics/names.js'
-import { identifySegment, isHeaderGivenUp, loadGaps, type SegmentIdentity, unlessDamaged } from '../segment/gaps.js'
+import { hasHeaderGap, identifySegment, loadGaps, type SegmentIdentity, unlessDamaged } from '../segment/gaps.js'
 import { IndexBuilder } from '../segment/index-builder.js'
-import { loadIndexToCome } from '../segment/replace-segment.js'
+import { loadNextIndex } from '../segment/replace-segment.js'
 import { contentEnd, type DamageReason, scanSegment } from '../segment/scan.js'
 import { loadIndex, readSegmentHeader } from '../segment/seal.js'
 import { isCompressed, openSegmentFile } from '../segment/segment-file.js'
@@ -150,7 +150,7 @@ class PartitionCheck {
       const gaps = this.#checkCompanion('gaps', gapsFileName(base), () =>
         loadGaps(this.#fs, this.#place.directory, base),
       )
-      const isHeaderLost = gaps !== undefined && isHeaderGivenUp(gaps.gaps)
+      const isHeaderLost = gaps !== undefined && hasHeaderGap(gaps.gaps)
       if (isCompressed(file)) this.#checkCompressed(file, base, name)
       const header = readSegmentHeader(file, name)
       const { partition } = this.#place
@@ -165,7 +165,7 @@ class PartitionCheck {
       }
       const identity = identifySegment(this.#fs, this.#place.directory, base, file, { name, skip: true })
       // The next open finishes a replacement that was interrupted by a crash.
-      const pendingIndex = loadIndexToCome(this.#fs, this.#place.directory, base)
+      const pendingIndex = loadNextIndex(this.#fs, this.#place.directory, base)
       const isReplaced = pendingIndex !== undefined && pendingIndex.generation === header?.generation
       this.#checkBatches(file, base, baseNext, identity, isReplaced ? pendingIndex : index)
       this.#blameObjects(file, name, findingsBefore)

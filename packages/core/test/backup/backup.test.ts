@@ -10,7 +10,7 @@ import { loadRegistry, registerProducer } from '#core/log/producers/producer-reg
 import { writeState } from '#core/log/state-file.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
 import { viewTopic } from '#core/log/topics/view-topic.js'
-import { indexFileName, indexToComeFileName, segmentFileName } from '#core/segment/segment-name.js'
+import { indexFileName, nextIndexFileName, segmentFileName } from '#core/segment/segment-name.js'
 import { repairPartition } from '#core/verify/repair-partition.js'
 import { verifyLog } from '#core/verify/verify-log.js'
 import { verifyPartition } from '#core/verify/verify-partition.js'
@@ -136,7 +136,7 @@ describe('a backup', () => {
     const former = fs.readFileSync(index)
     compact(partition, log)
     log.close()
-    fs.renameSync(index, path.join(partition, indexToComeFileName(0)))
+    fs.renameSync(index, path.join(partition, nextIndexFileName(0)))
     fs.writeFileSync(index, former)
     expect(backup(directory, target)).toMatchObject({ records: 16 })
     expect(findings(target)).toEqual([])

@@ -5,7 +5,7 @@ import { type BackupOptions, backupLog } from '#core/backup/backup-log.js'
 import { requireWholeBackup } from '#core/backup/whole-backup.js'
 import { Region } from '#core/format/region.js'
 import { encodeWatermark, encodeWatermarkKey, WATERMARK_BYTES } from '#core/format/watermarks-file.js'
-import { removeForgotten } from '#core/log/retention/trim.js'
+import { removeTrimmed } from '#core/log/retention/trim.js'
 import { writeState } from '#core/log/state-file.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
 import { WatermarkPlaces } from '#core/log/watermarks/watermark-places.js'
@@ -49,7 +49,7 @@ function service() {
       for (const { append } of [events, states, receipts]) append(n)
     }
     writeState(disk, events.log.directory, { offsetFirst: events.log.offsetNext - 1 })
-    removeForgotten(disk, events.log.directory, events.log.openBaseOffset)
+    removeTrimmed(disk, events.log.directory, events.log.openBaseOffset)
     compact(states.log.directory, states.log)
   }
   const close = (): void => [events, states, receipts].forEach(({ log }) => void log.close())

@@ -3,7 +3,7 @@ import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { COMPACTION_STATE_FILE } from '#core/format/compaction-state.js'
 import type { PartitionLog } from '#core/log/partition-log.js'
-import { removeForgotten } from '#core/log/retention/trim.js'
+import { removeTrimmed } from '#core/log/retention/trim.js'
 import { publishState } from '#core/log/state-file.js'
 import { loadGaps } from '#core/segment/gaps.js'
 import { indexFileName, segmentFileName } from '#core/segment/segment-name.js'
@@ -186,7 +186,7 @@ describe('compaction', () => {
     const reader = new KeyedReader(directory, 0)
     reader.fill(3)
     compact(directory, log, { deleteGraceMs: 0 })
-    reader.beginAnew()
+    reader.restart()
     while (reader.fill(9));
     reader.close()
     expect(short(reader.records)[0]).toBe('1:b=1')
@@ -223,7 +223,7 @@ describe('compaction', () => {
     const { directory, log } = logOf(ab)
     compact(directory, log)
     publishState(nodeFs, directory, { offsetFirst: 6, producersSince: 0, epochFenced: 0 })
-    removeForgotten(nodeFs, directory, log.openBaseOffset)
+    removeTrimmed(nodeFs, directory, log.openBaseOffset)
     for (const value of ['5', '6', '7']) appendKeyed(log, [put('a', value), put('g', value), put('h', value)])
     expect(compact(directory, log).rewritten).toBeGreaterThan(0)
     expect(short(readKeyed(directory, 6, log.offsetNext))).toContain('6:d=1')
@@ -365,7 +365,7 @@ function checkAgainst(written: readonly Keyed[], found: readonly KeyedRecord[], 
 
 function resumeFrom(directory: string, position: { offset: number }, highWatermark: number): number[] {
   const reader = new KeyedReader(directory, position.offset)
-  reader.goOnFrom(position as never)
+  reader.resumeFrom(position as never)
   while (reader.fill(highWatermark));
   reader.close()
   return reader.records.map(({ offset }) => offset)

@@ -48,7 +48,7 @@ class Story {
           expect(this.#progress.next(partition)).toBe(this.#handled[partition])
           this.#next[partition] = this.#handled[partition]
         }
-        expect(this.#progress.isInHand()).toBe(false)
+        expect(this.#progress.isInFlight()).toBe(false)
         break
       case 'commitEnds':
         this.#endCommit(next.isGood)
@@ -79,7 +79,7 @@ class Story {
     this.#next[partition] += count
     this.#progress.handOut(partition, this.#next[partition], count)
     this.handedOut += count
-    expect(this.#progress.isInHand(partition)).toBe(true)
+    expect(this.#progress.isInFlight(partition)).toBe(true)
   }
 
   #handle(): void {
@@ -104,7 +104,7 @@ class Story {
 
   /** Moves the partition to another consumer and back, resuming from the durable cursor. */
   #move(partition: number): void {
-    if (this.#progress.isInHand(partition)) return
+    if (this.#progress.isInFlight(partition)) return
     if (this.#checkpoint !== 'manual') this.#commitAll()
     else this.#endCommit(true)
     const isLost = this.#next[partition] !== this.#durable[partition]
@@ -178,6 +178,6 @@ describe('a consumer’s progress', () => {
     expect(progress.takeLost()).toBe(true)
     expect(progress.putBack()).toEqual([0])
     expect(progress.next(0)).toBe(4)
-    expect(progress.isInHand()).toBe(false)
+    expect(progress.isInFlight()).toBe(false)
   })
 })

@@ -12,7 +12,7 @@ import {
   WATERMARK_BYTES,
   WATERMARKS_FILE,
   watermarkKey,
-  watermarkPlaces,
+  watermarkPositions,
 } from '#core/format/watermarks-file.js'
 import { loadWatermarks, openWatermarks } from '#core/log/watermarks/watermarks.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
@@ -97,7 +97,7 @@ test('opening the watermarks file keeps its entries, or recreates the file if it
   )
   const region = loadWatermarks(disk, directory)!
   expect(decodeWatermarksHeader(region)).toMatchObject({ opening: 5 })
-  expect(decodeWatermark(region, watermarkPlaces(region).get(key)!)).toEqual(WATERMARK)
+  expect(decodeWatermark(region, watermarkPositions(region).get(key)!)).toEqual(WATERMARK)
   bytes[9] ^= 1
   fs.writeFileSync(file, bytes.fill(1, 0, 64))
   expect(openWatermarks(disk, directory, HEADER)).toEqual(new Map())

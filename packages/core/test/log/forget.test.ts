@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { SEGMENT_HEADER_BYTES } from '#core/format/layout.js'
 import { INDEX_PART_INTERVAL_BYTES } from '#core/limits.js'
 import type { PartitionLog } from '#core/log/partition-log.js'
-import { decideRetention, removeForgotten, sealUnlessForgotten } from '#core/log/retention/trim.js'
+import { decideRetention, removeTrimmed, sealUnlessTrimmed } from '#core/log/retention/trim.js'
 import { loadState, STATE_FILE, writeState } from '#core/log/state-file.js'
 import type { RolledSegment } from '#core/segment/seal.js'
 import { segmentBases, segmentFileName } from '#core/segment/segment-name.js'
@@ -45,7 +45,7 @@ function unsealed(directory: string): { log: PartitionLog; rolled: RolledSegment
 
 function trim(system: FileSystem, directory: string, log: PartitionLog, offsetFirst: number): void {
   writeState(system, directory, { offsetFirst })
-  removeForgotten(system, directory, log.openBaseOffset)
+  removeTrimmed(system, directory, log.openBaseOffset)
 }
 
 const DAMAGES: ((file: DamagedFile) => void)[] = [
@@ -118,7 +118,7 @@ describe('a trim', () => {
         if (++calls === call) trim(system, directory, log, 5)
       })
       const offsetFirst = (): number => loadState(system, directory).offsetFirst
-      for (const segment of rolled) sealUnlessForgotten(sealing, directory, segment, START_MS, offsetFirst)
+      for (const segment of rolled) sealUnlessTrimmed(sealing, directory, segment, START_MS, offsetFirst)
       expect(fs.readdirSync(directory).filter((name) => /^0*[02]\./.test(name))).toEqual([])
       expect(basesOf(directory)).toEqual([4, 6])
       log.abandon()
@@ -137,7 +137,7 @@ describe('a trim', () => {
       log.roll()
     }
     trim(new NodeFileSystem(), directory, log, rolled[0].offsetEnd)
-    sealUnlessForgotten(new NodeFileSystem(), directory, rolled[0], START_MS, () => rolled[0].offsetEnd)
+    sealUnlessTrimmed(new NodeFileSystem(), directory, rolled[0], START_MS, () => rolled[0].offsetEnd)
     expect(fs.readdirSync(directory).filter((name) => /^0+\./.test(name))).toEqual([])
     log.close()
   })
@@ -148,7 +148,7 @@ describe('a trim', () => {
     trim(new NodeFileSystem(), directory, log, 1)
     log.abandon()
     fs.rmSync(path.join(directory, segmentFileName(0)))
-    expect(() => sealUnlessForgotten(new NodeFileSystem(), directory, rolled[0], START_MS, () => 1)).toThrow('ENOENT')
+    expect(() => sealUnlessTrimmed(new NodeFileSystem(), directory, rolled[0], START_MS, () => 1)).toThrow('ENOENT')
   })
 
   it('is atomic if the process dies at any call, and the next open removes the leftovers', () => {

@@ -10,7 +10,7 @@ import { cutPartition } from '#core/log/cut-partition.js'
 import type { PartitionLog, PartitionLogOptions } from '#core/log/partition-log.js'
 import { DUPLICATE } from '#core/log/producers/idempotence.js'
 import { loadRegistry, registerProducer } from '#core/log/producers/producer-registry.js'
-import { removeForgotten } from '#core/log/retention/trim.js'
+import { removeTrimmed } from '#core/log/retention/trim.js'
 import { writeState } from '#core/log/state-file.js'
 import { indexFileName, producersFileName, segmentBases, segmentFileName } from '#core/segment/segment-name.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
@@ -93,7 +93,7 @@ describe('the sequence state of named producers', () => {
     for (let record = 0; record < 7; record++) append(log, 'of nobody')
     log.sync()
     writeState(new NodeFileSystem(), directory, { offsetFirst: 5 })
-    expect(removeForgotten(new NodeFileSystem(), directory, log.openBaseOffset)).toBe(2)
+    expect(removeTrimmed(new NodeFileSystem(), directory, log.openBaseOffset)).toBe(2)
     log.close()
     const again = open(directory)
     expect([again.offsetFirst, again.producers.lastSequence(A)]).toEqual([5, -1])
@@ -288,7 +288,7 @@ describe('the sequence state of named producers', () => {
       for (let next = 1; isKilled && dies(directory, next); next++);
       const log = open(directory)
       expect([log.producers.lastSequence(A), log.isProgressLost]).toEqual([5, false])
-      removeForgotten(new NodeFileSystem(), directory, log.openBaseOffset)
+      removeTrimmed(new NodeFileSystem(), directory, log.openBaseOffset)
       log.close()
       const again = open(directory)
       expect(again.producers.lastSequence(A)).toBe(5)
@@ -307,7 +307,7 @@ describe('the sequence state of named producers', () => {
     for (let round = 0; round < 3; round++) {
       const log = open(directory, { fs: full })
       expect(log.producers.lastSequence(A)).toBe(5)
-      removeForgotten(full, directory, log.openBaseOffset)
+      removeTrimmed(full, directory, log.openBaseOffset)
       log.close()
       expect(segmentBases(fs.readdirSync(directory))).toEqual(basesBefore)
     }
@@ -345,7 +345,7 @@ describe('the sequence state of named producers', () => {
     append(log, 'of nobody', 'nor this')
     append(log, 'last')
     writeState(new NodeFileSystem(), directory, { offsetFirst: 2 })
-    expect(removeForgotten(new NodeFileSystem(), directory, log.openBaseOffset)).toBe(1)
+    expect(removeTrimmed(new NodeFileSystem(), directory, log.openBaseOffset)).toBe(1)
     log.close()
     // An older version would have removed this file during the trim.
     fs.rmSync(path.join(directory, producersFileName(0)))
@@ -362,7 +362,7 @@ describe('the sequence state of named producers', () => {
     const log = open(directory)
     for (let round = 0; round < 40; round++) append(log, 'x'.repeat(300))
     writeState(new NodeFileSystem(), directory, { offsetFirst: 39 })
-    removeForgotten(new NodeFileSystem(), directory, log.openBaseOffset)
+    removeTrimmed(new NodeFileSystem(), directory, log.openBaseOffset)
     log.close()
     const again = open(directory)
     expect([again.offsetFirst, again.producers.lastSequence(A)]).toEqual([39, -1])

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { countForgotten, countRemovable, planRetention, type Retention } from '#core/log/retention/retention.js'
+import { countRemovable, countTrimmed, planRetention, type Retention } from '#core/log/retention/retention.js'
 import { check, fc } from '../support/property.js'
 
 interface Segment {
@@ -89,7 +89,7 @@ describe('retention', () => {
         if (removable > 0) expect(isSealed(base) && base < openBase).toBe(true)
       }
       for (let before = 0; before <= next + 1; before++) {
-        const count = countForgotten(bases, removable, before)
+        const count = countTrimmed(bases, removable, before)
         expect(count).toBeLessThanOrEqual(removable)
         for (const [place, base] of bases.entries()) {
           if (place < count) expect(bases[place + 1]).toBeLessThanOrEqual(before)

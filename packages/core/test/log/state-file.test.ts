@@ -8,7 +8,7 @@ import {
   STATE_BYTES,
   STATE_SLOT_BYTES,
 } from '#core/format/partition-state.js'
-import { removeForgotten } from '#core/log/retention/trim.js'
+import { removeTrimmed } from '#core/log/retention/trim.js'
 import { ensureState, loadState, STATE_FILE, writeState } from '#core/log/state-file.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { append, appendSynced, openPartition, readValues, refusal } from '../support/partition.js'
@@ -257,7 +257,7 @@ describe('on a full disk', () => {
       const disk = fullDisk()
       const log = openPartition(DIRECTORY, { fs: disk, segmentEntries: 2, segmentBytes: 4096 })
       writeState(disk, DIRECTORY, { offsetFirst: first })
-      removeForgotten(disk, DIRECTORY, log.openBaseOffset)
+      removeTrimmed(disk, DIRECTORY, log.openBaseOffset)
       log.close()
       disk.losePower(() => 0)
       const again = openPartition(DIRECTORY, { fs: disk, segmentEntries: 2, segmentBytes: 4096 })
@@ -299,7 +299,7 @@ describe('on a full disk', () => {
       expect(there.slice(0, acknowledged.length)).toEqual(acknowledged)
       if (bytesFree >= STATE_BYTES) {
         writeState(disk, DIRECTORY, { offsetFirst: there.length })
-        removeForgotten(disk, DIRECTORY, log.openBaseOffset)
+        removeTrimmed(disk, DIRECTORY, log.openBaseOffset)
       }
       log.close()
     }

@@ -8,7 +8,7 @@ import { cutPartition } from '#core/log/cut-partition.js'
 import type { KnownGood } from '#core/log/known-good.js'
 import type { PartitionLog, PartitionLogOptions } from '#core/log/partition-log.js'
 import { registerProducer } from '#core/log/producers/producer-registry.js'
-import { removeForgotten } from '#core/log/retention/trim.js'
+import { removeTrimmed } from '#core/log/retention/trim.js'
 import { writeState } from '#core/log/state-file.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
 import { indexFileName, producersFileName, segmentBases, segmentFileName } from '#core/segment/segment-name.js'
@@ -40,7 +40,7 @@ function trimmed(): { directory: string; places: KnownGood[] } {
     places.push({ baseOffset: log.openBaseOffset, position: log.positionWritten, offset: log.offsetNext })
   }
   writeState(disk, directory, { offsetFirst: 4 })
-  expect(removeForgotten(disk, directory, log.openBaseOffset)).toBe(1)
+  expect(removeTrimmed(disk, directory, log.openBaseOffset)).toBe(1)
   expect(segmentBases(fs.readdirSync(directory))).toEqual([4, 8])
   log.close()
   return { directory, places }
@@ -99,7 +99,7 @@ describe("a named producer's last sequence survives a trim", () => {
     const log = open(partition)
     for (let record = 0; record < 9; record++) send(log)
     writeState(disk, partition, { offsetFirst: 4 })
-    expect(removeForgotten(disk, partition, log.openBaseOffset)).toBe(1)
+    expect(removeTrimmed(disk, partition, log.openBaseOffset)).toBe(1)
     log.close()
     for (const _ of backupLog({ fs: disk, directory, target, verify: false, nowMs: 1 }));
     const copy = path.join(target, 't', '0')
@@ -122,7 +122,7 @@ describe("a named producer's last sequence survives a trim", () => {
       for (let done = 0; done < step && !isOver; done++) isOver = running.next().done === true
       for (let record = 6; record < 9; record++) send(log)
       writeState(disk, partition, { offsetFirst: 4 })
-      expect(removeForgotten(disk, partition, log.openBaseOffset)).toBe(1)
+      expect(removeTrimmed(disk, partition, log.openBaseOffset)).toBe(1)
       while (running.next().done !== true);
       log.close()
       // A backup that starts after the trim also contains the last three records.

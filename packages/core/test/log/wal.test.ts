@@ -308,7 +308,7 @@ describe('a replay', () => {
   it('does not restore truncated records', () => {
     const fixture = start().fill()
     const [partition] = fixture.partitions
-    partition.giveUp(partition.ends[1])
+    partition.discardFrom(partition.ends[1])
     partition.cut()
     // A full disk has no room for the index, so the segment is reopened for writes.
     fixture.fs.remove(path.join(partition.directory, indexFileName(0)))

@@ -2,7 +2,7 @@ import { encodeBatch } from '#core/format/batch-encoder.js'
 import { ADMIT, DUPLICATE, FENCED, OUT_OF_SEQUENCE } from '#core/log/producers/idempotence.js'
 import type { RecoveryMode } from '#core/segment/recovery.js'
 import type { Fault } from '../support/simulated-disk.js'
-import { damageAndMend } from './damage.js'
+import { damageAndRepair } from './damage.js'
 import { compact, compress, retain, trim } from './keeping.js'
 import type { LogInUse } from './log-in-use.js'
 import type { ModelRecord, Verdict } from './model.js'
@@ -187,7 +187,7 @@ function performFallibly(action: Fallible, log: LogInUse): void {
       return log.cursors.change(topic, GROUPS[group % GROUPS.length], offsets)
     }
     case 'damage':
-      return damageAndMend(log, topic, number, action)
+      return damageAndRepair(log, topic, number, action)
   }
 }
 

@@ -26,7 +26,7 @@ export class CopyInUse {
   }
 
   /** Updates the backup, and runs `meanwhile` after `steps` steps. All intact batches in the files must be acknowledged. */
-  bringUp(topics: readonly TopicInUse[], steps: number, meanwhile: () => void): void {
+  update(topics: readonly TopicInUse[], steps: number, meanwhile: () => void): void {
     const partitions = topics.flatMap((topic) => topic.partitions)
     const ends = new Map(partitions.map((partition) => [partition, partition.model.acknowledged]))
     this.#held = undefined

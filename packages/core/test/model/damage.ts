@@ -22,7 +22,7 @@ import type { TopicInUse } from './topic-in-use.js'
  * Flips a bit in a clone of the partition. Checks that verify detects it, that no recovery mode returns wrong data, and that a repair, even
  * if interrupted and rerun, leaves a writable log that opens in strict mode.
  */
-export function damageAndMend(
+export function damageAndRepair(
   log: LogInUse,
   topic: TopicInUse,
   number: number,

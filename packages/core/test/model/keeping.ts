@@ -1,6 +1,6 @@
 import { compactPartition } from '#core/compaction/compact-partition.js'
 import type { Retention } from '#core/log/retention/retention.js'
-import { decideRetention, removeForgotten, rewritableBases } from '#core/log/retention/trim.js'
+import { decideRetention, removeTrimmed, rewritableBases } from '#core/log/retention/trim.js'
 import { loadState, writeState } from '#core/log/state-file.js'
 import { compressSegment } from '#core/segment/compress-segment.js'
 import { isCorrupt, isSystemError } from './failures.js'
@@ -46,7 +46,7 @@ function forget({ model, options, point }: PartitionInUse, before: number): void
     model.firstTried.clear()
   }
   model.first = Math.max(first, model.first)
-  removeForgotten(disk, directory, point.baseOffset)
+  removeTrimmed(disk, directory, point.baseOffset)
 }
 
 /** Compacts for at most `steps` steps. For `beside`, see `besideWriter`. */

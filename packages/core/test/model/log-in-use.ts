@@ -12,7 +12,7 @@ import { isCorrupt, isSystemError } from './failures.js'
 import { Model, TopicModel } from './model.js'
 import { PartitionInUse } from './partition-in-use.js'
 import { require, requireEqual } from './read-partition.js'
-import type { TopicInUse, TopicWish } from './topic-in-use.js'
+import type { TopicInUse, TopicSettings } from './topic-in-use.js'
 
 export const NAMESPACE = '/data/space'
 const CURSORS = '__cursors'
@@ -226,7 +226,7 @@ export class LogInUse {
     this.cursors.recover(this.mode)
   }
 
-  createTopic({ name, partitions, isPowerSafe, segmentEntries }: TopicWish): void {
+  createTopic({ name, partitions, isPowerSafe, segmentEntries }: TopicSettings): void {
     const durability = isPowerSafe ? 'disk' : 'os'
     const createdMs = this.now()
     this.model.making = new TopicModel(name, { createdMs, partitions, isPowerSafe })
@@ -260,7 +260,7 @@ export class LogInUse {
       if (partition.options.isPowerSafe) partition.sync()
       else partition.makeSure()
     }
-    this.copy.bringUp([...this.topics.values()], steps, meanwhile)
+    this.copy.update([...this.topics.values()], steps, meanwhile)
   }
 
   /** Opens a named producer, which silently fences earlier producers of that name. */

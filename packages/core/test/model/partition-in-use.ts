@@ -3,7 +3,7 @@ import { batchLength, batchRecordCount } from '#core/format/batch.js'
 import type { EncodedBatch } from '#core/format/batch-encoder.js'
 import { cutPartition } from '#core/log/cut-partition.js'
 import { PartitionLog } from '#core/log/partition-log.js'
-import { type OpenPlace, sealUnlessForgotten } from '#core/log/retention/trim.js'
+import { type OpenPlace, sealUnlessTrimmed } from '#core/log/retention/trim.js'
 import type { RecoveryMode } from '#core/segment/recovery.js'
 import type { RolledSegment } from '#core/segment/seal.js'
 import { segmentBases } from '#core/segment/segment-name.js'
@@ -75,7 +75,7 @@ export class PartitionInUse {
     const { disk } = this.options
     this.#mode = recovery
     const mode = this.#modeNow
-    this.readers.beginAnew()
+    this.readers.restart()
     this.#forgetLog()
     const { timesFull } = disk
     this.log = this.#openWithFallback(mode)
@@ -262,7 +262,7 @@ export class PartitionInUse {
     if (segment === undefined) return
     const { disk, directory, now } = this.options
     this.#poisonUnless('sync', () => {
-      const isSealed = sealUnlessForgotten(disk, directory, segment, now(), () => this.model.first)
+      const isSealed = sealUnlessTrimmed(disk, directory, segment, now(), () => this.model.first)
       waiting.shift()
       if (!isSealed) this.#indexless.push(segment)
     })

@@ -16,7 +16,7 @@ export class ReadersInUse {
   }
 
   /** Resets the readers after a restart. */
-  beginAnew(): void {
+  restart(): void {
     this.#position = undefined
   }
 

@@ -13,7 +13,7 @@ export interface TopicInUse {
 }
 
 /** The settings with which a story creates a topic. */
-export interface TopicWish {
+export interface TopicSettings {
   name: string
   partitions: number
   isPowerSafe: boolean

@@ -1,8 +1,14 @@
 import { describe, expect, it } from 'vitest'
-import { type Behind, classifyDamage, decideRecovery, type RecoveryMode, type Witness } from '#core/segment/recovery.js'
+import {
+  type AfterDamage,
+  classifyDamage,
+  decideRecovery,
+  type RecoveryMode,
+  type Witness,
+} from '#core/segment/recovery.js'
 
 /** The table of `docs/internals/format.md`. */
-const TABLE: [RecoveryMode, Behind, ReturnType<typeof decideRecovery>][] = [
+const TABLE: [RecoveryMode, AfterDamage, ReturnType<typeof decideRecovery>][] = [
   ['strict', 'nothing', 'cut'],
   ['strict', 'unacknowledged', 'cut'],
   ['strict', 'acknowledged', 'refuse'],

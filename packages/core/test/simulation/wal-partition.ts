@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { cutPartition } from '#core/log/cut-partition.js'
 import type { KnownGood } from '#core/log/known-good.js'
 import type { PartitionLog } from '#core/log/partition-log.js'
-import { removeForgotten, sealUnlessForgotten } from '#core/log/retention/trim.js'
+import { removeTrimmed, sealUnlessTrimmed } from '#core/log/retention/trim.js'
 import { writeState } from '#core/log/state-file.js'
 import type { Wal } from '#core/log/wal/wal.js'
 import type { WalOwner } from '#core/log/wal/wal-member.js'
@@ -104,7 +104,7 @@ export class WalPartition implements WalOwner {
     if (this.#isSyncing) return
     this.#attempt((log) => {
       for (const full of this.#rolled.splice(0))
-        sealUnlessForgotten(this.#fs, this.directory, full, START_MS, () => this.first)
+        sealUnlessTrimmed(this.#fs, this.directory, full, START_MS, () => this.first)
       const point = endOf(log)
       this.#isSyncing = true
       log.startSync((error) => {
@@ -130,12 +130,12 @@ export class WalPartition implements WalOwner {
     this.first = offset
     this.#attempt(() => {
       writeState(this.#fs, this.directory, { offsetFirst: offset })
-      removeForgotten(this.#fs, this.directory, this.acknowledged.baseOffset)
+      removeTrimmed(this.#fs, this.directory, this.acknowledged.baseOffset)
     })
   }
 
   /** Discards the records from `point` on, as a follower does. Call `cut` next. */
-  giveUp(point: KnownGood): void {
+  discardFrom(point: KnownGood): void {
     if (point.offset >= this.first && point.offset < this.acknowledged.offset) this.acknowledged = point
     this.abandon()
   }

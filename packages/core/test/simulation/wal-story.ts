@@ -142,7 +142,7 @@ class WalStory {
     const point = partition.ends.at(-1 - below(this.#random, 6))
     if (point === undefined || partition.log === undefined) return
     if (this.#random() < 0.5) partition.leave()
-    partition.giveUp(point)
+    partition.discardFrom(point)
     this.#repair(partition)
   }
 

@@ -75,13 +75,13 @@ export class KeyedReader {
     return this.#next
   }
 
-  beginAnew(): void {
+  restart(): void {
     this.#next = undefined
     this.records.length = 0
     this.offset = this.#from
   }
 
-  goOnFrom(position: ReadPosition): void {
+  resumeFrom(position: ReadPosition): void {
     this.#next = position
   }
 

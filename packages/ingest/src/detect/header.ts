@@ -62,14 +62,14 @@ function headerBelow(rows: readonly Row[]): number | undefined {
   const isDoubtful = firstCells[0]?.startsWith('#') || firstCells.some((cell) => cell === '' || isValue(cell))
   let roomAbove = roomOf(rows[0])
   for (let index = 1; index < rows.length; index++) {
-    const { cells, isBehindBlank } = rows[index]
+    const { cells, isAfterBlank } = rows[index]
     const below = rows.slice(index)
     const isWider =
       cells.length > roomAbove &&
       below.every((row) => row.cells.length <= roomOf(rows[index])) &&
       below.filter((row) => row.cells.length > roomAbove).length > below.length / 2
     if (isWider && hasNames(rows, index) && !isComment(rows, index)) return index
-    if ((isBehindBlank || isDoubtful) && isHeader(rows, index)) return index
+    if ((isAfterBlank || isDoubtful) && isHeader(rows, index)) return index
     roomAbove = Math.max(roomAbove, roomOf(rows[index]))
   }
   return undefined

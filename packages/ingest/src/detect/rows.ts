@@ -19,7 +19,7 @@ export interface Row {
   line: number
   /** Where it ends in the head. */
   end: number
-  isBehindBlank: boolean
+  isAfterBlank: boolean
 }
 
 /** How many rows detection examines: enough to find a table below a few lines of other text. */
@@ -57,17 +57,17 @@ export function rowsOf(bytes: Buffer, from: number, to: number, table: Quoting):
   let rowEnd = from
   for (let index = 0; index < spans.length; index += 2) {
     const [start, end] = [spans[index], spans[index + 1]]
-    const isBehindBlank = start > rowEnd
+    const isAfterBlank = start > rowEnd
     const line = countNewlines(bytes, 0, start)
     try {
       const cells = cellsOf(bytes.subarray(start, end), 1, table)[0]
-      if (isNothing(cells, bytes[start])) continue
+      if (isBlankRow(cells, bytes[start])) continue
       const width = cells.length
       while (cells.length > 1 && isBlank(cells.at(-1)!)) cells.pop()
-      rows.push({ cells, width, line, end, isBehindBlank })
+      rows.push({ cells, width, line, end, isAfterBlank })
     } catch {
       // A malformed row is rejected later and can be skipped here, unless it is the header.
-      if (rows.length === 0) rows.push({ cells: [], width: 0, line, end, isBehindBlank })
+      if (rows.length === 0) rows.push({ cells: [], width: 0, line, end, isAfterBlank })
     }
     rowEnd = end
   }
@@ -82,7 +82,7 @@ export function mostFrequent(widths: readonly number[]): number {
 }
 
 /** Whether a row has only spaces and separators, like those that spreadsheets leave below a table. `first` is its first byte. */
-export function isNothing(cells: readonly string[], first: number): boolean {
+export function isBlankRow(cells: readonly string[], first: number): boolean {
   return first !== QUOTE && cells.every(isBlank)
 }
 

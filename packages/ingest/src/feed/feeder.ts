@@ -140,7 +140,7 @@ class InputFeed {
   async #cutAll(): Promise<void> {
     for (;;) {
       // Where a file is cut depends only on its bytes, even if a producer is idle, so that every run cuts it the same way.
-      const cut = this.cutter.cut(this.#input.sizeBytes === null && this.#sink.isHungry)
+      const cut = this.cutter.cut(this.#input.sizeBytes === null && this.#sink.isStarved)
       if (!cut) return
       await this.#submit(cut)
     }

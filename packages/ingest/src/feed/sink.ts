@@ -26,7 +26,7 @@ export interface Sink {
   /** The sink accepts no more cuts. */
   readonly isStopped: boolean
   /** A producer is idle. */
-  readonly isHungry: boolean
+  readonly isStarved: boolean
   /** Resolves when `isStopped` or `isStarved` may have changed. */
   changed(): Promise<void>
   allocate(): Uint8Array<ArrayBuffer>

@@ -1,5 +1,5 @@
 import { CsvError } from 'csv-parse'
-import { cellsOf, hasOpenQuote, isBlank, isNothing, rowSpans } from '../detect/rows.js'
+import { cellsOf, hasOpenQuote, isBlank, isBlankRow, rowSpans } from '../detect/rows.js'
 import { RULES, type Table } from '../layout.js'
 import type { ChunkText } from './chunk-text.js'
 import type { ParsedRecord, ParserInput } from './parsed-record.js'
@@ -39,7 +39,7 @@ export function* parseCsv(text: ChunkText, input: ParserInput, rejects: ChunkRej
     for (let index = 0; index < rows.length; index++) {
       const position = spans[(from + index) * 2]
       const cells = rows[index]
-      if (!isExact && isNothing(cells, text.bytes[position])) continue
+      if (!isExact && isBlankRow(cells, text.bytes[position])) continue
       const problem = problemOf(cells)
       if (problem !== undefined) {
         rejects.add(text.bytes, position, problem)

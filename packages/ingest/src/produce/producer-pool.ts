@@ -160,7 +160,7 @@ export class ProducerPool implements Sink {
   }
 
   /** Whether a thread is idle. */
-  get isHungry(): boolean {
+  get isStarved(): boolean {
     return this.#chunksInFlight < this.#threads.length
   }
 

@@ -43,7 +43,7 @@ export async function countRecords(
       counted.records[streamOf(record, stream, partitions)]++
     }
   }
-  const sink: Sink = { isStopped: false, isHungry: false, changed: async () => {}, allocate: () => buffer, submit }
+  const sink: Sink = { isStopped: false, isStarved: false, changed: async () => {}, allocate: () => buffer, submit }
   await feed([input], sink, undefined)
   return counted
 }

@@ -137,7 +137,7 @@ function addRanges(files: SourceFile[], index: number, ranges: Ranges[]): void {
 }
 
 /** Splits the first file's ranges off a group. `records` is that file's record count by stream, and `cuts` its number of chunks. */
-export function share(
+export function splitGroup(
   { files, groups }: IngestedFiles,
   group: Group,
   { records, cuts }: { records: readonly number[]; cuts: number },

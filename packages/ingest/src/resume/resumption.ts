@@ -18,7 +18,7 @@ import {
   type Reading,
   type SourceFile,
   settle,
-  share,
+  splitGroup,
 } from './ingested-files.js'
 import type { Notes } from './notes.js'
 import { isPacked, type PackedLog } from './packed-log.js'
@@ -233,7 +233,7 @@ export class Resumption {
       // A copy may lack the end.
       const sizeBytes = Math.min(source.bytes, part.input.sizeBytes!)
       const counted = await countRecords({ ...part.input, sizeBytes }, source, { key, partitions })
-      this.#ingested = share(this.#ingested, group, counted)
+      this.#ingested = splitGroup(this.#ingested, group, counted)
     }
   }
 }

@@ -9,7 +9,7 @@ import type { Duplex } from 'node:stream'
 import { type Clock, freeBytes, isPromise } from '@walrus-log/core'
 import { LENGTH_BYTES, lengthOf } from '../wire/index.js'
 import type { Budget, UnreadAnswers } from './budget.js'
-import { Dispatcher, type DispatcherOptions, type Line, type Outcome } from './dispatcher.js'
+import { Dispatcher, type DispatcherConnection, type DispatcherOptions, type Outcome } from './dispatcher.js'
 import { FrameReader } from './frame-reader.js'
 import type { Limits } from './limits.js'
 import type { RefusalReason, Security } from './security.js'
@@ -34,7 +34,7 @@ interface Running {
 
 const NEVER = Number.POSITIVE_INFINITY
 
-export class Connection implements Line {
+export class Connection implements DispatcherConnection {
   readonly clientHost: string
   /** Once true, handlers should stop waiting. */
   isClosed = false

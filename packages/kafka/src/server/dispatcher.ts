@@ -36,7 +36,7 @@ export interface Outcome {
 }
 
 /** The dispatcher's view of its connection. */
-export interface Line extends Pick<Context, 'clientHost' | 'isClosed' | 'isCongested' | 'onClose'> {
+export interface DispatcherConnection extends Pick<Context, 'clientHost' | 'isClosed' | 'isCongested' | 'onClose'> {
   destroy(): void
 }
 
@@ -57,7 +57,7 @@ const isAnnounced = (name: ApiName, handlers: Handlers): boolean =>
 export class Dispatcher {
   readonly #options: DispatcherOptions
   readonly #security: Security
-  readonly #connection: Line
+  readonly #connection: DispatcherConnection
   #session: Session | undefined
   #unwatch: (() => void) | undefined
   /** Why there is no anonymous session. */
@@ -67,7 +67,7 @@ export class Dispatcher {
   #sasl: { exchange: Exchange; isBare: boolean } | undefined
   #isEnded = false
 
-  constructor(options: DispatcherOptions, security: Security, connection: Line) {
+  constructor(options: DispatcherOptions, security: Security, connection: DispatcherConnection) {
     this.#options = options
     this.#security = security
     this.#connection = connection
@@ -261,10 +261,10 @@ class RequestContext implements Context {
   readonly principal: string
   readonly may: Context['may']
   readonly onClose: Context['onClose']
-  readonly #connection: Line
+  readonly #connection: DispatcherConnection
   hasHungUp = false
 
-  constructor(version: number, clientId: string, session: Session, connection: Line) {
+  constructor(version: number, clientId: string, session: Session, connection: DispatcherConnection) {
     this.version = version
     this.clientId = clientId
     this.clientHost = connection.clientHost

@@ -18,7 +18,7 @@ export interface CacheMemory {
 }
 
 /** A block's location, valid while its slot has this version. */
-export interface CachePlace {
+export interface CacheLocation {
   slot: number
   version: number
   at: number
@@ -49,7 +49,7 @@ export class SharedCache {
   }
 
   /** Copies from byte `from` of a block. Returns false if the block was evicted, in which case `target` holds garbage. */
-  copy({ slot, version, at }: CachePlace, from: number, target: Uint8Array): boolean {
+  copy({ slot, version, at }: CacheLocation, from: number, target: Uint8Array): boolean {
     if (Atomics.load(this.#words, VERSIONS_AT + slot) !== version) return false
     const source = this.bytes.subarray(at + from, at + from + target.length)
     // `fill` is a memcpy, while `set` copies unaligned shared memory byte by byte, which takes ten times as long.
@@ -64,7 +64,7 @@ export class SharedCache {
   }
 }
 
-export interface Entry extends CachePlace {
+export interface Entry extends CacheLocation {
   name: string
   length: number
   /** A request is writing the block, so it cannot be evicted. */

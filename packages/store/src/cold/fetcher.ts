@@ -1,11 +1,11 @@
 import { type Extent, WalrusError } from '@walrus-log/core'
 import type { ObjectStore } from '../object-store.js'
 import { faultOf } from '../store-faults.js'
-import { BlockCache, type CachePlace, type Entry, type SharedCache } from './block-cache.js'
+import { BlockCache, type CacheLocation, type Entry, type SharedCache } from './block-cache.js'
 import { AHEAD_BYTES_MAX, BLOCK_BYTES, blockName } from './blocks.js'
 
 /** `missing`: the object does not exist, or is too short. `busy`: the cache is full, so retry. */
-export type Fetched = CachePlace | 'missing' | 'busy'
+export type Fetched = CacheLocation | 'missing' | 'busy'
 
 /** Read-ahead starts no request while this many are in flight. */
 const REQUESTS_MAX = 16

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { BroadcastChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
 import { decodeError, type Extent, WalrusError } from '@walrus-log/core'
-import { type CacheMemory, type CachePlace, CLOSED, RUNNING, SharedCache } from './block-cache.js'
+import { type CacheLocation, type CacheMemory, CLOSED, RUNNING, SharedCache } from './block-cache.js'
 import { type BlockSource, blockName } from './blocks.js'
 import type { Fetched } from './fetcher.js'
 import { type Answer, fetchingChannel, post } from './messages.js'
@@ -21,7 +21,7 @@ export class ThreadSource implements BlockSource {
   #serial = 0
   #cache: SharedCache | undefined
   /** Further reads of the last block need no message. */
-  #last: { name: string; place: CachePlace } | undefined
+  #last: { name: string; place: CacheLocation } | undefined
 
   /** If `cache` is given, the fetching thread is already running, so `Hello` is skipped. */
   constructor(channel: string, cache?: SharedCache) {

@@ -218,7 +218,7 @@ export class Cutter {
       if (!this.#damaged.isHeld(topic.name)) this.#inTopic(topic, () => this.#scanTopic(topic))
     for (const [partition, { name }] of this.#active) {
       if (this.#damaged.isHeld(name)) continue
-      this.#guarded(partition, () => partition.look())
+      this.#guarded(partition, () => partition.scan())
       if (this.#open.has(partition) || partition.knowsEndAtRest) continue
       this.#guarded(partition, () => partition.endAtRest())
       if (mustPause()) return false
@@ -235,7 +235,7 @@ export class Cutter {
 
   #scanTopic(topic: MirroredTopic): void {
     const before = topic.partitions
-    topic.look()
+    topic.scan()
     if (topic.partitions !== before) {
       for (const [index, partition] of before.entries()) {
         if (topic.partitions[index] === partition) continue

@@ -19,9 +19,9 @@ import {
   INDEX_RECORD_COUNT_AT,
   INDEX_SEGMENT_ID_AT,
   indexFileName,
-  indexToComeFileName,
   isWalrusError,
   loadGaps,
+  nextIndexFileName,
   type OpenFile,
   PRODUCERS_HEADER_BYTES,
   producersFileName,
@@ -160,7 +160,7 @@ function inspectOpen(folder: Folder, baseOffset: number, file: string, open: Ope
 /** Compaction renames the segment before its index, so the matching index may have a temporary name briefly, or after a crash. */
 function findIndex(folder: Folder, { baseOffset, segmentId, generation = 0, log }: LocalSegment): LocalFile {
   const name = indexFileName(baseOffset)
-  for (const source of [name, indexToComeFileName(baseOffset), name]) {
+  for (const source of [name, nextIndexFileName(baseOffset), name]) {
     if (source !== name && !folder.fs.exists(path.join(folder.directory, source))) continue
     const index = inspectCompanion(folder, name, source)
     const { head } = index

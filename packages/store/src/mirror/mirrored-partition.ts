@@ -102,7 +102,7 @@ export class MirroredPartition {
   }
 
   /** Before a cut: lists the folder if it has changed. */
-  look(): void {
+  scan(): void {
     if (!this.#needsScan) return
     const folder = this.#folder()
     const names = this.#fs.exists(this.#directory) ? this.#fs.list(this.#directory) : []

@@ -55,7 +55,7 @@ export class MirroredTopic {
   }
 
   /** Before a cut: detects whether the topic was created, deleted or recreated, or has gained partitions. */
-  look(): void {
+  scan(): void {
     const { fs, manifest, uploads } = this.#log
     const config = this.#loadConfig()
     if (this.#isKnown(config)) return

@@ -22,7 +22,7 @@ import {
   type StoreThreadMessage,
 } from './messages.js'
 import { raiseRevision } from './store-note.js'
-import { giveUp, rejoin, takeOver } from './take-over.js'
+import { abandonWriter, rejoin, takeOver } from './take-over.js'
 
 const {
   settings,
@@ -116,7 +116,7 @@ async function write(fs: FileSystem, linkPlace: LinkPlace): Promise<Partial<Stor
       return mirror.stored(topic)
     },
     settled: (topic, partition, baseOffsets) => mirror.offloadable(topic, partition, baseOffsets),
-    close: (limitMs) => (isStarted ? mirror.close(limitMs) : giveUp(writer, clock)),
+    close: (limitMs) => (isStarted ? mirror.close(limitMs) : abandonWriter(writer, clock)),
   }
 }
 

@@ -89,7 +89,7 @@ export const takeOver = (options: TakeOverOptions): Promise<Writer> => new TakeO
 export const rejoin = (options: TakeOverOptions): Promise<Writer> => new TakeOver(options).rejoin()
 
 /** Stops a writer that has committed no records. Releases the lease if the store responds quickly. */
-export async function giveUp(writer: Writer, clock: StoreClock): Promise<void> {
+export async function abandonWriter(writer: Writer, clock: StoreClock): Promise<void> {
   const timer = clock.after(POLL_MS, () => writer.abort())
   await writer.close().catch(() => {})
   timer.cancel()
@@ -123,7 +123,7 @@ class TakeOver {
       await this.#prepare(writer, action)
       return writer
     } catch (error) {
-      await giveUp(writer, this.#options.clock)
+      await abandonWriter(writer, this.#options.clock)
       throw error
     }
   }

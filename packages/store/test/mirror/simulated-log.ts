@@ -14,9 +14,9 @@ import {
   PartitionLog,
   type RolledSegment,
   registerProducers,
-  removeForgotten,
+  removeTrimmed,
   type SettledSegment,
-  sealUnlessForgotten,
+  sealUnlessTrimmed,
   segmentBases,
   stubSegment,
   type TopicConfig,
@@ -115,12 +115,12 @@ export class SimulatedPartition {
   seal(): void {
     const { fs, now } = this.#host
     for (const rolled of this.#rolled.splice(0))
-      sealUnlessForgotten(fs, this.directory, rolled, now(), () => this.offsetFirst)
+      sealUnlessTrimmed(fs, this.directory, rolled, now(), () => this.offsetFirst)
   }
 
   trim(offsetFirst: number): void {
     writeState(this.#host.fs, this.directory, { offsetFirst })
-    removeForgotten(this.#host.fs, this.directory, this.point.baseOffset)
+    removeTrimmed(this.#host.fs, this.directory, this.point.baseOffset)
     this.#notify()
   }
 

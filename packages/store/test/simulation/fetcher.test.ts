@@ -2,7 +2,7 @@
 
 import type { Extent } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { type CachePlace, SharedCache } from '#store/cold/block-cache.js'
+import { type CacheLocation, SharedCache } from '#store/cold/block-cache.js'
 import { AHEAD_BYTES_MAX, BLOCK_BYTES } from '#store/cold/blocks.js'
 import { Fetcher } from '#store/cold/fetcher.js'
 import type { GetOptions, ObjectStore } from '#store/object-store.js'
@@ -24,7 +24,7 @@ function fetching(cacheBlocks: number) {
   const fetcher = new Fetcher({ get } as ObjectStore, cache, () => state.nowMs)
   const firstByte = (place: unknown): number | undefined => {
     const target = new Uint8Array(1)
-    return cache.copy(place as CachePlace, 0, target) ? target[0] : undefined
+    return cache.copy(place as CacheLocation, 0, target) ? target[0] : undefined
   }
   return { fetcher, state, firstByte }
 }

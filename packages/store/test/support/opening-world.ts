@@ -5,7 +5,7 @@ import type { LogNotice, StoreEvent } from '@walrus-log/actors'
 import {
   type FileSystem,
   PartitionLog,
-  removeForgotten,
+  removeTrimmed,
   type TopicRequest,
   TopicStore,
   viewTopic,
@@ -181,7 +181,7 @@ export class Host {
   trim(topic: string, offsetFirst: number): void {
     const { directory, openBaseOffset } = this.log(topic)
     writeState(this.disk, directory, { offsetFirst })
-    removeForgotten(this.world.withStubs(this.disk), directory, openBaseOffset)
+    removeTrimmed(this.world.withStubs(this.disk), directory, openBaseOffset)
     this.changed(topic)
   }
 

@@ -37,7 +37,7 @@ import type { Mark } from './messages.js'
 import type { SendOptions } from './route.js'
 
 /** The entities, as seen by a subscription. */
-export interface Fed {
+export interface SubscribedEntities {
   readonly topic: string
   readonly routes: { readonly kernel: Kernel }
   get(key: string): { send(method: string, args: unknown[], mark: Mark, options: SendOptions, asker: Asker): void }
@@ -68,7 +68,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
   readonly ended: Promise<SubscriptionEnd>
   readonly group: string
   readonly #topic: Topic<Value>
-  readonly #entities: Fed
+  readonly #entities: SubscribedEntities
   readonly #method: string
   readonly #consumer: Consumer<Value>
   readonly #stopping = new AbortController()
@@ -82,7 +82,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
   #delivered = 0
   #redelivered = 0
 
-  constructor(topic: Topic<Value>, entities: Fed, options: EntitySubscribeOptions) {
+  constructor(topic: Topic<Value>, entities: SubscribedEntities, options: EntitySubscribeOptions) {
     checkNames('subscribe', options, OPTIONS)
     const { retryMs, deadLetters, timeoutMs, ratePerSecond, inFlight: parallel = IN_FLIGHT, ...others } = options
     const {

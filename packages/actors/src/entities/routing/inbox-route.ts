@@ -170,7 +170,7 @@ export class InboxRoute extends Route {
     if (code === 'NO_QUORUM') {
       if (call.sentIn === epoch) call.sentIn = undefined
       // `NO_QUORUM` guarantees that nothing was done, so report it only if no other append can have stored the call.
-      if (--call.appends > 0 || call.isPatient) return
+      if (--call.appends > 0 || call.hasNoDeadline) return
     } else if (code === 'UNKNOWN_OUTCOME' && (this.#mayRepeat || epoch !== this.#epoch)) return
     this.kernel.asks.reject(call.ask, error)
   }

@@ -4,7 +4,7 @@ import { entityAttributes, traceAsk } from '../../runtime/tracing/messages.js'
 import { type Asker, PromiseAsker } from '../../system/kernel/asks.js'
 import { checkDelay, checkNames, checkShortText, checkSignal } from '../../system/kernel/checks.js'
 import { toError } from '../../system/kernel/errors.js'
-import { defineFace } from '../../system/kernel/ref-methods.js'
+import { defineMethodProxy } from '../../system/kernel/ref-methods.js'
 import { type Command, senderOf } from '../deadlocks.js'
 import type { EntityAskOptions, EntityRef } from './entity-ref.js'
 import type { Mark } from './messages.js'
@@ -117,7 +117,7 @@ const ASK_OPTIONS = ['id', 'timeout', 'signal']
 /** Most refs are used for only one message. */
 const FOR_ONE_CALL = { keepsMethods: false }
 
-const makeAsk = defineFace<KeyRef, EntityAskOptions>(
+const makeAsk = defineMethodProxy<KeyRef, EntityAskOptions>(
   (ref, options, method) =>
     (...args) =>
       ref.request(method, args, options.id, options),
@@ -125,7 +125,7 @@ const makeAsk = defineFace<KeyRef, EntityAskOptions>(
   FOR_ONE_CALL,
 )
 
-const makeTell = defineFace<KeyRef, undefined>(
+const makeTell = defineMethodProxy<KeyRef, undefined>(
   (ref, _none, method) =>
     (...args) =>
       ref.post(method, args),

@@ -19,20 +19,20 @@ export class LocalAnswers {
 
   answer(message: Message, value: unknown): void {
     const envelope = message.envelope!
-    if (isPrimitive(value)) return this.#add(envelope, message.place, value)
+    if (isPrimitive(value)) return this.#add(envelope, message.batchIndex, value)
     const { thread, outbox } = this.#kernel
     try {
-      if (envelope.from === thread) return this.#add(envelope, message.place, outbox.copy([value]).args[0])
+      if (envelope.from === thread) return this.#add(envelope, message.batchIndex, outbox.copy([value]).args[0])
       // Send it immediately and on its own, because the send copies the value and may fail.
       this.#send()
-      outbox.answer(envelope.from, envelope.ask, [message.place, value] satisfies Outcomes)
+      outbox.answer(envelope.from, envelope.ask, [message.batchIndex, value] satisfies Outcomes)
     } catch (cause) {
       this.refuse(message, unsendableError(message.method, cause))
     }
   }
 
   refuse(message: Message, error: Error): void {
-    this.#add(message.envelope!, ~message.place, error)
+    this.#add(message.envelope!, ~message.batchIndex, error)
   }
 
   #add(envelope: Envelope, batchIndex: number, outcome: unknown): void {

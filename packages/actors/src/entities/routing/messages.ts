@@ -76,7 +76,7 @@ export class Message {
   local: { onStored(): void } | undefined
   /** Where the answer goes: to the sender of a batch (`envelope` and `batchIndex`), or to the sender of the inbox message `call`. */
   readonly envelope: Envelope | undefined
-  readonly place: number
+  readonly batchIndex: number
   readonly call: number | undefined
 
   constructor(
@@ -96,7 +96,7 @@ export class Message {
     this.source = typeof mark === 'object' ? mark[0] : undefined
     this.position = typeof mark === 'object' ? positionOf(mark) : undefined
     this.envelope = envelope
-    this.place = envelope === undefined ? 0 : number
+    this.batchIndex = envelope === undefined ? 0 : number
     this.call = envelope === undefined ? number : undefined
   }
 

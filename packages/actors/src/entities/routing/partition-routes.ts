@@ -1,7 +1,7 @@
 import { WalrusError } from '@walrus-log/core'
 import { partitionOfKey } from '../../log/append/partitioner.js'
 import type { Kernel } from '../../system/kernel/kernel.js'
-import { keeperName } from '../entity-type.js'
+import { shardName } from '../entity-type.js'
 import type { EntityLog } from '../storage/entity-log.js'
 import { InboxRoute } from './inbox-route.js'
 import { partitionId } from './local-inbox.js'
@@ -25,7 +25,7 @@ export class Routes {
     this.#routes = log.partitions.map((partition, number) =>
       log.isShared
         ? new InboxRoute(kernel, partition, partitionId(log, number))
-        : new LocalRoute(kernel, keeperName(log.name, number)),
+        : new LocalRoute(kernel, shardName(log.name, number)),
     )
   }
 

@@ -21,7 +21,7 @@ export class Call implements Asker {
   number = 0
   key = ''
   /** True for a tell and for a subscription's record. */
-  isPatient = false
+  hasNoDeadline = false
   origin: Origin | undefined
   readonly route: Route
   readonly #asker: Asker
@@ -85,8 +85,8 @@ export abstract class Route {
     call.number = this.#numberNext++
     call.key = key
     call.origin = waiter === undefined ? activeTrace() : { ...activeTrace(), waiter }
-    call.isPatient = timeoutMs === Number.POSITIVE_INFINITY
-    const nowMs = call.isPatient ? 0 : kernel.services.nowMs()
+    call.hasNoDeadline = timeoutMs === Number.POSITIVE_INFINITY
+    const nowMs = call.hasNoDeadline ? 0 : kernel.services.nowMs()
     this.#openByKey?.set(key, (this.#openByKey.get(key) ?? 0) + 1)
     call.ask = kernel.asks.add(this.#here, method, call, nowMs, timeoutMs, signal)
     kernel.wantRunAt(nowMs + timeoutMs)

@@ -32,7 +32,7 @@ export class Backlog {
   #end = 0
 
   constructor(random: () => number) {
-    this.#newest = KeyTable.by(random)
+    this.#newest = KeyTable.withRandomSecret(random)
   }
 
   /** Copies the record. `key` is the record's key. */

@@ -29,15 +29,15 @@ export interface EntityPartition {
 
 export interface Member {
   /** Returns the member's assignment. Rejects if the member was evicted from the group. */
-  share(): Promise<readonly Held[]>
-  release(held: Held): Promise<void>
+  share(): Promise<readonly AssignedPartition[]>
+  release(held: AssignedPartition): Promise<void>
   /** Commits the group's cursors, from which `stats` computes the inbox lag. Reading never starts from them. */
   commit(cursors: readonly InboxCursor[]): Promise<void>
   /** Never rejects. */
   leave(): Promise<void>
 }
 
-export interface Held {
+export interface AssignedPartition {
   readonly partition: number
   readonly generation: number
   /** Whether the member has to release the partition. */

@@ -139,7 +139,7 @@ export class TopicPartition implements LogPartition {
   async *read(from: number, signal?: AbortSignal): AsyncGenerator<StoredBatch, void, undefined> {
     const { client, access, place } = this.#topic.parts
     const options = checkReadOptions({ from, partition: this.#partition, follow: signal !== undefined, signal })
-    client.requireTaking()
+    client.requireAccepting()
     for await (const batch of readStored(client, place, access, options)) {
       if (batch.gap !== undefined) throw lost(this.name, batch.from, batch.to)
       yield batch

@@ -91,7 +91,7 @@ export class EntryTable {
   }
 
   /** Closes the files that states were read from, because compaction may have replaced them. */
-  rest(): void {
+  closeFiles(): void {
     this.#lookup.rest()
   }
 
@@ -146,11 +146,11 @@ export class EntryTable {
   }
 
   unpin(entry: Entry): void {
-    if (--entry.pins === 0 && entry.holder === undefined) this.letGo(entry)
+    if (--entry.pins === 0 && entry.holder === undefined) this.release(entry)
   }
 
   /** Called when the entity has nothing in flight. The entry is dropped once its state is stored; until then it can be reactivated from memory. */
-  letGo(entry: Entry): void {
+  release(entry: Entry): void {
     entry.holder = undefined
     if (entry.busyReminders !== undefined) {
       entry.busyReminders = undefined

@@ -79,7 +79,7 @@ export class KeyTable {
   }
 
   /** Creates a table with a random secret. */
-  static by(random: () => number): KeyTable {
+  static withRandomSecret(random: () => number): KeyTable {
     return new KeyTable([(random() * 2 ** 32) | 0, (random() * 2 ** 32) | 0])
   }
 

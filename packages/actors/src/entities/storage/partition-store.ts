@@ -18,7 +18,7 @@ import { CHECKPOINT_KEY, type Checkpoint, type CrashMarks, encodeCheckpoint, isR
 import { Trimmer } from './trimming.js'
 import { TurnWriter } from './turn-writer.js'
 
-export interface ClockAndChance {
+export interface StoreServices {
   nowMs(): number
   random(): number
 }
@@ -62,7 +62,7 @@ export class PartitionStore {
   #guard: Guard | undefined
   readonly #type: EntityType
   readonly #log: EntityPartition
-  readonly #services: ClockAndChance
+  readonly #services: StoreServices
   readonly #onFailure: (error: Error) => void
   readonly #trimmer: Trimmer
   /** Closed by `close`, even if `open` failed. */
@@ -79,7 +79,7 @@ export class PartitionStore {
   #failure: Error | undefined
 
   /** `onFailure` is called when an append fails. Nothing is written after that. */
-  constructor(type: EntityType, partition: number, services: ClockAndChance, onFailure: (error: Error) => void) {
+  constructor(type: EntityType, partition: number, services: StoreServices, onFailure: (error: Error) => void) {
     this.#type = type
     this.#log = type.log.partitions[partition]
     this.#services = services
@@ -321,7 +321,7 @@ export class PartitionStore {
     if (this.#failure === undefined && this.#recordsToReplay() > 0 && this.entries.isQuickToSave)
       await this.#moveCheckpoint().catch(ignore)
     await Promise.all(this.#writers.map((writer) => writer.close()))
-    this.entries.rest()
+    this.entries.closeFiles()
   }
 
   #recordsToReplay(): number {

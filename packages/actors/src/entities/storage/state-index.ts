@@ -28,7 +28,7 @@ export class StateIndex {
   readonly #writer: TurnWriter
 
   constructor(writer: TurnWriter, random: () => number) {
-    this.#table = KeyTable.by(random)
+    this.#table = KeyTable.withRandomSecret(random)
     this.#writer = writer
   }
 

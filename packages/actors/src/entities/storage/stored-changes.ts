@@ -7,7 +7,7 @@ import { CONTROL_HEADER } from '../../log/read/control-records.js'
 import { thisClock } from '../../runtime/due-alarm.js'
 import type { ContextParts } from '../../system/kernel/context-types.js'
 import { ASK_TIMEOUT_MS } from '../../system/kernel/post-office.js'
-import { keeperName } from '../entity-type.js'
+import { shardName } from '../entity-type.js'
 import type { Senders } from '../routing/senders.js'
 import type { EntityLog, EntityPartition, SoleWriter } from './entity-log.js'
 import type { EventHeaders } from './entity-state.js'
@@ -39,7 +39,7 @@ export async function changeEntity(
       const message = `no process runs the entities of ${log.name}, so nothing was changed; start the application, and try again`
       throw new WalrusError('ACTOR_STOPPED', message)
     }
-    if (log.isShared || (await kernel.registry.find(keeperName(log.name, partition))) !== undefined) {
+    if (log.isShared || (await kernel.registry.find(shardName(log.name, partition))) !== undefined) {
       if (reminder !== undefined) return senders.runReminder(key, reminder, { timeout, signal })
       return senders.delete(key, { timeout, signal }).then(() => true)
     }

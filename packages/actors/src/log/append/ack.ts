@@ -33,7 +33,7 @@ export function offsetOf(receipt: Receipt): number | undefined {
 }
 
 /** The acknowledgement of a later record in the same batch as `first`. */
-export function ackBehind(first: Ack, records: number): Ack {
+export function ackAfter(first: Ack, records: number): Ack {
   const { partition, offset, timestamp, durability, duplicate } = first
   const ack: Ack = { partition, offset: offset < 0 ? offset : offset + records, timestamp, durability }
   if (duplicate) ack.duplicate = true
@@ -62,7 +62,7 @@ export function awaitAck(
         if (isDuplicate) ack.duplicate = true
         resolve(ack)
       } else {
-        flushes.noteTold(recordCount)
+        flushes.noteReported(recordCount)
         reject(decodeRefusal(outcome, `${topic}/${partition}`, lane.region))
       }
     },

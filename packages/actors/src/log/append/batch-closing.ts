@@ -19,7 +19,7 @@ export interface OpenBatches {
  * a repeated sequence), or if `ready` or `flush` is called.
  */
 export function closeWhenDue(lane: PartitionLane, batches: OpenBatches): void {
-  if (lane.isLookDue() && !batches.isGathered && lane.isWriterIdle) lane.publish()
+  if (lane.isIdleCheckDue() && !batches.isGathered && lane.isWriterIdle) lane.publish()
   else if (!batches.isCloseDue) {
     batches.isCloseDue = true
     if (due.push(batches) === 1) queueMicrotask(closeAllDue)

@@ -36,7 +36,7 @@ export class Flushes {
   }
 
   /** Records that an `append` has reported the rejection of `recordCount` records. */
-  noteTold(recordCount: number): void {
+  noteReported(recordCount: number): void {
     this.#reportedRecords += recordCount
   }
 

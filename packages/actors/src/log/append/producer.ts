@@ -12,7 +12,7 @@ import type { PartitionLane } from '../lanes/partition-lane.js'
 import { closedError } from '../shared/errors.js'
 import { awaitEnd, signalOf } from '../shared/giving-up.js'
 import { type CallOptions, NO_RECORD_OPTIONS, type ProducerOptions, type RecordOptions } from '../shared/options.js'
-import { type Ack, ackBehind } from './ack.js'
+import { type Ack, ackAfter } from './ack.js'
 import { Backpressure, copyValues } from './backpressure.js'
 import { blockForRoom, checkBlocking } from './blocking-backpressure.js'
 import { ProducerLanes } from './producer-lanes.js'
@@ -262,7 +262,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
         signal?.throwIfAborted()
         const lane = this.#records.sendBatch(records, options)
         if (lane === undefined) return false
-        this.#awaitAck(lane, records.length, (ack) => resolve(records.map((_, index) => ackBehind(ack, index))), reject)
+        this.#awaitAck(lane, records.length, (ack) => resolve(records.map((_, index) => ackAfter(ack, index))), reject)
         return true
       }
       if (!(this.#maySendNow() && send())) this.#backpressure.enqueue(send, reject)

@@ -168,7 +168,7 @@ export class RecordWriter implements OpenBatches {
     const headersLength = headers === undefined ? 0 : headers.length
     const timestamp = timestampGiven === undefined && lane.hasGivenTime ? Date.now() : timestampGiven
     if (timestamp !== undefined && lane.hasOpenBatch && !lane.fitsTimestamp(timestamp)) lane.publish()
-    if (lane.isNamed) lane.turnTo(sequence, 1)
+    if (lane.isNamed) lane.prepareSequence(sequence, 1)
     let length = -1
     let at: number
     // A string's length is only known once it is encoded. Try the available space first, and reserve more if it does not fit.
@@ -248,7 +248,7 @@ export class RecordWriter implements OpenBatches {
     if (batchBytes > batchBytesMax) throw batchTooLargeError(batchBytes, batchBytesMax)
     const isLarge = batchBytes > lane.batchBytesMax
     if (isLarge && !lane.canSendLarge()) return false
-    if (lane.isNamed) lane.turnTo(sequence, values.length)
+    if (lane.isNamed) lane.prepareSequence(sequence, values.length)
     return isLarge ? lane.sendLarge(values, given, batchBytes) : lane.sendBatch(values, given)
   }
 

@@ -1,6 +1,6 @@
 import { UNNAMED_PRODUCER_ID_MIN, WalrusError } from '@walrus-log/core'
 import { EventedDoorbell, ring } from '../../runtime/lanes/doorbell.js'
-import { giveLaneSlot, takeLaneSlot } from '../../runtime/lanes/lane-slots.js'
+import { claimLaneSlot, releaseLaneSlot } from '../../runtime/lanes/lane-slots.js'
 import { SharedWaits } from '../../runtime/lanes/shared-waits.js'
 import {
   CLIENT_BLOCKED_FOR_AT,
@@ -90,7 +90,7 @@ export class LogClient {
    * Like `requireOpen`, but also throws while the log is closing, so that no application call starts after the work that `Walrus.close`
    * waits for.
    */
-  requireTaking(): void {
+  requireAccepting(): void {
     if (this.#isClosing) throw closedError()
     this.requireOpen()
   }
@@ -129,7 +129,7 @@ export class LogClient {
 
   /** Throws `CLOSED`, or `READ_ONLY` if the log is read-only. */
   requireWritable(what: string): void {
-    this.requireTaking()
+    this.requireAccepting()
     if (this.isReadOnly) throw readOnlyError(what)
   }
 
@@ -142,14 +142,14 @@ export class LogClient {
     this.requireOpen()
     const { memory } = this
     const owner = { writer: place.writer, slot: place.slot, client: this.client, producerId: producer.producerId }
-    const lane = takeLaneSlot(memory, owner)
+    const lane = claimLaneSlot(memory, owner)
     const { partition, writer } = place
     return new PartitionLane(memory, lane, { partition, writer, inline: this.inline, ...producer, onRefused })
   }
 
   /** Releases a lane whose batches are all settled. */
   closeLane(lane: PartitionLane, writer: number): void {
-    giveLaneSlot(this.memory, lane.lane, writer)
+    releaseLaneSlot(this.memory, lane.lane, writer)
   }
 
   /** If another thread has closed the log, this thread's records in flight will never be settled, so reject them. */

@@ -18,7 +18,7 @@ const STORE_RETRY_MS = 250
 export const pauseForStore = (): Promise<void> => sleep(STORE_RETRY_MS)
 
 /** Retries through an outage while `isPatient` returns true. No backoff is needed, because each attempt waits for its timeout. */
-export async function outlast<Result>(
+export async function retryThroughOutage<Result>(
   client: LogClient,
   isPatient: () => boolean,
   attempt: () => Promise<Result>,
@@ -33,7 +33,7 @@ export async function outlast<Result>(
 }
 
 /** If `work` may have to wait out an outage, rejects as soon as the signal aborts. The work itself continues. */
-export function unlessGivenUp<Result>(
+export function unlessAbortedInOutage<Result>(
   { mayWaitLong }: LogClient,
   signal: AbortSignal | undefined,
   work: Promise<Result>,

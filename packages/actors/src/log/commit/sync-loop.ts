@@ -7,7 +7,7 @@ import {
   ownWords,
   type RolledSegment,
   SEGMENT_HEADER_BYTES,
-  sealUnlessForgotten,
+  sealUnlessTrimmed,
   segmentFileName,
 } from '@walrus-log/core'
 import { ring, sleepUntilRung } from '../../runtime/lanes/doorbell.js'
@@ -288,7 +288,7 @@ export class SyncLoop {
     // The writer retries, and reports the failure.
     if (this.#watermarks.hasFailed) shared.setPublishWanted()
     acknowledge(this.#memory, this.#writer, shared, snapshot, reached)
-    shared.letGo()
+    shared.release()
     // Check only after releasing the state: a writer that failed to acquire it has set the flag by then.
     if (shared.isPublishWanted) this.#callWriter(slot)
     this.#reportSealed()
@@ -352,7 +352,7 @@ export class SyncLoop {
 
   /** Returns false if the disk has no room for the index. */
   #seal({ shared, directory }: WatchedPartition, segment: RolledSegment): boolean {
-    return sealUnlessForgotten(this.#fs, directory, segment, Date.now(), () => shared.firstOffset)
+    return sealUnlessTrimmed(this.#fs, directory, segment, Date.now(), () => shared.firstOffset)
   }
 
   /** Reports sealed segments to the host once the acknowledged point has passed them, so that it can apply retention. */

@@ -85,7 +85,7 @@ export class ForwardedLane {
     this.lane.settleAll()
     if (!options.isResumed) return
     const left = this.#fromHead()
-    for (left.look(); left.next() >= 0; ) this.#doubts.push({ attempts: 1 })
+    for (left.refresh(); left.next() >= 0; ) this.#doubts.push({ attempts: 1 })
   }
 
   #fromHead(): LaneReader {
@@ -94,13 +94,13 @@ export class ForwardedLane {
   }
 
   get isIdle(): boolean {
-    return this.#doubts.length === 0 && !this.#ahead.look()
+    return this.#doubts.length === 0 && !this.#ahead.refresh()
   }
 
   /** Sends published batches, up to the limit on bytes in flight. */
   send(): void {
     if (this.#isPausing) return
-    this.#ahead.look()
+    this.#ahead.refresh()
     while (this.#bytes < BYTES_MAX) {
       const at = this.#ahead.next()
       if (at < 0) return
@@ -187,7 +187,7 @@ export class ForwardedLane {
     }
     if (batch !== this.#sent[0]) return
     const { lane } = this
-    lane.look()
+    lane.poll()
     for (let first = this.#sent[0]; first?.outcome !== undefined; first = this.#sent[0]) {
       this.#takeFirst(first.outcome)
       this.#bytes -= first.bytes
@@ -227,7 +227,7 @@ export class ForwardedLane {
   #failAll(inDoubt: number, notStored: number): void {
     // A batch can only be stored if the previous one is.
     const certain = this.#doubts.findIndex(({ attempts }) => attempts === 0)
-    this.lane.look()
+    this.lane.poll()
     for (let count = certain === -1 ? this.#doubts.length : certain; count > 0; count--) this.#takeFirst(inDoubt)
     this.lane.release()
     this.lane.settleAll()

@@ -213,7 +213,7 @@ export class ForwardingLoop {
     // The lane is closed. Its next incarnation sets the ready bit again.
     if (Atomics.load(memory.words, laneAt(id) + LANE_STATE_AT) !== LANE_OPEN) return
     const lane = new WriterLane(memory, id, largeBatches)
-    if (!lane.isSound) return
+    if (!lane.isConsistent) return
     const partition = this.#partitions.get(lane.slot)
     if (partition === undefined) return lane.refuseAll(encodeRefusal('deleted'))
     const forwarded = new ForwardedLane({
@@ -227,7 +227,8 @@ export class ForwardingLoop {
       onAcknowledged: (offset) => {
         this.#acknowledged(partition, offset)
         // Check whether the topic has grown. The partition is not empty now, so the node responds at once.
-        if (!partition.place.isFixed && this.#growth.takeTurn(partition.topic)) this.#ends(partition, 0).catch(() => {})
+        if (!partition.place.isFixed && this.#growth.claimCheck(partition.topic))
+          this.#ends(partition, 0).catch(() => {})
       },
       onIdle: () => this.#onIdle?.(),
     })
@@ -253,7 +254,7 @@ export class ForwardingLoop {
       const ends = await (wantsBatches
         ? destination.follow!(place, beyond!, FOLLOW_BYTES)
         : destination.ends(place, beyond))
-      this.#growth.heard(topic, ends.partitions)
+      this.#growth.observe(topic, ends.partitions)
       return ends
     } catch (error) {
       if (systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error

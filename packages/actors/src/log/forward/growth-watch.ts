@@ -34,7 +34,7 @@ export class GrowthWatch {
     return watched
   }
 
-  heard(topic: WatchedTopic, partitions = 0): void {
+  observe(topic: WatchedTopic, partitions = 0): void {
     topic.heardMs = this.#machine.nowMs()
     if (partitions <= topic.partitions) return
     topic.partitions = partitions
@@ -43,7 +43,7 @@ export class GrowthWatch {
   }
 
   /** Whether the caller should fetch the partition count now. */
-  takeTurn(topic: WatchedTopic): boolean {
+  claimCheck(topic: WatchedTopic): boolean {
     const nowMs = this.#machine.nowMs()
     if (nowMs - topic.heardMs < ASK_EVERY_MS) return false
     topic.heardMs = nowMs

@@ -71,7 +71,7 @@ export class ConsumerCalls<Value> {
     this.each = new Each({ client, topic, group, options, session: this.session, watch: this.watch, use })
     groups.consumers.add(consumer)
     this.#removeAbortListener = options.signal && whenAborted(options.signal, () => this.#onAbort())
-    this.#joined = this.#exclusive(() => this.session.enter(consumer))
+    this.#joined = this.#exclusive(() => this.session.join(consumer))
     // The next call retries the join and reports the error.
     this.#joined.catch(() => {})
   }
@@ -109,7 +109,7 @@ export class ConsumerCalls<Value> {
   }
 
   /** Reacts to a change: wakes the waiting calls and, if no call is running, rebalances. */
-  stir(): void {
+  onChange(): void {
     this.watch.wake()
     if (this.#busy > 0 || this.#state !== 'open') return
     this.#exclusive(async () => {
@@ -122,32 +122,32 @@ export class ConsumerCalls<Value> {
 
   #onAbort(): void {
     this.session.held.endColdReads(this.#options.signal?.reason)
-    this.stir()
+    this.onChange()
   }
 
   /** Releases revoked partitions that were kept only for their records in flight. */
-  giveUpOwed(): void {
-    if (this.session.isOwing) this.stir()
+  releaseRevoked(): void {
+    if (this.session.isRebalancePending) this.onChange()
   }
 
   /** The loop or stream has exited without handling its records in flight. */
-  letGo(): void {
+  abandon(): void {
     // Runs after any call that is delivering a record.
     this.#busy++
     this.#work = this.#work.then(() => {
       this.#busy--
-      this.session.letGo()
+      this.session.abandon()
     })
     // Revoked partitions are released a moment later, so that a `commit` right after the loop still counts.
-    setImmediate(() => this.stir())
+    setImmediate(() => this.onChange())
   }
 
   /** Runs a call that marks nothing as handled. */
-  look<Result>(action: () => Promise<Result>): Promise<Result> {
+  inspect<Result>(action: () => Promise<Result>): Promise<Result> {
     return this.#exclusive(async () => {
       this.requireUsable()
-      this.session.takeBack()
-      await this.session.enter(this.#consumer)
+      this.session.putBackAbandoned()
+      await this.session.join(this.#consumer)
       await this.session.refresh()
       await this.session.maybeRebalance()
       return action()
@@ -167,7 +167,7 @@ export class ConsumerCalls<Value> {
       signal?.throwIfAborted()
       this.session.handle(isStreamed)
       this.#requireNotAborted()
-      await this.session.enter(this.#consumer)
+      await this.session.join(this.#consumer)
       const result = await action()
       if (own?.aborted) this.session.putBack()
       own?.throwIfAborted()
@@ -180,7 +180,7 @@ export class ConsumerCalls<Value> {
   use<Result>(action: () => Promise<Result>): Promise<Result> {
     return this.#exclusive(async () => {
       this.requireUsable()
-      await this.session.enter(this.#consumer)
+      await this.session.join(this.#consumer)
       return action()
     })
   }
@@ -196,13 +196,13 @@ export class ConsumerCalls<Value> {
       const { awaited } = this.watch
       if (awaited !== undefined && this.isStale(awaited)) this.watch.wake()
       // React to notices that arrived during this call.
-      if (this.#busy === 0 && (this.session.isNoticed || this.#isAborted)) this.stir()
+      if (this.#busy === 0 && (this.session.hasNotice || this.#isAborted)) this.onChange()
     }
   }
 
   /** The signal has aborted, and no record is in flight that might still be handled. */
   get #isAborted(): boolean {
-    return this.#options.signal?.aborted === true && !this.session.isInHand()
+    return this.#options.signal?.aborted === true && !this.session.hasInFlight()
   }
 
   #isReadable(): boolean {

@@ -105,7 +105,7 @@ export class ConsumerFetch<Value> {
     try {
       for (;;) {
         // A closed or failed consumer must not wait: nothing would wake it.
-        const watched = (mayWait || awaitsAssignment) && this.#calls.isOpen ? this.#watch.look() : undefined
+        const watched = (mayWait || awaitsAssignment) && this.#calls.isOpen ? this.#watch.arm() : undefined
         if (this.#calls.isDone) return undefined
         let taken: Taken | undefined
         try {
@@ -118,7 +118,7 @@ export class ConsumerFetch<Value> {
         }
         if (taken !== undefined || !(mayWait || awaitsAssignment)) return taken
         if (watched === undefined || signal?.aborted || this.#options.signal?.aborted) continue
-        if (this.#session.isNoticed || this.#calls.isStale(watched)) continue
+        if (this.#session.hasNotice || this.#calls.isStale(watched)) continue
         if (this.#calls.isClosing || !this.#calls.isOpen) continue
         await (mayWait ? this.#watch.wait() : this.#watch.waitForAssignment())
       }
@@ -133,14 +133,14 @@ export class ConsumerFetch<Value> {
    */
   async untilAssigned(partition: number | undefined, signal: AbortSignal | undefined): Promise<void> {
     const session = this.#session
-    while (!session.isInHand() && (partition === undefined || session.held.get(partition) === undefined)) {
+    while (!session.hasInFlight() && (partition === undefined || session.held.get(partition) === undefined)) {
       const { generation } = session.held
       if (await session.isAssigned()) return
       if (generation !== session.held.generation) continue
       // Rejects during an outage.
       await session.refresh()
-      this.#watch.look()
-      if (!this.#calls.isClosing && !session.isNoticed) await this.#watch.waitForAssignment()
+      this.#watch.arm()
+      if (!this.#calls.isClosing && !session.hasNotice) await this.#watch.waitForAssignment()
       signal?.throwIfAborted()
       this.#options.signal?.throwIfAborted()
       this.#calls.requireUsable()

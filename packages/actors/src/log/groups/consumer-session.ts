@@ -72,11 +72,11 @@ export class ConsumerSession<Value> {
     else this.#ends = highWatermarks(client, topic.partitions)
   }
 
-  get isNoticed(): boolean {
+  get hasNotice(): boolean {
     return this.#hasNotice
   }
 
-  get isOwing(): boolean {
+  get isRebalancePending(): boolean {
     return this.#isRebalancePending
   }
 
@@ -85,7 +85,7 @@ export class ConsumerSession<Value> {
   }
 
   /** Joins the group unless already a member. `consumer` is notified when its assignment changes. */
-  async enter(consumer: OpenConsumer): Promise<void> {
+  async join(consumer: OpenConsumer): Promise<void> {
     if (this.#membership !== undefined) return
     const { client, groups, topic, group, from } = this.#options
     await groups.link()
@@ -188,7 +188,7 @@ export class ConsumerSession<Value> {
   #canRelease(partition: number): boolean {
     if (this.#deliveries !== undefined) return this.#deliveries.drain(partition, this.isPaused)
     // Records that were abandoned or are in stream buffers will never be confirmed. They are redelivered to the partition's next owner.
-    return !this.progress.isInHand(partition) || this.#isAbandoned || this.progress.isStreamed
+    return !this.progress.isInFlight(partition) || this.#isAbandoned || this.progress.isStreamed
   }
 
   /** Routes all further records to `deliveries`, which then decides what to commit. Marks the records in flight as handled. */
@@ -208,25 +208,25 @@ export class ConsumerSession<Value> {
   /** Marks the records in flight as handled, unless they were abandoned or are passing through streams (`isStreamed`). */
   handle(isStreamed = false): void {
     this.requireNoDeliveries()
-    this.takeBack()
+    this.putBackAbandoned()
     if (!isStreamed && this.progress.isStreamed) this.putBack()
     this.progress.handle()
     this.progress.isStreamed = isStreamed
   }
 
-  letGo(): void {
-    this.#isAbandoned = this.progress.isInHand()
+  abandon(): void {
+    this.#isAbandoned = this.progress.isInFlight()
   }
 
   /** Puts abandoned records back for redelivery. */
-  takeBack(): void {
+  putBackAbandoned(): void {
     if (this.#isAbandoned) this.putBack()
   }
 
   /** Whether the caller has records that may still be handled. */
-  isInHand(): boolean {
+  hasInFlight(): boolean {
     if (this.#deliveries !== undefined) return this.#deliveries.running > 0
-    return this.progress.isInHand() && !this.#isAbandoned
+    return this.progress.isInFlight() && !this.#isAbandoned
   }
 
   /** Resolves when the next record may be delivered. `isFollowing` means that the caller will wait for records not yet known here. */
@@ -262,7 +262,7 @@ export class ConsumerSession<Value> {
    */
   async seek(position: ConsumeFrom, partition: number | undefined): Promise<void> {
     this.requireNoDeliveries()
-    this.takeBack()
+    this.putBackAbandoned()
     if (partition === undefined ? this.held.all.length === 0 : this.held.get(partition) === undefined)
       throw notAssigned(this.#options.topic.config.name, this.#options.group, partition)
     await this.refresh()

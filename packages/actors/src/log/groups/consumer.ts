@@ -45,7 +45,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   readonly #fetch: ConsumerFetch<Value>
   readonly #stream = new ConsumerStream<Value>({
     take: (isStreamed, signal) => this.#fetch.nextForStream(isStreamed, signal),
-    end: () => this.#calls.letGo(),
+    end: () => this.#calls.abandon(),
   })
 
   static {
@@ -107,7 +107,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   async peek(limits?: number | ConsumeLimits): Promise<LogRecord<Value>[]> {
     const wanted = wantedOf(limits)
     const signal = typeof limits === 'object' ? signalOf(limits) : undefined
-    const peeked = this.#calls.look(() => {
+    const peeked = this.#calls.inspect(() => {
       this.#session.requireNoDeliveries()
       return this.#session.held.peek(wanted)
     })
@@ -124,7 +124,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
 
   async #commit(): Promise<void> {
     await this.#calls.use(() => this.#session.commit())
-    this.#calls.giveUpOwed()
+    this.#calls.releaseRevoked()
   }
 
   /**
@@ -151,7 +151,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   async lag(options?: CallOptions): Promise<number> {
     return unlessAborted(
       signalOf(options),
-      this.#calls.look(async () => this.#session.held.lag),
+      this.#calls.inspect(async () => this.#session.held.lag),
     )
   }
 
@@ -161,7 +161,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
    * @internal
    */
   get holdsUpPause(): boolean {
-    return this.#session.isPaused && this.#session.isOwing
+    return this.#session.isPaused && this.#session.isRebalancePending
   }
 
   /** Like `lag`, but synchronous: it uses the last known high watermarks and assignment. */
@@ -176,7 +176,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   async putBack(records?: readonly LogRecord<Value>[]): Promise<void> {
     await this.#calls.use(async () => this.#session.putBack(records))
     // With 'manual', records handled earlier still need a commit before their partition is handed over.
-    if (this.#options.checkpoint !== 'manual') this.#calls.giveUpOwed()
+    if (this.#options.checkpoint !== 'manual') this.#calls.releaseRevoked()
   }
 
   /**
@@ -207,7 +207,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
       next: () => this.#fetch.nextNow() ?? this.#fetch.next(),
       // Called when the loop exits by `break`, `return` or an error.
       return: async () => {
-        this.#calls.letGo()
+        this.#calls.abandon()
         return { done: true, value: undefined }
       },
     }
@@ -215,6 +215,6 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
 
   notice(): void {
     this.#session.notice()
-    this.#calls.stir()
+    this.#calls.onChange()
   }
 }

@@ -33,7 +33,7 @@ export class PartitionWatch {
   }
 
   /** Makes the next `wait` resolve on any change from now on. Returns the generation of the watched partitions. */
-  look(): number {
+  arm(): number {
     const { generation, places } = this.#held
     if (this.#wait === undefined || this.#generation !== generation) {
       this.close()
@@ -42,7 +42,7 @@ export class PartitionWatch {
       this.#wait = new WatermarkWait(this.#client, watched, undefined)
       this.#generation = generation
     }
-    if (this.#waiting === undefined) this.#wait.look()
+    if (this.#waiting === undefined) this.#wait.arm()
     return generation
   }
 

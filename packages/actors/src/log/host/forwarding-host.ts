@@ -7,7 +7,7 @@ import {
   type TopicRequest,
   WalrusError,
 } from '@walrus-log/core'
-import { tellUser } from '../../runtime/async-context.js'
+import { notifyUser } from '../../runtime/async-context.js'
 import { HEADER_FORWARDED_AT, HEADER_STATE_AT, STATE_CLOSED, STATE_CLOSING } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { publishPartitions } from '../client/added-partitions.js'
@@ -86,7 +86,7 @@ export class ForwardingHost implements LogHost {
     this.directory = name
     this.memory = memory
     this.#slots = new PartitionSlots(memory)
-    this.#onEvent = (event) => onEvent && tellUser(onEvent, event)
+    this.#onEvent = (event) => onEvent && notifyUser(onEvent, event)
     memory.words[HEADER_FORWARDED_AT] = 1
     this.#writer = new SupervisedWriter<ForwardedPartition>({
       memory,

@@ -169,7 +169,7 @@ export class HostSchedule {
     const place = await open(target.topic, {}, async () => {
       if ((await pool.store.topic(target.topic)).createdMs !== target.createdMs) throw deletedTopicError(target.topic)
     })
-    client.requireTaking()
+    client.requireAccepting()
     const encoded = { ...place, config: { ...place.config, codec: 'bytes' as const } }
     const producer = new Producer<Uint8Array>(client, encoded, { partition, producerId }, (closed) => {
       client.producers.delete(closed)

@@ -202,7 +202,7 @@ export class HostStore {
       .filter((shared) => shared.localOffset > shared.durableOffset)
     const nowMs = performance.now()
     const { progress, hasDamage } = this.store.health()
-    this.#waits.look({ ...this.store.stats(), progress }, nowMs, lagging.length > 0)
+    this.#waits.check({ ...this.store.stats(), progress }, nowMs, lagging.length > 0)
     this.#laggingSinceMs = lagging.length > 0 ? (this.#laggingSinceMs ?? nowMs) : undefined
     // Appends keep waiting while an upload makes progress, unless a damaged topic is excluded from the uploads and they may belong to it.
     const isExtended = this.#waits.hasRecentProgress(nowMs) && !hasDamage
@@ -211,7 +211,7 @@ export class HostStore {
     Atomics.store(
       this.#memory.words,
       HEADER_STORE_WAIT_MS_AT,
-      this.#waits.hasGivenUp ? 0 : Math.min(waitMs, WAIT_MS_MAX),
+      this.#waits.hasTimedOut ? 0 : Math.min(waitMs, WAIT_MS_MAX),
     )
     // Wake the writers, which reject the appends that have timed out.
     for (const shared of lagging) shared.callForStore()

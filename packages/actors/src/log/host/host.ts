@@ -17,7 +17,7 @@ import {
   WalrusError,
   WatermarkPlaces,
 } from '@walrus-log/core'
-import { tellUser } from '../../runtime/async-context.js'
+import { notifyUser } from '../../runtime/async-context.js'
 import { HEADER_STATE_AT, STATE_CLOSED, STATE_CLOSING } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { performance, sleep } from '../../runtime/timers.js'
@@ -169,7 +169,7 @@ export class Host implements LogHost, GroupHost {
   ): Promise<Host> {
     const { onEvent } = location.options
     // An error in the user's listener must not interrupt the work that raised the event.
-    let options: FilledLogOptions = { ...location.options, onEvent: onEvent && ((event) => tellUser(onEvent, event)) }
+    let options: FilledLogOptions = { ...location.options, onEvent: onEvent && ((event) => notifyUser(onEvent, event)) }
     const directory = directoryOf(location)
     const untilMs = performance.now() + options.lockWaitMs
     const writer = startsWriter ? startSupervisedWriter(0, memory, options, startWriter) : undefined
@@ -457,7 +457,7 @@ export class Host implements LogHost, GroupHost {
 
   async topicStats(topic: TopicSlot): Promise<TopicStats> {
     const place = await this.#require(topic)
-    this.maintenance.look(place.partitions)
+    this.maintenance.queueRuns(place.partitions)
     const scheduled = await this.#schedule.count(place.config)
     const stats = await topicStatsOf(this.memory, place, await this.groups.stats(place), sizeByFiles(this.#pool))
     return scheduled === undefined ? stats : { ...stats, scheduled }

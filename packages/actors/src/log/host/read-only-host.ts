@@ -15,7 +15,7 @@ import {
   WalrusError,
   watermarkKey,
 } from '@walrus-log/core'
-import { tellUser } from '../../runtime/async-context.js'
+import { notifyUser } from '../../runtime/async-context.js'
 import { loadPart } from '../../runtime/load-part.js'
 import { HEADER_READ_ONLY_AT, HEADER_STATE_AT, STATE_CLOSED } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
@@ -215,7 +215,8 @@ export class ReadOnlyHost implements LogHost {
   #reporter(task: string): (error: Error) => void {
     const { onEvent } = this.#options
     return (error) => {
-      if (onEvent !== undefined && this.#closing === undefined) tellUser(onEvent, { type: 'task-failed', task, error })
+      if (onEvent !== undefined && this.#closing === undefined)
+        notifyUser(onEvent, { type: 'task-failed', task, error })
     }
   }
 

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { STORE_NOTE } from '@walrus-log/core'
-import { tellUser } from '../../runtime/async-context.js'
+import { notifyUser } from '../../runtime/async-context.js'
 import type { StoreEvent } from '../shared/events.js'
 import type { FilledLogOptions } from '../shared/options.js'
 import type { LinkPlace, OpenStore, ScratchDirectory } from '../shared/store.js'
@@ -59,7 +59,7 @@ export async function openStore(location: LogLocation, writing?: Writing): Promi
     onSettled: writing?.onSettled ?? (() => {}),
     onEvent(event) {
       writing?.onEvent(event)
-      if (onEvent !== undefined) tellUser(onEvent, event)
+      if (onEvent !== undefined) notifyUser(onEvent, event)
     },
   })
 }

@@ -15,7 +15,7 @@ type Lag = Pick<StoreStats, 'lagSeconds' | 'lagBytes'> & { progress?: number }
  */
 export class StoreWaits {
   /** Whether the store made no progress for the whole time limit while the log was closing. */
-  hasGivenUp = false
+  hasTimedOut = false
   readonly #url: string
   readonly #timeoutMs: number
   readonly #waits = new Set<Wait>()
@@ -42,7 +42,7 @@ export class StoreWaits {
       const wait = { sinceMs: nowMs, isPatient, reject }
       this.#waits.add(wait)
       work.then(resolve, reject).finally(() => this.#waits.delete(wait))
-      if (this.hasGivenUp) this.#end(wait)
+      if (this.hasTimedOut) this.#end(wait)
     })
   }
 
@@ -52,20 +52,20 @@ export class StoreWaits {
 
   /** The time remaining for closing. */
   leftMs(nowMs: number): number {
-    return this.hasGivenUp ? 0 : this.#leftMs(this.#closingMs ?? nowMs, nowMs)
+    return this.hasTimedOut ? 0 : this.#leftMs(this.#closingMs ?? nowMs, nowMs)
   }
 
   /** `hasAppends` is set if appends are waiting for the store, which `lag` reflects only once per `everyMs`. */
-  look(lag: Lag, nowMs: number, hasAppends = false): void {
+  check(lag: Lag, nowMs: number, hasAppends = false): void {
     const { lagSeconds, lagBytes, progress = 0 } = this.#lag
     if (lag.lagSeconds < lagSeconds || lag.lagBytes < lagBytes || (lag.progress ?? 0) !== progress)
       this.#progressMs = nowMs
     this.#lag = lag
     // Stopping the actors may take a long time. That time does not count while the store is idle.
     if (this.#closingMs !== undefined && lag.lagSeconds === 0 && this.isEmpty && !hasAppends) this.#closingMs = nowMs
-    if (this.leftMs(nowMs) <= 0) this.hasGivenUp = true
+    if (this.leftMs(nowMs) <= 0) this.hasTimedOut = true
     for (const wait of this.#waits)
-      if (this.hasGivenUp || (!wait.isPatient && this.#leftMs(wait.sinceMs, nowMs) <= 0)) this.#end(wait)
+      if (this.hasTimedOut || (!wait.isPatient && this.#leftMs(wait.sinceMs, nowMs) <= 0)) this.#end(wait)
   }
 
   #leftMs(sinceMs: number, nowMs: number): number {

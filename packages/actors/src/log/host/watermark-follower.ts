@@ -8,7 +8,7 @@ import {
   WATERMARKS_FILE,
   type Watermark,
   watermarkKeyAt,
-  watermarkPlaces,
+  watermarkPositions,
 } from '@walrus-log/core'
 import { clearTimeout, setTimeout } from '../../runtime/timers.js'
 
@@ -187,7 +187,7 @@ export class WatermarkFollower {
       const isThere = followed.at >= 0 && watermarkKeyAt(region, followed.at) === followed.key
       if (!isThere) {
         if (!this.#isSearchDue && followed.at < 0) continue
-        places ??= watermarkPlaces(region)
+        places ??= watermarkPositions(region)
         followed.at = places.get(followed.key) ?? -1
         if (followed.at < 0) continue
       }

@@ -1,12 +1,12 @@
 import { constants } from 'node:os'
 import { getSystemErrorName } from 'node:util'
 import {
+  clusterTimeoutError,
   deniedInDoubt,
   type MissingNodes,
   type Region,
   systemErrorCode,
   WalrusError,
-  waitedInVain,
 } from '@walrus-log/core'
 import { storeFencedError } from '../shared/errors.js'
 import { readDenial } from '../shared/shared-denials.js'
@@ -120,11 +120,11 @@ export function decodeRefusal(outcome: number, where: string, arena?: Region): W
   const errno = Math.floor(-outcome / 2 ** KIND_BITS)
   if (kind === 'denied') return readDenial(arena, errno)
   if (kind === 'denied-in-doubt') return deniedInDoubt(`an append to ${where}`, readDenial(arena, errno))
-  if (kind === 'untaken') return waitedInVain(`an append to ${where}`, missingOf(errno), false, 'send it again')
+  if (kind === 'untaken') return clusterTimeoutError(`an append to ${where}`, missingOf(errno), false, 'send it again')
   if (kind === 'unanswered') {
     const remedy =
       'retry a commit, or a message with the same id. For a record, check whether it is stored, or reopen its producerId and check lastSequences'
-    return waitedInVain(`an append to ${where}`, missingOf(errno), true, remedy)
+    return clusterTimeoutError(`an append to ${where}`, missingOf(errno), true, remedy)
   }
   if (kind === 'store-fenced') return storeFencedError()
   if (kind === 'unstored') {

@@ -262,7 +262,7 @@ export class PartitionLane {
    * Whether to check if the writer is asleep: at a batch's first record, and then every few KiB. Checking at every record would cause cache
    * misses, because the writer keeps storing to that cache line.
    */
-  isLookDue(): boolean {
+  isIdleCheckDue(): boolean {
     if (this.next < this.#idleCheckAt) return false
     this.#idleCheckAt = this.next + IDLE_CHECK_BYTES
     return true
@@ -283,7 +283,7 @@ export class PartitionLane {
   }
 
   /** For an idempotent producer: starts a new batch unless `count` records from `sequence` can join the open one. Throws `OUT_OF_SEQUENCE`. */
-  turnTo(sequence: number | undefined, count: number): void {
+  prepareSequence(sequence: number | undefined, count: number): void {
     if (this.#sequence.joins(sequence, count, this.recordCount)) return
     this.publish()
     this.#sequence.begin(sequence)

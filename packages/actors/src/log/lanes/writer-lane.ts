@@ -1,7 +1,7 @@
 import { assert, batchMagic, batchProducerId, batchSequenceFirst, isBatchOfNamed, type Region } from '@walrus-log/core'
 import { ringIfWanted } from '../../runtime/lanes/doorbell.js'
 import { LaneReader } from '../../runtime/lanes/lane-reader.js'
-import { AtomicWords, type LanePlace } from '../../runtime/lanes/layout.js'
+import { AtomicWords, type LaneLocation } from '../../runtime/lanes/layout.js'
 import {
   ACK_NUMBERS,
   ACK_OFFSET_AT,
@@ -41,7 +41,7 @@ const PASS_SHARE = 2
 const QUIET_SHARE = 16
 
 /** The location of an open lane's ring. */
-export function lanePlace(words: Int32Array, lane: number): LanePlace {
+export function lanePlace(words: Int32Array, lane: number): LaneLocation {
   const at = laneAt(lane)
   return {
     ringAt: words[at + LANE_RING_AT],
@@ -110,7 +110,7 @@ export class WriterLane {
   }
 
   /** Whether everything that the constructor read belongs to one incarnation. Check it immediately after construction. */
-  get isSound(): boolean {
+  get isConsistent(): boolean {
     return Atomics.load(this.#memory.words, this.#at + LANE_STATE_AT) === LANE_OPEN && this.isAlive
   }
 
@@ -123,8 +123,8 @@ export class WriterLane {
    * Polls for published batches, and returns whether there are any. An incarnation only ends when the lane is empty, so if a stale ready
    * bit leads here, any batches belong to the next incarnation and are ignored.
    */
-  look(): boolean {
-    return this.reader.look() && this.isAlive
+  poll(): boolean {
+    return this.reader.refresh() && this.isAlive
   }
 
   /**
@@ -161,12 +161,12 @@ export class WriterLane {
    */
   resume(findOffset: (producerId: number, sequenceFirst: number) => number | undefined): void {
     const offsets = this.#offsetsFound(findOffset)
-    this.reader.look()
+    this.reader.refresh()
     for (const offset of offsets) {
       if (this.takeReference(this.reader.next()) === OWN_MEMORY) this.takeLarge()
       this.setOutcome(offset ?? this.#memory.arena.f64[this.#outcomeAt(this.#taken)])
     }
-    this.hasInherited = this.reader.look()
+    this.hasInherited = this.reader.refresh()
     this.release()
   }
 
@@ -174,7 +174,7 @@ export class WriterLane {
   #offsetsFound(findOffset: (producerId: number, sequenceFirst: number) => number | undefined): (number | undefined)[] {
     const { words, arena } = this.#memory
     const ahead = new LaneReader(arena, new AtomicWords(words), lanePlace(words, this.lane), RECORD_FRAMING)
-    ahead.look()
+    ahead.refresh()
     const offsets: (number | undefined)[] = []
     let count = 0
     for (let at = ahead.next(); at >= 0; at = ahead.next()) {
@@ -201,7 +201,7 @@ export class WriterLane {
 
   /** Takes and rejects all published batches. */
   refuseAll(outcome: number): void {
-    if (!this.look()) return
+    if (!this.poll()) return
     for (let at = this.reader.next(); at >= 0; at = this.reader.next()) {
       if (this.takeReference(at) === OWN_MEMORY) this.takeLarge()
       this.setOutcome(outcome)

@@ -141,7 +141,7 @@ export class Maintenance {
   }
 
   /** Queues a run, because the records appended since the last seal may have pushed a segment over the retention limit. */
-  look(places: readonly PartitionPlace[]): void {
+  queueRuns(places: readonly PartitionPlace[]): void {
     for (const { slot } of places) {
       const watched = this.#watched.get(slot)
       if (watched !== undefined) this.#queue(watched)

@@ -6,7 +6,7 @@ import {
   type OpenPlace,
   offsetOfTime,
   type Retention,
-  removeForgotten,
+  removeTrimmed,
   segmentAgeMs,
 } from '@walrus-log/core'
 
@@ -38,7 +38,7 @@ export function forget(fs: FileSystem, request: ForgetRequest): ForgetReply {
     return {
       offsetFirst: loadState(fs, directory).offsetFirst,
       isRaised: false,
-      removed: removeForgotten(fs, directory, open.baseOffset),
+      removed: removeTrimmed(fs, directory, open.baseOffset),
     }
   }
   const state = loadState(fs, directory)

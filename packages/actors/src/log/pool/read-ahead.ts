@@ -1,4 +1,4 @@
-import { batchLength, isBodySound, type ReadPosition, type Region } from '@walrus-log/core'
+import { batchLength, isBodyIntact, type ReadPosition, type Region } from '@walrus-log/core'
 import { KeepAlive, waitWhile } from '../../runtime/lanes/doorbell.js'
 import { type FilledWindow, RING_WINDOWS, WindowRing, type WindowRingMemory } from './window-ring.js'
 import type { WindowStore } from './window-store.js'
@@ -65,7 +65,7 @@ export class ReadAhead {
     this.#isTaken = true
     this.#from = window.next
     if (this.#shouldContinue && ring.ready <= RING_WINDOWS / 2)
-      this.#startSession(ring, ring.nextBehind!, highWatermark)
+      this.#startSession(ring, ring.nextToFill!, highWatermark)
     return window
   }
 
@@ -146,7 +146,7 @@ export class ReadAhead {
 
 /** Verifies the batch bodies. The task that filled the window has verified the headers. */
 function isIntact({ region, bytes }: FilledWindow): boolean {
-  for (let at = 0; at < bytes; at += batchLength(region, at)) if (!isBodySound(region, at)) return false
+  for (let at = 0; at < bytes; at += batchLength(region, at)) if (!isBodyIntact(region, at)) return false
   return true
 }
 

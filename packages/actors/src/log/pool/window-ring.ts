@@ -120,7 +120,7 @@ export class WindowRing {
   }
 
   /** The position after the last ready window, or undefined if no window is ready. */
-  get nextBehind(): ReadPosition | undefined {
+  get nextToFill(): ReadPosition | undefined {
     return this.ready === 0 ? undefined : this.#nextOf(Atomics.load(this.#words, FILLED_AT) - 1)
   }
 

@@ -7,7 +7,7 @@
  * While a call to the generator is pending, later calls go to the generator too, so values arrive in call order, and none after `return` or
  * `throw`. `takeNext` must not throw, and must return nothing before the generator's first value or after its end.
  */
-export function giveAtHand<Value>(
+export function withBufferedValues<Value>(
   values: AsyncGenerator<Value, void, undefined>,
   takeNext: () => Value | undefined,
 ): AsyncGenerator<Value, void, undefined> {

@@ -17,7 +17,7 @@ export interface ScanRange {
 }
 
 /** Each slice is fetched on demand. */
-export async function* distantSlices(client: LogClient, ranges: readonly ScanRange[]): AsyncGenerator<ScanSlice> {
+export async function* clusterSlices(client: LogClient, ranges: readonly ScanRange[]): AsyncGenerator<ScanSlice> {
   for (const { place, offsetFrom, offsetTo } of ranges) yield* slicesOf(client, place, offsetFrom, offsetTo)
 }
 

@@ -157,7 +157,7 @@ export class PartitionReader<Value> {
    * Returns false unless the next record has been trimmed. If gaps are reported (`skip`), moves to the first retained record and makes
    * `take` return the gap; otherwise throws `OFFSET_OUT_OF_RANGE`.
    */
-  passForgotten(): boolean {
+  skipTrimmed(): boolean {
     if (!this.place.skip) this.#requireRetained()
     const trimmed = this.#trimmed()
     if (trimmed === undefined) return false
@@ -181,7 +181,7 @@ export class PartitionReader<Value> {
    * Throws `OFFSET_OUT_OF_RANGE` if the log now ends before the reader's position. The writing process has then truncated it, and will
    * reuse these offsets for other records.
    */
-  requireThere(): void {
+  requireNotTruncated(): void {
     if (!('offset' in this.#from)) return
     const { partition } = this.place
     const next = this.#shared.durableOffset

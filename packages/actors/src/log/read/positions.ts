@@ -5,7 +5,7 @@
 
 import { commonEnd, type Epoch, type History, shown, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
-import { outlast, unlessGivenUp } from '../client/outages.js'
+import { retryThroughOutage, unlessAbortedInOutage } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
 import type { FilledReadOptions } from '../shared/options.js'
 import type { Batch } from './batch.js'
@@ -78,10 +78,10 @@ async function* readChecked<Value>(
   const { name, createdMs } = topic.config
   const attempt = (): Promise<History[]> => client.control.histories({ topic: name, slot: topic.partitions[0].slot })
   const load = (): Promise<History[]> =>
-    unlessGivenUp(
+    unlessAbortedInOutage(
       client,
       options.signal,
-      outlast(client, () => options.follow, attempt),
+      retryThroughOutage(client, () => options.follow, attempt),
     )
   let histories = await load()
   const isUnchanged = async (): Promise<boolean> => {

@@ -4,7 +4,7 @@ import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import type { SharedWaits } from '../../runtime/lanes/shared-waits.js'
 import { currentPartitions } from '../client/added-partitions.js'
 import type { LogClient } from '../client/log-client.js'
-import { isOutage, outlast, unlessGivenUp } from '../client/outages.js'
+import { isOutage, retryThroughOutage, unlessAbortedInOutage } from '../client/outages.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import type { ConsumeTo, FilledReadOptions } from '../shared/options.js'
@@ -12,7 +12,7 @@ import { readDenial } from '../shared/shared-denials.js'
 import { readFirstOffset, SharedPartition } from '../shared/shared-partition.js'
 import { codecOf } from '../values/codec.js'
 import type { Batch } from './batch.js'
-import { giveAtHand } from './buffered-batches.js'
+import { withBufferedValues } from './buffered-batches.js'
 import { withoutControlRecords } from './control-records.js'
 import type { Gap } from './gap.js'
 import { PartitionReader, type ReadStart } from './partition-reader.js'
@@ -54,12 +54,16 @@ function readBefore<Value>(
   choosePartitions(topic, options.partition)
   return (async function* () {
     const { signal, from } = options
-    if (client.hasOtherWriters) await unlessGivenUp(client, signal, client.control.refresh(topic.config.name))
+    if (client.hasOtherWriters) await unlessAbortedInOutage(client, signal, client.control.refresh(topic.config.name))
     currentPartitions(client.memory, topic)
     const places = choosePartitions(topic, options.partition)
     const nexts = highWatermarks(client, places)
     for (const [index, { partition }] of places.entries()) {
-      const wanted = await unlessGivenUp(client, signal, offsetAt(client, topic, partition, to, access.fileSystem))
+      const wanted = await unlessAbortedInOutage(
+        client,
+        signal,
+        offsetAt(client, topic, partition, to, access.fileSystem),
+      )
       const end = Math.min(wanted, nexts[index])
       const start = typeof from === 'number' ? offsetInAll(from, nexts[index], nexts) : from
       for await (const batch of readStored<Value>(client, topic, access, { ...options, partition, from: start })) {
@@ -119,7 +123,7 @@ export function readStored<Value>(
   // Another process's high watermarks have to be fetched, which happens at the first pull.
   const ends = client.hasOtherWriters ? undefined : highWatermarks(client, places)
   const buffered: Buffered<Value> = { take: () => undefined }
-  return giveAtHand(readPlaces<Value>({ client, topic, access, places, ends, starts, buffered }, options), () =>
+  return withBufferedValues(readPlaces<Value>({ client, topic, access, places, ends, starts, buffered }, options), () =>
     buffered.take(),
   )
 }
@@ -161,10 +165,10 @@ async function* readPlaces<Value>(
       requireReadable()
       return call()
     }
-    return unlessGivenUp(
+    return unlessAbortedInOutage(
       client,
       signal,
-      outlast(client, () => follow, attempt),
+      retryThroughOutage(client, () => follow, attempt),
     )
   }
   // After a rescue, a partition may end before the high watermark that this process has seen.
@@ -196,7 +200,7 @@ async function* readPlaces<Value>(
   try {
     for (;;) {
       // The wait below resolves on any change after this point.
-      wait?.look()
+      wait?.arm()
       // A deletion signals only once, and may have done so just before `arm`.
       requireReadable()
       if (wait !== undefined && readsAll && currentPartitions(client.memory, topic).length > readers.length) {
@@ -215,17 +219,17 @@ async function* readPlaces<Value>(
           const { offsetNext, leaseEpoch } = reader
           try {
             const filling = reader.fill()
-            if (filling !== undefined) await unlessGivenUp(client, signal, filling)
+            if (filling !== undefined) await unlessAbortedInOutage(client, signal, filling)
           } catch (error) {
             signal?.throwIfAborted()
             const isUnreachable = isOutage(client, error)
             if (client.hasOtherWriters && !isUnreachable) {
               await ask(() => control.recheck(name))
-              reader.requireThere()
+              reader.requireNotTruncated()
             }
             // Files that vanished because the topic was deleted or the log was closed are not corruption.
             requireReadable()
-            if (isUnreachable ? !follow : !reader.passForgotten()) throw error
+            if (isUnreachable ? !follow : !reader.skipTrimmed()) throw error
           }
           // The window may contain only records before the start position, so keep reading.
           hasProgressed = true
@@ -247,7 +251,7 @@ async function* readPlaces<Value>(
       if (readers.length === 1) readers[0].prefetch()
       await wait.wait()
       requireReadable()
-      if (client.isReadOnly) for (const reader of readers) reader.requireThere()
+      if (client.isReadOnly) for (const reader of readers) reader.requireNotTruncated()
     }
   } finally {
     wait?.close()
@@ -328,7 +332,7 @@ export class WatermarkWait {
     this.#removeAbortListener = signal && whenAborted(signal, this.#onSignal)
   }
 
-  look(): void {
+  arm(): void {
     for (let index = 0; index < this.#partitions.length; index++) {
       this.#seen[index] = this.#partitions[index].signals
     }

@@ -11,12 +11,12 @@ import {
 } from '@walrus-log/core'
 import * as z from '../../runtime/schema.js'
 import type { LogClient } from '../client/log-client.js'
-import { unlessGivenUp } from '../client/outages.js'
+import { unlessAbortedInOutage } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import { abortSignal, type ConsumeTo, endPosition } from '../shared/options.js'
 import { readFirstOffset, SharedPartition } from '../shared/shared-partition.js'
-import { distantSlices, type ScanRange } from './cluster-slices.js'
+import { clusterSlices, type ScanRange } from './cluster-slices.js'
 import { choosePartitions, highWatermark, offsetAt } from './reader.js'
 import { SCAN_THREADS_MAX, type ScanPools } from './scan-pool.js'
 import type { ScanReply, ScanSlice } from './scan-task.js'
@@ -82,12 +82,12 @@ export async function scanTopic<Part>(
   } = checkOptions(scanOptions(), options as ScanOptions<unknown>)
   const url = moduleUrl(module)
   const places = choosePartitions(topic, partition)
-  if (client.hasOtherWriters) await unlessGivenUp(client, signal, client.control.refresh(topic.config.name))
+  if (client.hasOtherWriters) await unlessAbortedInOutage(client, signal, client.control.refresh(topic.config.name))
   signal?.throwIfAborted()
   const ranges: ScanRange[] = []
   for (const place of places) {
     const find = (at: ConsumeTo): Promise<number> =>
-      unlessGivenUp(client, signal, offsetAt(client, topic, place.partition, at, fileSystem))
+      unlessAbortedInOutage(client, signal, offsetAt(client, topic, place.partition, at, fileSystem))
     const offsetFrom = typeof from === 'number' ? from : await find(from)
     const offsetTo = to === undefined ? Number.POSITIVE_INFINITY : await find(to)
     ranges.push({
@@ -129,7 +129,7 @@ export async function scanTopic<Part>(
     return slices.flat().values()
   }
   try {
-    const slices = client.isForwarded ? distantSlices(client, ranges) : await Promise.race([plan(), aborted])
+    const slices = client.isForwarded ? clusterSlices(client, ranges) : await Promise.race([plan(), aborted])
     let total = initial as Part | undefined
     const threadsMax = isCold && options.threads === undefined ? Math.min(threads, COLD_THREADS_DEFAULT) : threads
     const scanned = inParallel(threadsMax, slices, async (slice) => {

@@ -40,7 +40,7 @@ export async function listScheduled<Value>(
   { name: topic, createdMs, codec }: TopicConfig,
   options: ListScheduledOptions,
 ): Promise<ListedSchedule<Value>> {
-  client.requireTaking()
+  client.requireAccepting()
   const { limit = LISTED_DEFAULT, key, signal } = checkListOptions(options)
   signal?.throwIfAborted()
   const query = { topic, createdMs, limit, key: copyOf(encodeKey(key)) }

@@ -3,7 +3,7 @@ import { getSystemErrorName } from 'node:util'
 import { systemErrorCode } from '@walrus-log/core'
 import { blockWhile, notifyAll, ring } from '../../runtime/lanes/doorbell.js'
 import {
-  CUT_BEHIND_FAILED_SYNC,
+  CUT_AFTER_FAILED_SYNC,
   CUT_WANTED,
   PARTITION_AWAITS_STORE_AT,
   PARTITION_CUT_WANTED_AT,
@@ -383,7 +383,7 @@ export class SharedPartition {
   }
 
   /** Releases the sync state. */
-  letGo(): void {
+  release(): void {
     const { words } = this.#memory
     Atomics.store(words, this.#at + PARTITION_SYNC_STATE_AT, SYNC_IDLE)
     notifyAll(words, this.#at + PARTITION_SYNC_STATE_AT)
@@ -423,7 +423,7 @@ export class SharedPartition {
   }
 
   /** Resets the sync state after all of the writer's threads have died. */
-  takeFromDead(): void {
+  resetSyncState(): void {
     const { words } = this.#memory
     Atomics.store(words, this.#at + PARTITION_SYNC_WANTED_AT, 0)
     Atomics.store(words, this.#at + PARTITION_SYNC_BUSY_AT, 0)
@@ -454,12 +454,12 @@ export class SharedPartition {
 
   /** Records the failure of a sync that ran without the sync state. The sync thread calls this before it lets a truncation begin. */
   noteFailedSync(): void {
-    Atomics.or(this.#memory.words, this.#at + PARTITION_CUT_WANTED_AT, CUT_BEHIND_FAILED_SYNC)
+    Atomics.or(this.#memory.words, this.#at + PARTITION_CUT_WANTED_AT, CUT_AFTER_FAILED_SYNC)
   }
 
   /** Whether `noteFailedSync` was called since the last truncation. Check it after `waitWhileBusy`. */
   get hasNotedFailedSync(): boolean {
-    return (Atomics.load(this.#memory.words, this.#at + PARTITION_CUT_WANTED_AT) & CUT_BEHIND_FAILED_SYNC) !== 0
+    return (Atomics.load(this.#memory.words, this.#at + PARTITION_CUT_WANTED_AT) & CUT_AFTER_FAILED_SYNC) !== 0
   }
 
   setCutDone(): void {

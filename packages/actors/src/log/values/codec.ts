@@ -1,6 +1,6 @@
 import { types } from 'node:util'
 import { type Codec, type Region, shown, WalrusError } from '@walrus-log/core'
-import { tellLoss } from './json-losses.js'
+import { warnOfLoss } from './json-losses.js'
 import { pack, unpackIn } from './msgpack.js'
 import { shortText } from './short-text.js'
 
@@ -115,7 +115,7 @@ function stringify(value: unknown, topic?: string): string {
     throw invalidValue('json', value, cause)
   }
   if (text === undefined) throw invalidValue('json', value)
-  if (topic !== undefined) tellLoss(value, text, topic)
+  if (topic !== undefined) warnOfLoss(value, text, topic)
   return text
 }
 

@@ -12,7 +12,7 @@ const SEARCHES_MAX = 1_000
 const searchesLeft = new Map<string, number>()
 
 /** Emits a process warning that names the part of a value that its JSON omits. Warns once per topic and thread. */
-export function tellLoss(value: unknown, json: string, topic: string): void {
+export function warnOfLoss(value: unknown, json: string, topic: string): void {
   // An object without enumerable properties becomes `{}`. System errors do have some, including a code such as `ENOENT`. Omitting the
   // leading quote, which is a very common character, makes the second search five times faster.
   if (!json.includes('{}') && !json.includes('code":"E')) return

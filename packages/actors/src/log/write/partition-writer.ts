@@ -123,7 +123,7 @@ export class PartitionWriter {
     this.shared.hold()
     this.#progress.acknowledgeAll()
     if (!resume && log.offsetNext < this.assignment.watermark.synced) this.#context.watermarks.sync()
-    this.shared.letGo()
+    this.shared.release()
   }
 
   /** See `PartitionProgress.maybePublish`. */
@@ -137,7 +137,7 @@ export class PartitionWriter {
 
   /** Takes the lane's published batches, up to half of its ring (see `PASS_SHARE`). Returns whether the lane may have more. */
   take(lane: WriterLane): boolean {
-    if (!lane.look()) return false
+    if (!lane.poll()) return false
     if (this.#files.log === undefined && !this.isDirty) this.#failures.tryAgain()
     this.isDirty = true
     const { isFenced } = this.#context.memory
@@ -310,8 +310,8 @@ export class PartitionWriter {
         this.#wal.noteOwnSync()
       } catch (error) {
         this.#failures.poisonHeld('sync', error)
-        this.shared.letGo()
-        this.#failures.tellSyncFailed(error)
+        this.shared.release()
+        this.#failures.reportSyncFailed(error)
         return
       }
     }
@@ -330,7 +330,7 @@ export class PartitionWriter {
     this.syncNeeded = false
     this.unsyncedBytes = 0
     this.#progress.acknowledge()
-    this.shared.letGo()
+    this.shared.release()
   }
 
   /** Updates the acknowledged offset that new batches are stamped with. */
@@ -365,7 +365,7 @@ export class PartitionWriter {
     this.#level = localLevel(this.assignment)
     this.hold()
     this.#progress.setAwaitsStore(durability === 'store')
-    this.shared.letGo()
+    this.shared.release()
     if (this.#level < LEVEL_DISK) this.#progress.mayBeUnsynced = true
     this.syncNeeded = true
   }
@@ -376,13 +376,13 @@ export class PartitionWriter {
   }
 
   /** Fails the batches that are waiting for the store, because the topic was deleted. All other batches are already settled. */
-  giveUpStore(): void {
+  failStoreWaits(): void {
     if (!this.shared.awaitsStore) return
     this.hold()
     this.setWatermark()
     this.#context.watermarks.flush()
     this.#progress.acknowledge(0)
-    this.shared.letGo()
+    this.shared.release()
   }
 
   /** Releases the preallocated space and closes the files. */

@@ -268,7 +268,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
     const calls = this.#calls.open
     for (const [, , name, args] of calls) if (name === 'open') opening.push((args[0] as Assignment).slot)
     for (const slot of [...this.assignments.keys(), ...opening])
-      new SharedPartition(this.#options.memory, slot).takeFromDead()
+      new SharedPartition(this.#options.memory, slot).resetSyncState()
     this.#threads = this.#start([...this.assignments.values()])
     this.isRestarting = false
     this.restarts++

@@ -71,8 +71,8 @@ export class WriteFailures {
   poison(kind: RefusalKind, error: unknown): void {
     const syncError = this.#holdAfterSync()
     this.poisonHeld(kind, error)
-    this.#shared.letGo()
-    if (syncError !== undefined) this.tellSyncFailed(syncError)
+    this.#shared.release()
+    if (syncError !== undefined) this.reportSyncFailed(syncError)
   }
 
   /**
@@ -110,11 +110,11 @@ export class WriteFailures {
     const syncError = this.#holdAfterSync()
     if (syncError === undefined) return
     this.poisonHeld('sync', syncError)
-    this.tellSyncFailed(syncError)
+    this.reportSyncFailed(syncError)
   }
 
   /** Notifies the host, because no producer is waiting for a scheduled sync. */
-  tellSyncFailed(error: unknown): void {
+  reportSyncFailed(error: unknown): void {
     const { topic, partition } = this.#writer.assignment
     this.#context.onNotice({ type: 'sync-failed', topic, partition, code: systemErrorCode(error) })
   }
@@ -133,8 +133,8 @@ export class WriteFailures {
     this.#cutAndOpen()
     // The acknowledged point may be in another file now, and the next truncation must return to that one.
     this.#progress.acknowledgeAll()
-    this.#shared.letGo()
-    if (syncError !== undefined) this.tellSyncFailed(syncError)
+    this.#shared.release()
+    if (syncError !== undefined) this.reportSyncFailed(syncError)
   }
 
   /**

@@ -12,7 +12,7 @@ import {
   WalrusError,
   writeState,
 } from '@walrus-log/core'
-import { findsSoon, ring, sleepUntilRung } from '../../runtime/lanes/doorbell.js'
+import { ring, sleepUntilRung, spinForWork } from '../../runtime/lanes/doorbell.js'
 import {
   COUNTER_BUSY_MS,
   LANE_OPEN,
@@ -115,9 +115,9 @@ export class WriterLoop {
       memory.doubles[countersAt + counter] += by
     }
     const onNotice = (notice: WriterNotice): void => options.control.postMessage(notice)
-    const tellSync = (thread: number, message: SyncMessage): void => this.#send(thread, message)
+    const sendToSync = (thread: number, message: SyncMessage): void => this.#send(thread, message)
     const thresholds = options.walThresholds
-    this.#wal = new WriterWal({ memory, writer, fs, filesMax, thresholds, tellSync, onNotice, count })
+    this.#wal = new WriterWal({ memory, writer, fs, filesMax, thresholds, sendToSync, onNotice, count })
     this.#fs = new BoundedFileSystem(fs, filesMax)
     // A write error may go unreported once a file is closed, and a checkpoint would then remove the only good bytes.
     this.#fs.isPinned = (file) => this.#byDirectory.get(path.dirname(file))?.hasTicket === true
@@ -160,7 +160,7 @@ export class WriterLoop {
     for (;;) {
       if (this.turn()) continue
       if (this.isStopping) break
-      if (this.#hasSynced && findsSoon(hasWork)) continue
+      if (this.#hasSynced && spinForWork(hasWork)) continue
       this.#hasSynced = false
       sleepUntilRung(this.#memory.words, this.#at + WRITER_DOORBELL_AT, hasWork, this.sleepMsMax)
     }
@@ -251,7 +251,7 @@ export class WriterLoop {
     if (Atomics.load(this.#memory.words, laneAt(id) + LANE_STATE_AT) !== LANE_OPEN) return undefined
     const lane = new WriterLane(this.#memory, id, this.#options.largeBatches)
     // A stale ready bit may refer to a slot that now belongs to another writer.
-    if (!lane.isSound || lane.writer !== this.#options.writer) return undefined
+    if (!lane.isConsistent || lane.writer !== this.#options.writer) return undefined
     this.#lanes.set(id, lane)
     return lane
   }
@@ -319,7 +319,7 @@ export class WriterLoop {
   #poisonIfSyncFailed(partition: PartitionWriter): void {
     if (!partition.shared.hasSyncFailed) return
     partition.hold()
-    partition.shared.letGo()
+    partition.shared.release()
   }
 
   /** Rolls a segment that has reached its maximum age. The sync thread seals it at once, and moves the acknowledged point to the new segment. */
@@ -362,7 +362,7 @@ export class WriterLoop {
     const partition = this.#partitions.get(slot)
     if (partition === undefined) return
     this.#finish(partition)
-    partition.giveUpStore()
+    partition.failStoreWaits()
     this.#partitions.delete(slot)
     this.#byDirectory.delete(partition.assignment.directory)
     this.#context.watermarks.remove(slot)

@@ -20,7 +20,7 @@ export interface WriterWalOptions {
   /** The writer's limit on open files. */
   filesMax: number
   thresholds: WalThresholds | undefined
-  tellSync: (thread: number, message: SyncMessage) => void
+  sendToSync: (thread: number, message: SyncMessage) => void
   onNotice: (notice: WriterNotice) => void
   count: (counter: number, by: number) => void
 }
@@ -45,12 +45,12 @@ export class WriterWal {
   #unreplayed: string | undefined
 
   constructor(options: WriterWalOptions) {
-    const { memory, writer, tellSync } = options
+    const { memory, writer, sendToSync } = options
     this.#options = options
     this.#checkpoints = Array.from(
       { length: SYNC_THREADS_MAX },
       (_, thread) =>
-        new CheckpointSyncs(memory.words, syncThreadAt(writer, thread), (message) => tellSync(thread, message)),
+        new CheckpointSyncs(memory.words, syncThreadAt(writer, thread), (message) => sendToSync(thread, message)),
     )
   }
 

@@ -65,7 +65,7 @@ export function isSleeping(words: Int32Array, at: number): boolean {
  * the caller 30 to 75 µs. Spinning half as long is worse than not spinning: it ends before the caller has received the reply (30 to 50 µs)
  * and sent again (the same), and it delays a caller on the same core. Only for threads that may block.
  */
-export function findsSoon(hasWork: () => boolean): boolean {
+export function spinForWork(hasWork: () => boolean): boolean {
   assert(!isMainThread, 'the main thread never blocks')
   for (let spin = 0; spin < SPINS_MAX; spin++) if (hasWork()) return true
   return false

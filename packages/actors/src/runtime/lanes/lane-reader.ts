@@ -1,5 +1,5 @@
 import type { Region } from '@walrus-log/core'
-import { KIND_PADDING, type LaneFraming, type LanePlace, POSITION_SHIFT, type SharedWords } from './layout.js'
+import { KIND_PADDING, type LaneFraming, type LaneLocation, POSITION_SHIFT, type SharedWords } from './layout.js'
 
 /**
  * The receiving end of a lane, owned by one thread.
@@ -15,10 +15,10 @@ export class LaneReader {
   readonly #region: Region
   readonly #words: SharedWords
   readonly #framing: LaneFraming
-  readonly #location: LanePlace
+  readonly #location: LaneLocation
   readonly #ringMask: number
 
-  constructor(region: Region, words: SharedWords, location: LanePlace, framing: LaneFraming) {
+  constructor(region: Region, words: SharedWords, location: LaneLocation, framing: LaneFraming) {
     this.#region = region
     this.#words = words
     this.#location = location
@@ -29,7 +29,7 @@ export class LaneReader {
   }
 
   /** Loads the published tail. Returns whether there are entries that `next` has not returned yet. */
-  look(): boolean {
+  refresh(): boolean {
     this.#tailSeen = this.#words.loadAcquire(this.#location.tailAt)
     return this.#tailSeen !== this.#cursor
   }

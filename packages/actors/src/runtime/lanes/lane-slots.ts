@@ -54,7 +54,7 @@ const RING_BYTES_MIN = ARENA_CHUNK_BYTES / 2
 const LANE_FREE_SHARE = 128
 
 /** Claims one of `lanesMax` lane slots, allocates its ring and notifies the writer. Throws `MAILBOX_FULL`. */
-export function takeLaneSlot(memory: SharedMemory, owner: LaneOwner, lanesMax = LANES_MAX): number {
+export function claimLaneSlot(memory: SharedMemory, owner: LaneOwner, lanesMax = LANES_MAX): number {
   const { words } = memory
   const lane = claimLane(words, owner.writer, lanesMax)
   if (lane < 0) throw new WalrusError('MAILBOX_FULL', `all ${lanesMax} lanes are taken; close unused producers`)
@@ -87,7 +87,7 @@ export function takeLaneSlot(memory: SharedMemory, owner: LaneOwner, lanesMax = 
 }
 
 /** Releases a lane's slot and ring, if all its batches are settled. */
-export function giveLaneSlot({ words, chunks }: SharedMemory, lane: number, writer: number): void {
+export function releaseLaneSlot({ words, chunks }: SharedMemory, lane: number, writer: number): void {
   const at = laneAt(lane)
   // If a permanently failed writer left batches behind, the lane stays allocated so that no other lane reuses their bytes.
   if (Atomics.load(words, at + LANE_SETTLED_AT) !== Atomics.load(words, at + LANE_PUBLISHED_AT)) return

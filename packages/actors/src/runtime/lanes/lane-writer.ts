@@ -1,5 +1,5 @@
 import { assert, type Region } from '@walrus-log/core'
-import { KIND_PADDING, type LaneFraming, type LanePlace, POSITION_SHIFT, type SharedWords } from './layout.js'
+import { KIND_PADDING, type LaneFraming, type LaneLocation, POSITION_SHIFT, type SharedWords } from './layout.js'
 
 /**
  * The sending end of a lane, owned by one thread.
@@ -20,10 +20,10 @@ export class LaneWriter {
   readonly #region: Region
   readonly #words: SharedWords
   readonly #framing: LaneFraming
-  readonly #location: LanePlace
+  readonly #location: LaneLocation
   readonly #ringMask: number
 
-  constructor(region: Region, words: SharedWords, location: LanePlace, framing: LaneFraming) {
+  constructor(region: Region, words: SharedWords, location: LaneLocation, framing: LaneFraming) {
     assert(
       (location.ringBytes & (location.ringBytes - 1)) === 0 && location.ringBytes >= 256,
       'a ring is a power of two',

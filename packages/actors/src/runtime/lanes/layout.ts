@@ -44,7 +44,7 @@ export class AtomicWords implements SharedWords {
 }
 
 /** The location of a lane's ring in the arena, and of its head and tail in the shared words. */
-export interface LanePlace {
+export interface LaneLocation {
   ringAt: number
   /** A power of two. It limits the entry size; see `LaneWriter.entryBytesMax`. */
   ringBytes: number

@@ -145,7 +145,7 @@ export const PARTITION_SYNC_WANTED_AT = 2
 export const PARTITION_CUT_WANTED_AT = 3
 export const CUT_WANTED = 1
 /** An additional flag: a sync failed while the sync thread did not hold the sync state. Set before it clears `SYNC_BUSY`. */
-export const CUT_BEHIND_FAILED_SYNC = 2
+export const CUT_AFTER_FAILED_SYNC = 2
 /**
  * 1: the sync thread is using the partition's files without the sync state, for a scheduled sync or a late seal. It sets this before it
  * reads `PARTITION_CUT_WANTED_AT`. The writer sets that word first, and truncates only once this one is 0.

@@ -8,7 +8,7 @@ import {
   remoteOf,
 } from '@walrus-log/core'
 import { type EventedDoorbell, ring } from '../lanes/doorbell.js'
-import type { LanePlace } from '../lanes/layout.js'
+import type { LaneLocation } from '../lanes/layout.js'
 import {
   ARENA_CHUNK_BYTES,
   CLIENT_DOORBELL_AT,
@@ -109,13 +109,13 @@ function lanesOf(
   const at = clientAt(client)
   const ringsAt = words[at + CLIENT_RINGS_AT]
   const ringBytes = words[at + CLIENT_RING_BYTES_AT]
-  const toHost: LanePlace = {
+  const toHost: LaneLocation = {
     ringAt: ringsAt,
     ringBytes,
     tailAt: at + CLIENT_TO_HOST_TAIL_AT,
     headAt: at + CLIENT_TO_HOST_HEAD_AT,
   }
-  const fromHost: LanePlace = {
+  const fromHost: LaneLocation = {
     ringAt: ringsAt + ringBytes,
     ringBytes,
     tailAt: at + CLIENT_FROM_HOST_TAIL_AT,

@@ -1,7 +1,7 @@
 import type { Region } from '@walrus-log/core'
 import { LaneReader } from '../lanes/lane-reader.js'
 import { LaneWriter } from '../lanes/lane-writer.js'
-import { AtomicWords, type LaneFraming, type LanePlace } from '../lanes/layout.js'
+import { AtomicWords, type LaneFraming, type LaneLocation } from '../lanes/layout.js'
 import { Packr } from './packr.js'
 
 /** An entry has four header words (length, kind, payload length, 0), followed by part of a msgpack message. */
@@ -25,7 +25,7 @@ export class MessageSender {
   #partFrom = 0
   readonly #ring: () => void
 
-  constructor(region: Region, words: Int32Array, place: LanePlace, ring: () => void) {
+  constructor(region: Region, words: Int32Array, place: LaneLocation, ring: () => void) {
     this.#region = region
     this.#lane = new LaneWriter(region, new AtomicWords(words), place, MESSAGE_FRAMING)
     this.#partBytes = Math.min(PART_BYTES_MAX, this.#lane.entryBytesMax - HEADER_BYTES)
@@ -72,7 +72,7 @@ export class MessageReceiver {
   #parts: Uint8Array[] = []
   readonly #onRoom: () => void
 
-  constructor(region: Region, words: Int32Array, place: LanePlace, onRoom: () => void) {
+  constructor(region: Region, words: Int32Array, place: LaneLocation, onRoom: () => void) {
     this.#region = region
     this.#lane = new LaneReader(region, new AtomicWords(words), place, MESSAGE_FRAMING)
     this.#onRoom = onRoom
@@ -80,7 +80,7 @@ export class MessageReceiver {
 
   /** Returns all messages that have arrived completely. */
   receive(): unknown[] {
-    if (!this.#lane.look()) return []
+    if (!this.#lane.refresh()) return []
     const messages: unknown[] = []
     for (let at = this.#lane.next(); at >= 0; at = this.#lane.next()) {
       const word = at >>> 2

@@ -16,9 +16,9 @@ export interface Address {
 }
 
 /** The fields that identify an actor. */
-export type ActorPlace = Pick<Address, 'thread' | 'slot' | 'life'>
+export type ActorId = Pick<Address, 'thread' | 'slot' | 'life'>
 
-export function isSameAddress(a: ActorPlace, b: ActorPlace): boolean {
+export function isSameAddress(a: ActorId, b: ActorId): boolean {
   return a.thread === b.thread && a.slot === b.slot && a.life === b.life
 }
 

@@ -19,7 +19,7 @@ export class CellTable {
   }
 
   /** Allocates the slot and `life` for a new actor. */
-  place(): { slot: number; life: number } {
+  allocate(): { slot: number; life: number } {
     this.#life = this.#life === SLOTS_MAX ? 1 : this.#life + 1
     const slot = this.#free.pop() ?? this.#cells.length
     if (slot === this.#cells.length) this.#cells.push(undefined)

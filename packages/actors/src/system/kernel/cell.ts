@@ -13,7 +13,7 @@ export const RUNNING = 2
 /** Failed, or affected by a sibling's failure. Waits for the parent's decision. */
 export const SUSPENDED = 3
 /** About to be restarted. `onRestart` runs next. */
-export const GIVING_UP = 4
+export const PRE_RESTART = 4
 /** Waits for its children to end, and is then set up again. */
 export const RESTARTING = 5
 /** Waits for its children to end. `onStop` runs next. */
@@ -99,7 +99,7 @@ export interface MessageRouter {
   /** Forwards or buffers the first message in the mailbox. Returns false if there is no room for it yet. */
   route(cell: Cell, envelope: Envelope): boolean
   /** Called when a watched actor accepts messages, and again after its thread has been replaced. */
-  onThere(ref: ActorRef<object>): void
+  onAvailable(ref: ActorRef<object>): void
   onThreadEnded(thread: number): void
   /** A shard's contribution to its snapshot. */
   countReminders?(): ShardReminders | undefined

@@ -268,7 +268,7 @@ export class IncarnationContext {
         watching.delete(key)
         kernel.runInTurn(cell, () => cell.behaviour?.onEnded?.(ref, end))
       },
-      () => cell.extras?.router?.onThere(ref),
+      () => cell.extras?.router?.onAvailable(ref),
     )
     if (watching.has(key)) watching.set(key, watch)
   }

@@ -1,4 +1,4 @@
-import type { ActorPlace, Address } from './address.js'
+import type { ActorId, Address } from './address.js'
 import type { End } from './definition.js'
 import type { Envelope } from './envelope.js'
 
@@ -39,7 +39,7 @@ export interface Outbox {
   /** Whether the thread has ended and has not been replaced. */
   isGone(thread: number): boolean
   /** Discards the state kept for an actor that has ended. */
-  forget(actor: ActorPlace): void
+  forget(actor: ActorId): void
 }
 
 /** The transport's calls into its thread's kernel. */

@@ -258,7 +258,7 @@ export class Dispatcher {
       if (cell.current === envelope) cell.addOverlap(open)
       cell.current = null
     }
-    LaterAnswer.tell(result, open)
+    LaterAnswer.notify(result, open)
   }
 
   /** Only own properties are handlers. Inherited methods and hooks cannot be called by a message. */

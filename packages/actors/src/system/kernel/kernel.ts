@@ -98,7 +98,7 @@ export class Kernel implements Inbox, KernelParts {
     this.watches = new Watches(this)
     this.endings = new Endings(this)
     this.registry = new NameRegistry(this)
-    const { slot, life } = this.cells.place()
+    const { slot, life } = this.cells.allocate()
     this.root = new Cell(slot, life, ROOT as AnyDefinition, null, undefined, undefined, OPTIONS_OF_MODULES)
     this.root.state = RUNNING
     this.root.behaviour = {}

@@ -38,7 +38,7 @@ export class LaterAnswer extends Promise<unknown> {
   }
 
   /** Passes the outcome of any promise to the asker, never synchronously. */
-  static tell(promise: PromiseLike<unknown>, asker: Asker): void {
+  static notify(promise: PromiseLike<unknown>, asker: Asker): void {
     if (#asker in promise && !promise.#isTaken && !promise.#isDecided) {
       promise.#isTaken = true
       promise.#asker = asker
@@ -46,7 +46,7 @@ export class LaterAnswer extends Promise<unknown> {
   }
 
   /** `value` must not be a promise. */
-  static give(answer: LaterAnswer, value: unknown): void {
+  static fulfill(answer: LaterAnswer, value: unknown): void {
     answer.#isDecided = true
     answer.#resolve(value)
     answer.#asker?.resolve(value)

@@ -3,8 +3,8 @@ import {
   type Cell,
   CLOSING,
   ENDED,
-  GIVING_UP,
   NEW,
+  PRE_RESTART,
   RESTARTING,
   RUNNING,
   STARTING,
@@ -41,7 +41,7 @@ export class Lifecycle {
       case NEW:
         this.#start(cell)
         return true
-      case GIVING_UP:
+      case PRE_RESTART:
         this.#beginRestart(cell)
         return true
       case RESTARTING:
@@ -100,7 +100,7 @@ export class Lifecycle {
 
   restart(cell: Cell, error: Error): void {
     if (cell.state !== SUSPENDED) return
-    cell.state = GIVING_UP
+    cell.state = PRE_RESTART
     cell.isEscalated = false
     cell.more.restartError = error
     this.#abandon(cell, (method) => failedError(method, error))

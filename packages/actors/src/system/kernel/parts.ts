@@ -1,5 +1,5 @@
 import type { Alarm } from '../../runtime/timer-queue.js'
-import type { ActorPlace, Address } from './address.js'
+import type { ActorId, Address } from './address.js'
 import type { Asker, Asks } from './asks.js'
 import type { AnyDefinition, Cell, Child, RemoteChild, Watcher } from './cell.js'
 import type { CellTable } from './cell-table.js'
@@ -74,7 +74,7 @@ export interface KernelParts {
     handOver(cell: Cell): void
     notifyRestarted(child: RemoteChild): void
     notifyEnd(watchers: readonly Watcher[] | undefined, end: End): void
-    remember(place: ActorPlace, end: End): void
+    remember(place: ActorId, end: End): void
     endOf(thread: number, slot: number, life: number): End
   }
   readonly registry: {

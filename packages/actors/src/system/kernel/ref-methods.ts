@@ -7,7 +7,7 @@ type Method = (...args: unknown[]) => unknown
  * which defines a bound method on the object. Later calls find the method directly. Objects created for a single call are faster without
  * `keepsMethods`.
  */
-export function defineFace<Target, Options>(
+export function defineMethodProxy<Target, Options>(
   makeMethod: (target: Target, options: Options, method: string) => Method,
   makeOther: (target: Target, options: unknown) => object,
   { keepsMethods = true } = {},

@@ -2,7 +2,7 @@ import { invalidOption } from '@walrus-log/core'
 import type { Address } from './address.js'
 import { isSameAddress } from './address.js'
 import { checkChoice, checkDelay, checkNames, checkSignal } from './checks.js'
-import { defineFace } from './ref-methods.js'
+import { defineMethodProxy } from './ref-methods.js'
 
 /** The names of a protocol's methods, except `with` and `then`, which `tell` and `ask` cannot send. */
 export type MessageName<P> = {
@@ -90,19 +90,19 @@ export interface Post {
 
 const NO_OPTIONS: AskOptions = Object.freeze({})
 
-const makeTell = defineFace<Ref, undefined>(
+const makeTell = defineMethodProxy<Ref, undefined>(
   (ref, _none, method) =>
     (...args) =>
       ref.post.tell(ref, method, args),
   (ref, options): object => makeTellWith(ref, checkTellOptions(options)),
 )
-const makeTellWith = defineFace<Ref, TellOptions>(
+const makeTellWith = defineMethodProxy<Ref, TellOptions>(
   (ref, options, method) =>
     (...args) =>
       ref.post.tellWith(ref, method, args, options),
   (ref, options): object => makeTellWith(ref, checkTellOptions(options)),
 )
-const makeAsk = defineFace<Ref, AskOptions>(
+const makeAsk = defineMethodProxy<Ref, AskOptions>(
   (ref, options, method) =>
     (...args) =>
       ref.post.ask(ref, method, args, options),

@@ -145,7 +145,7 @@ export class Router implements MessageRouter {
     this.#unstashAll()
   }
 
-  onThere(ref: ActorRef<object>): void {
+  onAvailable(ref: ActorRef<object>): void {
     for (const slot of this.#slots) if (slot.ref?.equals(ref)) slot.isAway = false
     this.#unstashAll()
     this.#wake?.()

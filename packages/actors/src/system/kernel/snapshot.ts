@@ -1,6 +1,6 @@
 import type { Address } from './address.js'
 import type { Cell, RemoteChild, ShardReminders } from './cell.js'
-import { CLOSING, GIVING_UP, NEW, RESTARTING, RUNNING, STARTING, STOPPING, SUSPENDED } from './cell.js'
+import { CLOSING, NEW, PRE_RESTART, RESTARTING, RUNNING, STARTING, STOPPING, SUSPENDED } from './cell.js'
 import type { DeadLetterReason } from './events.js'
 import type { KernelParts } from './parts.js'
 
@@ -58,7 +58,7 @@ const STATES: Readonly<Record<number, ActorSnapshot['state']>> = {
   [STARTING]: 'starting',
   [RUNNING]: 'running',
   [SUSPENDED]: 'suspended',
-  [GIVING_UP]: 'restarting',
+  [PRE_RESTART]: 'restarting',
   [RESTARTING]: 'restarting',
   [STOPPING]: 'stopping',
   [CLOSING]: 'stopping',

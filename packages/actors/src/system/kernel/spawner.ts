@@ -1,6 +1,6 @@
 import { OpenRequests, ownWords, shown, WalrusError } from '@walrus-log/core'
 import { type Address, addressKey } from './address.js'
-import { type AnyDefinition, Cell, GIVING_UP, RemoteChild } from './cell.js'
+import { type AnyDefinition, Cell, PRE_RESTART, RemoteChild } from './cell.js'
 import { control, KILL_ACTOR, SPAWN, SPAWN_FAILED, SPAWN_FOR, SPAWNED, SPAWNED_FOR } from './control.js'
 import { isActorDefinition } from './define-actor.js'
 import type { SpawnOptions } from './definition.js'
@@ -285,7 +285,7 @@ export class Spawner {
     at: Address | undefined,
   ): void {
     const kernel = this.#kernel
-    const { slot, life } = at ?? kernel.cells.place()
+    const { slot, life } = at ?? kernel.cells.allocate()
     const cell = new Cell(slot, life, definition, null, spec.name, spec.args, Object.freeze(ownWords(spec.options)))
     cell.more.remoteParent = parent
     cell.more.parentPath = spec.path
@@ -313,7 +313,7 @@ export class Spawner {
     options: FilledOptions,
   ): Cell {
     const kernel = this.#kernel
-    const { slot, life } = kernel.cells.place()
+    const { slot, life } = kernel.cells.allocate()
     const cell = new Cell(slot, life, definition, parent, name, args, options)
     kernel.cells.put(cell)
     parent.children ??= new Set()
@@ -346,7 +346,7 @@ function staysNear({ loop, bulkhead }: SpawnOptions<unknown>, parent: FilledOpti
 }
 
 function checkParent(parent: Cell): void {
-  if (parent.state >= GIVING_UP) throw stoppedError('spawn')
+  if (parent.state >= PRE_RESTART) throw stoppedError('spawn')
 }
 
 function takeName(parent: Cell, name: string): void {

@@ -1,7 +1,7 @@
 import { isWalrusError } from '@walrus-log/core'
-import { type FilledSupervision, judge, sharingFate } from '../../runtime/supervision.js'
+import { affectedChildren, type FilledSupervision, judge } from '../../runtime/supervision.js'
 import { addressKey } from './address.js'
-import { type Cell, type Child, GIVING_UP, type RemoteChild, RUNNING, STARTING, SUSPENDED } from './cell.js'
+import { type Cell, type Child, PRE_RESTART, type RemoteChild, RUNNING, STARTING, SUSPENDED } from './cell.js'
 import { control, KILL_ACTOR, RESTART_ACTOR, RESUME_ACTOR, STOP_ACTOR, SUSPEND_ACTOR } from './control.js'
 import type { End } from './definition.js'
 import { errorToSend } from './errors.js'
@@ -20,7 +20,7 @@ export class Supervisor {
   /** Decides what happens to a child that is suspended or has lost its thread. */
   onFailed(parent: Cell, child: Child, error: Error, hasState: boolean): void {
     if (!parent.isParentOf(child) || child.isRestartDue) return
-    if (parent.state >= GIVING_UP) {
+    if (parent.state >= PRE_RESTART) {
       this.end(child, error)
       return
     }
@@ -134,7 +134,7 @@ export class Supervisor {
     if (child.isLost) return
     child.isLost = true
     child.lostBy = end
-    if (child.isUnwanted || child.parent.state >= GIVING_UP) {
+    if (child.isUnwanted || child.parent.state >= PRE_RESTART) {
       this.forget(child, end)
       return
     }
@@ -142,7 +142,7 @@ export class Supervisor {
   }
 
   #affected(parent: Cell, child: Child): Child[] {
-    return sharingFate(parent.definition.children, parent.children!, child)
+    return affectedChildren(parent.definition.children, parent.children!, child)
   }
 
   #escalate(parent: Cell, child: Child, error: Error): void {

@@ -1,4 +1,4 @@
-import { type ActorPlace, type Address, addressKey } from './address.js'
+import { type ActorId, type Address, addressKey } from './address.js'
 import type { Cell, RemoteChild, Watcher } from './cell.js'
 import { control, UNWATCH, UNWATCH_CHILD, WATCH, WATCH_CHILD, WATCHED, WATCHED_ENDED } from './control.js'
 import type { End } from './definition.js'
@@ -196,7 +196,7 @@ export class Watches {
   }
 
   /** Records the end of a local actor or a remote child. */
-  remember({ thread, slot, life }: ActorPlace, end: End): void {
+  remember({ thread, slot, life }: ActorId, end: End): void {
     if (end.reason === 'stopped') return
     this.#recent.set(addressKey(thread, slot, life), end)
     if (this.#recent.size > RECENT_MAX) this.#recent.delete(this.#recent.keys().next().value!)

@@ -1,4 +1,4 @@
-import { findsSoon, KeepAlive, ring, sleepUntilRung } from '../../runtime/lanes/doorbell.js'
+import { KeepAlive, ring, sleepUntilRung, spinForWork } from '../../runtime/lanes/doorbell.js'
 import { asMicrotask } from '../../runtime/microtask.js'
 import { performance, setImmediate, setTimeout } from '../../runtime/timers.js'
 import type { ActorMemory } from '../transport/actor-memory.js'
@@ -94,7 +94,7 @@ export class BlockingLoop implements Loop {
       setTimeout(this.#turnBound, OPEN_MS)
       return
     }
-    if (!this.#hasWork() && !(this.#memory.isPolling && findsSoon(this.#hasWork))) {
+    if (!this.#hasWork() && !(this.#memory.isPolling && spinForWork(this.#hasWork))) {
       const inMs = this.#runAtMs === Number.POSITIVE_INFINITY ? undefined : this.#runAtMs - performance.now()
       if (inMs === undefined || inMs > 0) sleepUntilRung(this.#memory.words, this.#bellAt, this.#hasWork, inMs)
     }

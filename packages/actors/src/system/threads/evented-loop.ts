@@ -167,7 +167,7 @@ export class EventedLoop implements Loop {
       this.#credit!.found(step, performance.now())
       return this.#turn()
     }
-    if (this.#credit!.mayGoOn(POLL_STEPS)) this.#pollSoon()
+    if (this.#credit!.mayContinue(POLL_STEPS)) this.#pollSoon()
     else this.#sleep()
   }
 

@@ -45,7 +45,7 @@ export class PollCredit {
   }
 
   /** Called after `steps` found no work. Returns whether to keep polling. */
-  mayGoOn(steps: number): boolean {
+  mayContinue(steps: number): boolean {
     this.#steps -= steps
     this.#idleSteps += steps
     this.#isWorthIt = this.#idleSteps < IDLE_STEPS_MAX && this.#steps > 0

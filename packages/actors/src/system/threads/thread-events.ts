@@ -30,7 +30,7 @@ export type ThreadEvent =
   /** A killed actor is blocking the thread, but the thread is shared and so was not terminated. */
   | OfThread<'thread-not-ended'>
 
-export interface ThreadPlace {
+export interface ThreadInfo {
   thread: number
   name: string
   kind: 'pinned' | 'shared' | 'attached'

@@ -22,7 +22,7 @@ import {
 import type { PlaceOptions, SystemMessage } from '../transport/system-messages.js'
 import type { ActorThreadData } from './actor-thread.js'
 import { SharedThreads } from './shared-threads.js'
-import type { ThreadEvent, ThreadPlace } from './thread-events.js'
+import type { ThreadEvent, ThreadInfo } from './thread-events.js'
 import { enter, freeThreadNumber, takeThreadNumber } from './thread-numbers.js'
 import type { Threads } from './thread-services.js'
 import { BLOCKED_MS_DEFAULT, ThreadWatch } from './thread-watch.js'
@@ -275,7 +275,7 @@ export class ThreadHost implements Threads {
   #running(except: number): number[] {
     const running: number[] = []
     for (let thread = 1; thread < this.#memory.words[HEADER_THREADS_AT]; thread++) {
-      if (thread !== except && this.#memory.isThere(thread)) running.push(thread)
+      if (thread !== except && this.#memory.isUp(thread)) running.push(thread)
     }
     return running
   }
@@ -326,7 +326,7 @@ export class ThreadHost implements Threads {
   }
 
   /** The running and starting threads, excluding the opener's. */
-  list(): ThreadPlace[] {
+  list(): ThreadInfo[] {
     return [...this.#entries.values()]
       .filter(({ isUp }) => isUp)
       .map(({ thread, options, worker }) => ({

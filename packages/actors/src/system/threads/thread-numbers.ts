@@ -1,5 +1,5 @@
 import type { ActorMemory } from '../transport/actor-memory.js'
-import { giveBackRings } from '../transport/lane-rings.js'
+import { freeRings } from '../transport/lane-rings.js'
 import {
   HEADER_THREADS_AT,
   LANE_RECEIVER_LIFE_AT,
@@ -40,7 +40,7 @@ export function freeThreadNumber(memory: ActorMemory, thread: number): void {
   const { words } = memory
   for (let other = 0; other < words[HEADER_THREADS_AT]; other++) {
     for (const at of [laneAt(thread, other), laneAt(other, thread)]) {
-      giveBackRings(memory, at)
+      freeRings(memory, at)
       words[at + LANE_RECEIVER_LIFE_AT] = 0
     }
   }

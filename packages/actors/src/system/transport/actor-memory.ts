@@ -73,13 +73,13 @@ export class ActorMemory {
   }
 
   /** Whether the thread is running or starting. */
-  isThere(thread: number): boolean {
+  isUp(thread: number): boolean {
     const state = Atomics.load(this.words, threadAt(thread) + THREAD_STATE_AT)
     return state === THREAD_RUNNING || state === THREAD_STARTING
   }
 
   /** Sets `bit` in one of the thread's bitmaps, and rings its doorbell. */
-  show(thread: number, bitsAt: number, bit: number): void {
+  signal(thread: number, bitsAt: number, bit: number): void {
     const at = threadAt(thread)
     setBit(this.words, at + bitsAt, bit)
     ring(this.words, at + THREAD_DOORBELL_AT)

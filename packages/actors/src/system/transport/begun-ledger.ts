@@ -39,7 +39,7 @@ export class BegunLedger {
     // Messages from an earlier incarnation of the sender earn no credit.
     if ((memory.lifeOf(from) & LIFE_TAG_MASK) !== this.#receipt >>> RECEIPT_CELL_BITS) return
     if (addBegun(memory.cells, cellAt(memory, from, this.#receipt), this.#bytes)) {
-      memory.show(from, THREAD_ROOM_AT, this.#thread)
+      memory.signal(from, THREAD_ROOM_AT, this.#thread)
     }
   }
 }

@@ -1,11 +1,11 @@
 import { Region } from '@walrus-log/core'
 import { LaneReader } from '../../runtime/lanes/lane-reader.js'
-import { AtomicWords, type LanePlace } from '../../runtime/lanes/layout.js'
+import { AtomicWords, type LaneLocation } from '../../runtime/lanes/layout.js'
 import { MESSAGE_FRAMING } from '../../runtime/messages/message-lane.js'
 import { Envelope } from '../kernel/envelope.js'
 import type { ActorMemory } from './actor-memory.js'
 import { aligned, readName } from './entry.js'
-import { movedPlace, readingPlace } from './lane-rings.js'
+import { movedLocation, readLocation } from './lane-rings.js'
 import {
   BEGUN_COUNT_MASK,
   ENTRY_ASK,
@@ -76,7 +76,7 @@ export class InLane {
     this.#to = to
     this.#sink = sink
     this.#at = laneAt(from, to)
-    this.#lane = this.#readerAt(readingPlace(memory, this.#at))
+    this.#lane = this.#readerAt(readLocation(memory, this.#at))
     this.#decoder = new MessageDecoder(refs)
   }
 
@@ -96,7 +96,7 @@ export class InLane {
   /** Delivers about `bytesMax` of entries at most. Returns whether more may remain. */
   receive(bytesMax: number): boolean {
     const { u32 } = this.#memory.region
-    if (!this.#lane.look() && this.#heldAt < 0) return false
+    if (!this.#lane.refresh() && this.#heldAt < 0) return false
     let left = bytesMax
     let at = this.#heldAt < 0 ? this.#lane.next() : this.#heldAt
     for (; at >= 0; at = this.#lane.next()) {
@@ -114,12 +114,12 @@ export class InLane {
   /** Switches to the lane's new ring. The sender frees the old one once the head has passed it. */
   #move(ring: number): boolean {
     this.#release()
-    this.#lane = this.#readerAt(movedPlace(this.#at, ring))
-    this.#lane.look()
+    this.#lane = this.#readerAt(movedLocation(this.#at, ring))
+    this.#lane.refresh()
     return true
   }
 
-  #readerAt(location: LanePlace): LaneReader {
+  #readerAt(location: LaneLocation): LaneReader {
     return new LaneReader(this.#memory.region, new AtomicWords(this.#memory.words), location, MESSAGE_FRAMING)
   }
 
@@ -128,7 +128,7 @@ export class InLane {
     this.#lane.release()
     for (const { at, bytes } of this.#runs) chunks.give(at, bytes)
     if (this.#runs.length > 0) this.#runs = []
-    if (isHeadWanted(words, this.#at, this.#lane.cursor)) this.#memory.show(this.from, THREAD_ROOM_AT, this.#to)
+    if (isHeadWanted(words, this.#at, this.#lane.cursor)) this.#memory.signal(this.from, THREAD_ROOM_AT, this.#to)
   }
 
   /** Returns false if the entry has to wait. */

@@ -1,4 +1,4 @@
-import type { LanePlace } from '../../runtime/lanes/layout.js'
+import type { LaneLocation } from '../../runtime/lanes/layout.js'
 import { ARENA_CHUNK_BYTES } from '../../runtime/memory/layout.js'
 import type { ActorMemory } from './actor-memory.js'
 import { LANE_HEAD_AT, LANE_MOVED_AT, LANE_OLD_RING_AT, LANE_RING_AT, LANE_TAIL_AT } from './layout.js'
@@ -12,7 +12,7 @@ export const RING_BYTES_FIRST = 64 * 1024
 export const RING_BYTES_MAX = 256 * 1024
 const GROWTH = 4
 
-function locationOf(at: number, ring: number): LanePlace {
+function locationOf(at: number, ring: number): LaneLocation {
   return { ringAt: ringAtOf(ring), ringBytes: ringBytesOf(ring), tailAt: at + LANE_TAIL_AT, headAt: at + LANE_HEAD_AT }
 }
 
@@ -33,7 +33,7 @@ function freeRing({ chunks }: ActorMemory, ring: number): void {
 }
 
 /** The ring that the sender writes to. Allocates the lane's first ring if necessary. */
-export function writingPlace(memory: ActorMemory, at: number): LanePlace {
+export function writeLocation(memory: ActorMemory, at: number): LaneLocation {
   const { words } = memory
   if (words[at + LANE_RING_AT] === 0) {
     const ring = takeRing(memory, RING_BYTES_FIRST)
@@ -47,7 +47,7 @@ export function writingPlace(memory: ActorMemory, at: number): LanePlace {
  * The ring that holds the receiver's next entry. Safe during a move: the current ring is loaded first, so a reader that sees the new ring
  * also sees the old one.
  */
-export function readingPlace({ words }: ActorMemory, at: number): LanePlace {
+export function readLocation({ words }: ActorMemory, at: number): LaneLocation {
   for (;;) {
     const ring = Atomics.load(words, at + LANE_RING_AT)
     const old = Atomics.load(words, at + LANE_OLD_RING_AT)
@@ -69,7 +69,7 @@ export function undoMove(memory: ActorMemory, at: number): void {
 }
 
 /** The ring that a `KIND_MOVED` entry points to. */
-export function movedPlace(at: number, ring: number): LanePlace {
+export function movedLocation(at: number, ring: number): LaneLocation {
   return locationOf(at, ring)
 }
 
@@ -80,11 +80,11 @@ function isBeforeMove(words: Int32Array, at: number): boolean {
 /** Allocates a larger ring. Returns 0 at the maximum size, if the arena is full, or if the receiver is still in the previous ring. */
 export function takeLargerRing(memory: ActorMemory, at: number): number {
   const bytes = ringBytesOf(memory.words[at + LANE_RING_AT]) * GROWTH
-  return bytes > RING_BYTES_MAX || !giveBackOldRing(memory, at) ? 0 : takeRing(memory, bytes)
+  return bytes > RING_BYTES_MAX || !freeOldRing(memory, at) ? 0 : takeRing(memory, bytes)
 }
 
 /** Switches to `ring` for the entries from `position` on. The caller then publishes up to `position`. */
-export function moveRing({ words }: ActorMemory, at: number, ring: number, position: number): LanePlace {
+export function moveRing({ words }: ActorMemory, at: number, ring: number, position: number): LaneLocation {
   words[at + LANE_MOVED_AT] = position
   Atomics.store(words, at + LANE_OLD_RING_AT, words[at + LANE_RING_AT])
   Atomics.store(words, at + LANE_RING_AT, ring)
@@ -92,7 +92,7 @@ export function moveRing({ words }: ActorMemory, at: number, ring: number, posit
 }
 
 /** Frees the previous ring. Returns false if the receiver may still be reading it. */
-export function giveBackOldRing(memory: ActorMemory, at: number, isAlways = false): boolean {
+export function freeOldRing(memory: ActorMemory, at: number, isAlways = false): boolean {
   const { words } = memory
   const ring = words[at + LANE_OLD_RING_AT]
   if (ring === 0) return true
@@ -103,8 +103,8 @@ export function giveBackOldRing(memory: ActorMemory, at: number, isAlways = fals
 }
 
 /** Frees all rings of a lane that is no longer in use. */
-export function giveBackRings(memory: ActorMemory, at: number): void {
-  giveBackOldRing(memory, at, true)
+export function freeRings(memory: ActorMemory, at: number): void {
+  freeOldRing(memory, at, true)
   const ring = memory.words[at + LANE_RING_AT]
   if (ring === 0) return
   memory.words[at + LANE_RING_AT] = 0

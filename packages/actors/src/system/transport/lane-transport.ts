@@ -3,7 +3,7 @@ import { answerCall, Calls, WalrusError } from '@walrus-log/core'
 import { blockUntilRung } from '../../runtime/lanes/doorbell.js'
 import { asMicrotask } from '../../runtime/microtask.js'
 import { queueMicrotask } from '../../runtime/timers.js'
-import type { ActorPlace, Address } from '../kernel/address.js'
+import type { ActorId, Address } from '../kernel/address.js'
 import type { ControlMessage, Inbox, Outbox } from '../kernel/contract.js'
 import { ANSWER, control } from '../kernel/control.js'
 import type { End } from '../kernel/definition.js'
@@ -105,7 +105,7 @@ export class LaneTransport implements Outbox, LaneSink {
     if (!credit.takes(1)) return this.#refuse(credit, ENTRY_HEADER_BYTES)
     const bytes = lane.encode(args)
     if (bytes > MESSAGE_BYTES_MAX) {
-      lane.giveUp()
+      lane.discardEncoded()
       throw tooLong(bytes)
     }
     // Check again: a getter in the arguments may have sent messages too, and their receivers may have ended since.
@@ -139,7 +139,7 @@ export class LaneTransport implements Outbox, LaneSink {
   #creditOf(peer: Peer, to: Address): Credit {
     let credit = peer.credits.get(to.slot)
     if (credit === undefined || credit.life !== to.life) {
-      if (credit !== undefined) this.#cells.give(to.thread, credit)
+      if (credit !== undefined) this.#cells.retire(to.thread, credit)
       credit = this.#cells.take(to.thread, to.slot, to.life, to.mailboxBytes)
       peer.credits.set(to.slot, credit)
     }
@@ -149,7 +149,7 @@ export class LaneTransport implements Outbox, LaneSink {
   #peerOf(thread: number): Peer | undefined {
     const known = this.#peers[thread]
     if (known !== undefined) return known
-    if (thread === this.thread || this.#isClosed || !this.memory.isThere(thread)) return undefined
+    if (thread === this.thread || this.#isClosed || !this.memory.isUp(thread)) return undefined
     // Read the incarnation after the state. `enter` stores them in the opposite order, so no lane can lead to an incarnation whose end was
     // already reported.
     const life = this.memory.lifeOf(thread)
@@ -172,7 +172,7 @@ export class LaneTransport implements Outbox, LaneSink {
 
   isGone(thread: number): boolean {
     if (thread === this.thread || this.#peers[thread] !== undefined) return false
-    return this.#isClosed || !this.memory.isThere(thread)
+    return this.#isClosed || !this.memory.isUp(thread)
   }
 
   bytesWaiting(to: Address): number {
@@ -221,7 +221,7 @@ export class LaneTransport implements Outbox, LaneSink {
     // Publish now, because the turn that sent these messages has already ended.
     lane.publish()
     if (lane.isWaiting || peer.waits.length > 0) return
-    lane.wantRoomNoMore()
+    lane.cancelWantRoom()
     this.#checkSent()
   }
 
@@ -230,7 +230,7 @@ export class LaneTransport implements Outbox, LaneSink {
     peer.waits = waits.filter((wait) => !this.#maybeWake(lane, wait))
     // Several senders may wait for one actor. Cancel the request for a ring only when none is left.
     const wanted = new Set(peer.waits.map(({ credit }) => credit))
-    for (const { credit } of waits) if (!wanted.has(credit)) credit.wantNoMore()
+    for (const { credit } of waits) if (!wanted.has(credit)) credit.cancelWant()
   }
 
   #maybeWake(lane: OutLane, { credit, wake }: RoomWait): boolean {
@@ -260,7 +260,7 @@ export class LaneTransport implements Outbox, LaneSink {
     const { words } = this.memory
     const isOver = (): boolean => {
       if (this.#hasRoom(lane, credit)) return true
-      return this.memory.lifeOf(to.thread) !== lane.life || !this.memory.isThere(to.thread) || this.memory.isClosed
+      return this.memory.lifeOf(to.thread) !== lane.life || !this.memory.isUp(to.thread) || this.memory.isClosed
     }
     this.#ledger.flush()
     // Other threads may need to see this turn's messages before room becomes free.
@@ -272,7 +272,7 @@ export class LaneTransport implements Outbox, LaneSink {
       credit.want()
       blockUntilRung(words, threadAt(this.thread) + THREAD_DOORBELL_AT, isOver)
     }
-    credit.wantNoMore()
+    credit.cancelWant()
     this.#waitForRoom(peer)
   }
 
@@ -285,7 +285,7 @@ export class LaneTransport implements Outbox, LaneSink {
     return this.#copier.copy(args)
   }
 
-  forget(address: ActorPlace): void {
+  forget(address: ActorId): void {
     const peer = this.#peers[address.thread]
     const credit = peer?.credits.get(address.slot)
     if (peer === undefined || credit === undefined || credit.life !== address.life) return
@@ -296,7 +296,7 @@ export class LaneTransport implements Outbox, LaneSink {
       queueMicrotask(wait.wake)
       return false
     })
-    this.#cells.give(address.thread, credit)
+    this.#cells.retire(address.thread, credit)
   }
 
   hasWork(): boolean {
@@ -392,8 +392,8 @@ export class LaneTransport implements Outbox, LaneSink {
       this.#peers[thread] = undefined
       if (this.#lastPeer === peer) this.#lastTo = undefined
       deadLetters = peer.lane.end()
-      for (const credit of peer.credits.values()) this.#cells.giveNow(thread, credit)
-      this.#cells.giveAllLeaving(thread)
+      for (const credit of peer.credits.values()) this.#cells.free(thread, credit)
+      this.#cells.freeRetired(thread)
       for (const { wake } of peer.waits) queueMicrotask(wake)
     }
     this.calls.rejectAll(end.error ?? new Error(`the thread has ended: ${end.reason}`), (asked) => asked === thread)

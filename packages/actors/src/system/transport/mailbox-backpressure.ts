@@ -78,7 +78,7 @@ export class Credit {
     Atomics.store(this.#cells, this.at + CELL_WANTED_AT, (this.sent - openMax) | 0 | 1)
   }
 
-  wantNoMore(): void {
+  cancelWant(): void {
     if (Atomics.load(this.#cells, this.at + CELL_WANTED_AT) !== 0)
       Atomics.store(this.#cells, this.at + CELL_WANTED_AT, 0)
   }
@@ -122,20 +122,20 @@ export class CreditCells {
   }
 
   /** Retires an ended actor's cell. It is reused once all its messages are counted. */
-  give(to: number, credit: Credit): void {
+  retire(to: number, credit: Credit): void {
     this.#retired.push({ to, credit })
   }
 
   /** Frees a cell immediately. Its count must no longer change, for example because the receiving thread has ended. */
-  giveNow(to: number, credit: Credit): void {
+  free(to: number, credit: Credit): void {
     this.#free.get(to)?.push(credit.receipt & RECEIPT_CELL_MASK)
   }
 
   /** Frees all retired cells of a receiving thread that has ended. */
-  giveAllLeaving(to: number): void {
+  freeRetired(to: number): void {
     this.#retired = this.#retired.filter((retired) => {
       if (retired.to !== to) return true
-      this.giveNow(to, retired.credit)
+      this.free(to, retired.credit)
       return false
     })
   }
@@ -143,7 +143,7 @@ export class CreditCells {
   #sweep(): void {
     this.#retired = this.#retired.filter(({ to, credit }) => {
       if (!credit.isSettled) return true
-      this.giveNow(to, credit)
+      this.free(to, credit)
       return false
     })
   }

@@ -2,7 +2,7 @@ import { Region } from '@walrus-log/core'
 import { ring } from '../../runtime/lanes/doorbell.js'
 import { LaneReader } from '../../runtime/lanes/lane-reader.js'
 import { LaneWriter } from '../../runtime/lanes/lane-writer.js'
-import { AtomicWords, type LanePlace, POSITION_SHIFT } from '../../runtime/lanes/layout.js'
+import { AtomicWords, type LaneLocation, POSITION_SHIFT } from '../../runtime/lanes/layout.js'
 import { DOORBELL_SLEEPING } from '../../runtime/memory/layout.js'
 import { setBit } from '../../runtime/memory/slot-bits.js'
 import { MESSAGE_FRAMING } from '../../runtime/messages/message-lane.js'
@@ -10,13 +10,13 @@ import type { ActorMemory } from './actor-memory.js'
 import type { BegunLedger } from './begun-ledger.js'
 import { aligned, nameBytes, writeHeader } from './entry.js'
 import {
-  giveBackOldRing,
-  movedPlace,
+  freeOldRing,
+  movedLocation,
   moveRing,
-  readingPlace,
+  readLocation,
   takeLargerRing,
   undoMove,
-  writingPlace,
+  writeLocation,
 } from './lane-rings.js'
 import {
   BEGUN_COUNT_MASK,
@@ -52,7 +52,7 @@ import {
   threadAt,
 } from './layout.js'
 import { MessageEncoder } from './message-encoder.js'
-import { wantHead, wantHeadNoMore } from './room.js'
+import { cancelWantHead, wantHead } from './room.js'
 import type { RefCodec } from './sendable.js'
 
 /** A ring that is found full this many times is replaced by a larger one. */
@@ -125,19 +125,19 @@ export class OutLane {
   }
 
   /** Takes over the lane's ring from an earlier thread, or allocates one. */
-  #claimRing(): LanePlace {
+  #claimRing(): LaneLocation {
     const { words } = this.#memory
     const at = this.#at
     undoMove(this.#memory, at)
     if (words[at + LANE_RECEIVER_LIFE_AT] !== this.life) {
       // The previous receiver has ended and the new one has not opened the lane, so its contents can be discarded.
-      giveBackOldRing(this.#memory, at, true)
+      freeOldRing(this.#memory, at, true)
       Atomics.store(words, at + LANE_HEAD_AT, 0)
       Atomics.store(words, at + LANE_TAIL_AT, 0)
       words[at + LANE_BEGUN_AT] = 0
     }
-    const location = writingPlace(this.#memory, at)
-    wantHeadNoMore(words, at)
+    const location = writeLocation(this.#memory, at)
+    cancelWantHead(words, at)
     Atomics.store(words, at + LANE_RECEIVER_LIFE_AT, this.life)
     return location
   }
@@ -196,7 +196,7 @@ export class OutLane {
   }
 
   /** Drops an encoded message that is too large even to send for its structures. If it defined any, both ends reset. */
-  giveUp(): void {
+  discardEncoded(): void {
     if (this.#encoder.hasNewStructures) this.#encoder.reset()
   }
 
@@ -352,7 +352,7 @@ export class OutLane {
     this.#hasOldRing = true
   }
 
-  #writerAt(location: LanePlace): LaneWriter {
+  #writerAt(location: LaneLocation): LaneWriter {
     return new LaneWriter(this.#memory.region, new AtomicWords(this.#memory.words), location, MESSAGE_FRAMING)
   }
 
@@ -385,7 +385,7 @@ export class OutLane {
   endTurn(): void {
     this.publish()
     this.#isFirst = true
-    if (this.#hasOldRing) this.#hasOldRing = !giveBackOldRing(this.#memory, this.#at)
+    if (this.#hasOldRing) this.#hasOldRing = !freeOldRing(this.#memory, this.#at)
   }
 
   hasRoom(entryBytes: number): boolean {
@@ -404,8 +404,8 @@ export class OutLane {
     wantHead(words, this.#at, (tail - (this.#lane.entryBytesMax >>> POSITION_SHIFT)) | 0)
   }
 
-  wantRoomNoMore(): void {
-    wantHeadNoMore(this.#memory.words, this.#at)
+  cancelWantRoom(): void {
+    cancelWantHead(this.#memory.words, this.#at)
   }
 
   /** Called when the receiver has ended. Frees the runs that it would have freed, and returns how many messages no actor began. */
@@ -421,17 +421,17 @@ export class OutLane {
   /** Frees the arena runs of large messages that the receiver did not consume. */
   #freeRuns(): void {
     const { words, region, chunks } = this.#memory
-    const readerAt = (location: LanePlace): LaneReader => {
+    const readerAt = (location: LaneLocation): LaneReader => {
       const reader = new LaneReader(region, new AtomicWords(words), location, MESSAGE_FRAMING)
-      reader.look()
+      reader.refresh()
       return reader
     }
-    let reader = readerAt(readingPlace(this.#memory, this.#at))
+    let reader = readerAt(readLocation(this.#memory, this.#at))
     for (let at = reader.next(); at >= 0; at = reader.next()) {
       const word = at >>> 2
       if (region.u32[word + ENTRY_KIND] >>> KIND_SHIFT === KIND_MOVED) {
         reader.release()
-        reader = readerAt(movedPlace(this.#at, region.u32[word + ENTRY_SLOT]))
+        reader = readerAt(movedLocation(this.#at, region.u32[word + ENTRY_SLOT]))
         continue
       }
       if ((region.u32[word + ENTRY_KIND] & FLAG_BIG) === 0) continue

@@ -9,7 +9,7 @@ export function wantHead(words: Int32Array, at: number, target: number): void {
   Atomics.store(words, at + LANE_WANTS_ROOM_AT, 1)
 }
 
-export function wantHeadNoMore(words: Int32Array, at: number): void {
+export function cancelWantHead(words: Int32Array, at: number): void {
   if (Atomics.load(words, at + LANE_WANTS_ROOM_AT) !== 0) Atomics.store(words, at + LANE_WANTS_ROOM_AT, 0)
 }
 

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { checkEntitiesOptions } from '#actors/entities/entities-options.js'
-import { keyText, optionsOfKind } from '#actors/entities/entity-type.js'
+import { entityOptionsOf, keyText } from '#actors/entities/entity-type.js'
 import type { Mark } from '#actors/entities/routing/messages.js'
-import { Routes, Senders } from '#actors/entities/routing/senders.js'
+import { Routes } from '#actors/entities/routing/partition-routes.js'
+import { Senders } from '#actors/entities/routing/senders.js'
 import { defineRunner } from '#actors/entities/runner.js'
 import { changeAlone } from '#actors/entities/storage/stored-changes.js'
 import { storedEntitiesOf } from '#actors/entities/storage/stored-entities.js'
@@ -153,7 +154,7 @@ export class ReminderStory {
       replayMax: 2 + below(random, 60),
       supervision: { pauseMs: 1, pauseMsMax: 4, restartsMax: Number.POSITIVE_INFINITY },
     })
-    this.#kind = { options: optionsOfKind(definition), settings }
+    this.#kind = { options: entityOptionsOf(definition), settings }
   }
 
   async run(): Promise<void> {

@@ -1,7 +1,7 @@
 import { WalrusError } from '@walrus-log/core'
 import type {
+  AssignedPartition,
   EntityLog,
-  Held,
   InboxCursor,
   LogPartition,
   Member,
@@ -283,11 +283,11 @@ export class SimulatedEntityLog {
   #join(seat: Seat): Promise<Member> {
     const { link } = seat
     const commits: Channel = { link, requests: [], replies: [] }
-    const share = (): Held[] => {
+    const share = (): AssignedPartition[] => {
       if (!this.#seats.includes(seat)) throw new WalrusError('CONSUMER_FENCED', 'it was put out')
       return this.#assignments.flatMap((holder, partition) => (holder?.seat === seat ? [{ ...holder, partition }] : []))
     }
-    const release = ({ partition, generation }: Held): void => {
+    const release = ({ partition, generation }: AssignedPartition): void => {
       if (this.#assignments[partition]?.generation === generation) this.#assignments[partition] = undefined
       this.#rebalance()
     }

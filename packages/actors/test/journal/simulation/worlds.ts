@@ -1,6 +1,7 @@
 import { checkEntitiesOptions, type EntitiesOptions } from '#actors/entities/entities-options.js'
-import { type EntityType, keyText, optionsOfKind } from '#actors/entities/entity-type.js'
-import { Routes, Senders } from '#actors/entities/routing/senders.js'
+import { type EntityType, entityOptionsOf, keyText } from '#actors/entities/entity-type.js'
+import { Routes } from '#actors/entities/routing/partition-routes.js'
+import { Senders } from '#actors/entities/routing/senders.js'
 import { defineRunner } from '#actors/entities/runner.js'
 import { defineJournaledActor } from '#actors/journal/define-journaled-actor.js'
 import type { ActorRef } from '#actors/system/kernel/ref.js'
@@ -158,7 +159,7 @@ export function entities(random: Random, isShared: boolean, variant?: Variant): 
   log.foreignRate = random() < 0.7 ? 0 : random() * 0.2
   const keepEvents = random() < 0.7
   let unreadableRate = random() < 0.6 ? 0 : random() * 0.3
-  const options = optionsOfKind(
+  const options = entityOptionsOf(
     listOf(keepEvents, () => {
       if (random() < unreadableRate) throw new Error('no such state')
     }),

@@ -54,7 +54,7 @@ export function writeMessage(socket: Writable, message: unknown, onSent?: (bytes
 }
 
 /** Like `writeMessage`, but uses the short form if the message has one. The receiver must support short forms. */
-export function writeShortly(socket: Writable, message: NodeMessage): number {
+export function writeCompact(socket: Writable, message: NodeMessage): number {
   const head = message.to === 'copy' ? shortHeadOf(message) : undefined
   if (head === undefined) return writeMessage(socket, message)
   const { batches = NO_BYTES.value } = (message as { message: { batches?: Uint8Array } }).message

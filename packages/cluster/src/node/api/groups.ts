@@ -20,7 +20,7 @@ import {
 import type { WriteHold } from '../../backup/write-hold.js'
 import { checkGroupChange, checkGroupName } from '../../groups/change-checks.js'
 import { GroupCoordinator } from '../../groups/coordinator.js'
-import { CoordinatorCursors, notKept } from '../../groups/coordinator-cursors.js'
+import { CoordinatorCursors, notCoordinator } from '../../groups/coordinator-cursors.js'
 import { GetMember } from '../../groups/get-member.js'
 import { SILENT_MS } from '../../groups/session-timeout.js'
 import { pause } from '../../machine.js'
@@ -128,7 +128,7 @@ export class GroupApi implements Part {
       ({ cursors, coordinator }) => {
         // The next coordinator may run under the same lease.
         cursors.isOver = true
-        coordinator.close(notKept())
+        coordinator.close(notCoordinator())
       },
       () => {},
     )
@@ -163,8 +163,8 @@ export class GroupApi implements Part {
     const { catalog, topics, majority } = this.#options
     if (!catalog.chains.has(partition)) await topics.refresh(majority.signal)
     // A coordinator does not know which requests were answered with `EMPTY` under another lease.
-    if (request.lease !== catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number) throw notKept()
-    if (catalog.topics.has(FORMER_CURSORS_TOPIC)) throw notKept()
+    if (request.lease !== catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number) throw notCoordinator()
+    if (catalog.topics.has(FORMER_CURSORS_TOPIC)) throw notCoordinator()
     return this.#with((term) => (term.members.get(partition) ?? this.#makeMember(partition, term)).take(request))
   }
 
@@ -234,7 +234,7 @@ export class GroupApi implements Part {
     const { machine, node, catalog, starts, replicas, reads } = this.#options
     const lease = catalog.chains.get(CURSORS_PARTITION)?.at(-1)
     const replica = await replicas.existing(CURSORS_PARTITION)
-    if (lease?.holder !== node || replica === undefined) throw notKept()
+    if (lease?.holder !== node || replica === undefined) throw notCoordinator()
     // The first lease of an adopted topic covers all records from before the adoption.
     const isAdopted = catalog.topics.get(CURSOR_TOPIC)?.leaseFirst !== undefined
     const adoptedEnd = isAdopted ? catalog.chains.get(CURSORS_PARTITION)?.at(1)?.first : 0
@@ -251,7 +251,7 @@ export class GroupApi implements Part {
       deadKeys: async () => {
         const isDead = await this.#deadKeys()
         // The catalog was just refreshed, so this check detects any lease that began before the call.
-        if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number !== lease.number) throw notKept()
+        if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number !== lease.number) throw notCoordinator()
         return isDead
       },
       ownerOf: async (topic) => knownOwner(catalog, topic),

@@ -120,7 +120,7 @@ export class FailureDetector {
       if (!this.#isConnected(id)) links.renew(id)
     }
     this.#save()
-    this.look()
+    this.updateViews()
     this.#report()
   }
 
@@ -139,7 +139,7 @@ export class FailureDetector {
   }
 
   /** Calls `onViews` if the view of any node has changed. */
-  look(): void {
+  updateViews(): void {
     const { catalog, onViews } = this.#options
     const views = [...catalog.nodes].map(([id, entry]): [number, NodeView] => {
       const { generation, isLeaving, isDraining, zone, canBalance } = entry

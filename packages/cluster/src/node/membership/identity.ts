@@ -51,7 +51,7 @@ const NO_ROLLBACK_PRUNED =
   "this node's cluster has pruned its metadata, which this release cannot read; run the newer release again"
 
 /** Reads the node's identity and durably increments its generation, so that messages of earlier incarnations are never mistaken for this one's. */
-export function beginLife(machine: Machine, directory: string, node: number, hasSecret: boolean): Identity {
+export function beginIncarnation(machine: Machine, directory: string, node: number, hasSecret: boolean): Identity {
   const { fs } = machine
   const identity = readIdentity(fs, directory) ?? newIdentity(machine, directory, node)
   if (identity.node !== node) {

@@ -22,7 +22,7 @@ const RETRY_MS = 200
 const ANNOUNCE_RETRY_MS = 2000
 
 /** Ensures that the node belongs to a cluster, by joining the one at `join` or founding one. Other nodes reach it at `own`. */
-export async function belong(
+export async function joinOrFound(
   machine: Machine,
   own: Address,
   options: FilledNodeOptions,
@@ -134,7 +134,7 @@ export async function joinCluster({ machine, links, addresses, own, onWaiting }:
 }
 
 /** Runs on a member to admit another node. Rejects if the node's id belongs to another disk, or its address is unreachable. */
-export async function takeIn(
+export async function admitNode(
   joining: Hello & Address,
   { membership, peers, metadata, catalog, voters }: Needs<'membership' | 'peers' | 'metadata' | 'catalog' | 'voters'>,
 ): Promise<Joined> {

@@ -3,7 +3,7 @@
 import { STORE_KEY } from '../../metadata/catalog.js'
 import type { Places } from '../../net/wire/messages.js'
 import type { Needs, Part } from '../part.js'
-import { takeIn } from './joining.js'
+import { admitNode } from './joining.js'
 
 type Options = Needs<'membership' | 'links' | 'tasks' | 'raft' | 'metadata' | 'catalog' | 'voters' | 'peers'>
 
@@ -12,7 +12,7 @@ export function members(options: Options, isWell: () => boolean): Part {
   const { membership, links, tasks, raft, catalog, voters, peers } = options
   return {
     methods: {
-      join: (joining) => takeIn(joining, options),
+      join: (joining) => admitNode(joining, options),
       places: (places) => {
         peers.learn(places)
         return peers.places
@@ -31,7 +31,7 @@ export function members(options: Options, isWell: () => boolean): Part {
       peers.learn(Object.fromEntries(nodes) as Places)
       // The node that left may have had a vote, which this node can take now.
       if (raft.isStarted) tasks.watch('becoming a voter', voters.becomeVoter())
-      peers.look()
+      peers.updateViews()
     },
     tick(phase) {
       // A node that cannot follow the metadata would miss lease changes, so other nodes must take over its leases.
@@ -55,10 +55,10 @@ export function majorityWatch({
     const isComplete = ids.length > 0 && ids.every((id) => peers.isAlive(id))
     // If all nodes are alive, there is no need to wake the Raft peer's thread.
     if (isComplete && !majority.isMissing)
-      return majority.look({ answering: ids.length, voters: ids.length }, machine.nowMs())
+      return majority.update({ answering: ids.length, voters: ids.length }, machine.nowMs())
     const voters = (await raft.ask.status()).members.filter(({ isVoter }) => isVoter)
     const answering = voters.filter(({ id }) => peers.isAlive(id)).length
-    majority.look({ answering, voters: voters.length }, machine.nowMs())
+    majority.update({ answering, voters: voters.length }, machine.nowMs())
   }
   // This fails only if the Raft peer has failed, which is reported separately.
   return { tick: () => void check().catch(() => {}) }

@@ -6,7 +6,7 @@ import type { Catalog } from '../../metadata/catalog.js'
 import { nameOf } from '../../net/addresses.js'
 import { type Address, type Hello, type Refusal, VERSIONS } from '../../net/wire/messages.js'
 import { type FilledNodeOptions, hasSecret } from '../options.js'
-import { beginLife, type Identity, writeIdentity } from './identity.js'
+import { beginIncarnation, type Identity, writeIdentity } from './identity.js'
 import { OLDER_COPY, OTHER_CLUSTER, refusalOf, storeMismatch, storeNeeded } from './node-admission.js'
 
 /** The part of the failure detector that is needed to handle a second process with a member's id. */
@@ -47,7 +47,7 @@ export class NodeMembership {
     this.#machine = machine
     this.directory = directory
     this.#options = options
-    this.#identity = beginLife(machine, directory, options.nodeId, hasSecret(options))
+    this.#identity = beginIncarnation(machine, directory, options.nodeId, hasSecret(options))
     this.excluded.catch(() => {})
     const { store, stamp } = this.#identity
     this.#began = { start: machine.randomBytes(8).toString('hex'), ...(stamp !== undefined && { stamp }) }

@@ -33,7 +33,7 @@ export class Quorum {
   }
 
   /** Call about once a second. */
-  look(votes: Votes, nowMs: number): void {
+  update(votes: Votes, nowMs: number): void {
     const isThere = votes.answering > votes.voters / 2
     this.#missingSinceMs = isThere ? undefined : (this.#missingSinceMs ?? nowMs)
     const isMissing = this.#missingSinceMs !== undefined && nowMs - this.#missingSinceMs >= GRACE_MS

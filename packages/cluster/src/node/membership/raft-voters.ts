@@ -79,7 +79,7 @@ export class RaftVoters implements Omit<Group, 'compact'> {
     if (change.type === 'remove' && change.data !== undefined) requireProposal(change.data)
     const proposed = await this.#peer.ask.changeMembers(change)
     // A leader cannot apply this change to itself, so hand over and let the caller retry. This node may stop before the handover completes.
-    if (proposed.refused === 'isLeader') void this.giveLead().catch(() => {})
+    if (proposed.refused === 'isLeader') void this.transferLeadership().catch(() => {})
     if (proposed.refused !== undefined) return proposed
     for (;;) {
       const { role, term, committed } = await this.#peer.ask.status()
@@ -128,7 +128,7 @@ export class RaftVoters implements Omit<Group, 'compact'> {
   }
 
   /** If this node is the Raft leader, transfers leadership to one of `others`, or to any voter. Resolves once another node leads. */
-  async giveLead(others?: readonly number[]): Promise<void> {
+  async transferLeadership(others?: readonly number[]): Promise<void> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const { leader, members } = await this.#peer.ask.status()
       const fit = members.filter(({ id, isVoter }) => isVoter && id !== this.#node && (others?.includes(id) ?? true))

@@ -51,7 +51,7 @@ function isAtRest(partition: Replica): boolean {
   if (partition.failure !== undefined || log.isSyncing || log.synced < log.next) return false
   // A lease must begin at an offset that a majority has reached.
   if (partition.isHolding && partition.committed < log.next) return false
-  return log.loan.reclaim() && partition.leaveWal()
+  return log.maintenanceLock.reclaim() && partition.leaveWal()
 }
 
 function releasedOf({ node, lease, log, isHolding, isPinned, committed }: Replica): Released {

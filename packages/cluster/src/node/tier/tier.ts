@@ -44,7 +44,7 @@ export class Tier implements Part {
   constructor(parts: TierParts) {
     this.#parts = parts
     this.#ownership = new Ownership(parts, () => {
-      for (const partition of parts.catalog.chains.keys()) this.#uploader.look(partition)
+      for (const partition of parts.catalog.chains.keys()) this.#uploader.wake(partition)
       this.#uploader.beat()
     })
     this.#uploader = new Uploader(parts, this.#ownership)
@@ -57,19 +57,19 @@ export class Tier implements Part {
     for (const key of keys) {
       const [kind, name] = [key.slice(0, key.indexOf('/')), key.slice(key.indexOf('/') + 1)]
       if (kind === 'stored') this.#collector.stored(name)
-      if (kind === 'stored' || kind === 'trimmed') this.#uploader.look(name)
+      if (kind === 'stored' || kind === 'trimmed') this.#uploader.wake(name)
       else if (kind === 'deleted') this.#collector.deleted(name)
       else if (kind === 'topic') topics.add(name)
     }
     const isForAll = keys.some((key) => key === STORE_KEY || key.startsWith('node/'))
     for (const partition of isForAll || topics.size > 0 ? catalog.chains.keys() : [])
-      if (isForAll || topics.has(partitionOf(partition).topic)) this.#uploader.look(partition)
-    for (const partition of leased) this.#uploader.look(partition)
+      if (isForAll || topics.has(partitionOf(partition).topic)) this.#uploader.wake(partition)
+    for (const partition of leased) this.#uploader.wake(partition)
   }
 
   /** Call when this node's replica has sealed a segment. */
   sealed(partition: string): void {
-    this.#uploader.look(partition)
+    this.#uploader.wake(partition)
   }
 
   tick(phase: Phase): void {
@@ -92,7 +92,7 @@ export class Tier implements Part {
     if (isLost) await topics.refresh()
     const { root, next, local } = catalog.stored(partition)
     if (isLost && next > catalog.trimmed(partition)) {
-      if (before <= next) return this.#uploader.look(partition)
+      if (before <= next) return this.#uploader.wake(partition)
       const message = `no replica has offsets ${next} to ${before - 1}, so their readers and all uploads wait; discard them, together with the earlier records in the store, with 'walrus trim --before ${before} --cluster'`
       return onFailed(partition, message)
     }

@@ -20,7 +20,7 @@ interface Led {
   isBusy: boolean
   failures: number
   /** The failures that were neither reported immediately nor by the binding. */
-  passingFailures: number
+  transientFailures: number
   lag: TailSurvey['lag']
 }
 
@@ -56,12 +56,12 @@ export class Uploader {
   }
 
   /** Schedules a step, because the partition may have new work. */
-  look(partition: string): void {
+  wake(partition: string): void {
     const known = this.#led.get(partition)
     if (known !== undefined) {
       if (known.failures === 0) known.dueMs = 0
     } else if (this.#leads(partition))
-      this.#led.set(partition, { dueMs: 0, isBusy: false, failures: 0, passingFailures: 0, lag: undefined })
+      this.#led.set(partition, { dueMs: 0, isBusy: false, failures: 0, transientFailures: 0, lag: undefined })
   }
 
   #leads(partition: string): boolean {
@@ -96,7 +96,7 @@ export class Uploader {
       for (let waitMs = 0; waitMs === 0 && !this.#isClosed; led.failures = 0) {
         led.dueMs = NEVER
         waitMs = await this.#step(partition, led)
-        led.passingFailures = 0
+        led.transientFailures = 0
         led.dueMs = Math.min(led.dueMs, machine.nowMs() + waitMs)
       }
     } catch (error) {
@@ -114,7 +114,7 @@ export class Uploader {
     if (code === 'STORE_UNAVAILABLE' || code === 'STORE_FENCED') return
     // Unless they persist, these mean that the replica or its files changed during the step.
     if (!/^(ENOENT|OFFSET_OUT_OF_RANGE|ASK_TIMEOUT|ACTOR_\w+)$/.test(code)) onFailed(partition, error.message)
-    else if (++led.passingFailures === TRANSIENT_FAILURES_MAX)
+    else if (++led.transientFailures === TRANSIENT_FAILURES_MAX)
       onFailed(partition, `uploads keep failing, so the records stay on the replicas' disks: ${error.message}`)
   }
 

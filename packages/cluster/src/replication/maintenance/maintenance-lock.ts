@@ -5,7 +5,7 @@ export class MaintenanceLock {
   /** Set by `reclaim`, and cleared by `ReplicaMaintenance` when it stops the running task. */
   isWanted = false
 
-  get isOut(): boolean {
+  get isHeld(): boolean {
     return this.#isHeld
   }
 

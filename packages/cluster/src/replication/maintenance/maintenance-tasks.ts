@@ -19,9 +19,9 @@ import {
   type Retention,
   type RetentionPlan,
   type RolledSegment,
-  removeForgotten,
+  removeTrimmed,
   type StoredProducer,
-  sealUnlessForgotten,
+  sealUnlessTrimmed,
   segmentAgeMs,
   TopicStore,
 } from '@walrus-log/core'
@@ -91,8 +91,8 @@ export function maintenanceTasksOn(fs: FileSystem, isStopped: () => boolean): Ma
 
 function cleanUp(fs: FileSystem, directory: string, { rolled, open, retention, times }: CleanupRequest): CleanupResult {
   const { offsetFirst, producersSince } = loadState(fs, directory)
-  const unsealed = rolled.findIndex((full) => !sealUnlessForgotten(fs, directory, full, times.nowMs, () => offsetFirst))
-  removeForgotten(fs, directory, open.baseOffset, producersSince)
+  const unsealed = rolled.findIndex((full) => !sealUnlessTrimmed(fs, directory, full, times.nowMs, () => offsetFirst))
+  removeTrimmed(fs, directory, open.baseOffset, producersSince)
   return {
     sealed: unsealed === -1 ? rolled.length : unsealed,
     plan: retention && decideRetention(fs, directory, open, retention, times),

@@ -74,19 +74,19 @@ export class ReplicaMaintenance {
   }
 
   /** Schedules a retention check, because records appended since the last seal may have pushed a segment over the limit. */
-  look(): void {
+  checkRetention(): void {
     if (this.#config.retention !== undefined) this.#cleanupAtMs = 0
   }
 
   /** Call after each turn of the replica. */
   turn(): void {
     const { log, nowMs, failure } = this.#partition
-    if (log.loan.isWanted) {
-      log.loan.isWanted = false
+    if (log.maintenanceLock.isWanted) {
+      log.maintenanceLock.isWanted = false
       this.#checkAtMs = nowMs + RECLAIMED_MS
       this.#services.stop()
     }
-    if (nowMs < this.#checkAtMs || log.loan.isOut || failure !== undefined) return
+    if (nowMs < this.#checkAtMs || log.maintenanceLock.isHeld || failure !== undefined) return
     this.#checkAtMs = nowMs + CHECK_MS
     this.#forgetNameless()
     this.#maybeRoll()
@@ -130,7 +130,7 @@ export class ReplicaMaintenance {
     this.#cleanupAtMs = Number.POSITIVE_INFINITY
     log.lend()
     this.#services.tidy({ rolled, open: log.openPlace(committed), retention, times }, (result, error) => {
-      log.loan.end()
+      log.maintenanceLock.end()
       if (result?.sealed !== rolled.length) this.#sealAtMs = partition.nowMs + RETRY_MS
       if (result === undefined) {
         this.#cleanupAtMs = partition.nowMs + RETRY_MS
@@ -171,7 +171,7 @@ export class ReplicaMaintenance {
     const openBase = Math.min(this.#seen.openBase, log.rolled[0]?.baseOffset ?? Number.POSITIVE_INFINITY)
     log.lend()
     this.#services.rewrite({ openBase, times, compaction, compression }, (step, error) => {
-      log.loan.end()
+      log.maintenanceLock.end()
       if (step === undefined) {
         this.#rewriteAtMs = error === undefined ? 0 : partition.nowMs + REWRITE_RETRY_MS
         return this.#failed(error)

@@ -16,7 +16,7 @@ export interface ReplicaLogOptions {
   /** No named producer ever writes to this log, so no producer state is stored. */
   isNameless?: boolean
   /** Another thread seals the segments in `rolled`, and removes trimmed ones: see `ReplicaMaintenance`. */
-  hasUpkeep?: boolean
+  hasMaintenance?: boolean
   /** What the replicas of this thread share. Without it, the log syncs by itself. */
   storage?: ReplicaStorage
 }

@@ -19,7 +19,7 @@ import {
   putAside,
   type Region,
   type RolledSegment,
-  removeForgotten,
+  removeTrimmed,
   SEGMENT_HEADER_BYTES,
   type StoredProducer,
   WalrusError,
@@ -29,7 +29,7 @@ import { type ForeignTail, foreignTailWith } from '../foreign-tail.js'
 import { MaintenanceLock } from '../maintenance/maintenance-lock.js'
 import { ReplicaAppender } from './replica-appender.js'
 import type { ReplicaLogOptions } from './replica-log-options.js'
-import { type Batches, epochOfLast, PIECE_BYTES, placeOf, ReplicaReader } from './replica-reader.js'
+import { type Batches, batchEndBelow, epochOfLast, PIECE_BYTES, ReplicaReader } from './replica-reader.js'
 import { producersFrom, recoverReplica } from './replica-recovery.js'
 import { ReplicaSyncer } from './replica-syncer.js'
 import { SyncedOffset } from './synced-offset.js'
@@ -55,7 +55,7 @@ export interface ReplicaCounts {
 export class ReplicaLog {
   readonly counted: ReplicaCounts = { records: 0, bytes: 0, syncs: 0, syncMs: 0 }
   /** The files are not truncated, reset, repaired or replaced while maintenance holds this lock. */
-  readonly loan = new MaintenanceLock()
+  readonly maintenanceLock = new MaintenanceLock()
   /** Full segments that are not sealed, oldest first. */
   readonly rolled: RolledSegment[] = []
   /** How long the last attempt to open the files took. */
@@ -284,7 +284,7 @@ export class ReplicaLog {
   }
 
   #release(): void {
-    assert(!this.loan.isOut, 'files do not change while maintenance holds the lock')
+    assert(!this.maintenanceLock.isHeld, 'files do not change while maintenance holds the lock')
     // Otherwise a truncation would have to read the whole write-ahead log.
     this.#syncer.leaveWal()
     this.#syncer.invalidate()
@@ -297,7 +297,7 @@ export class ReplicaLog {
   cut(offset: number): void {
     if (offset >= this.next) return
     const { fs, directory, now } = this.#options
-    const point = offset < this.first ? undefined : placeOf(fs, directory, this.#baseOf(offset), offset)
+    const point = offset < this.first ? undefined : batchEndBelow(fs, directory, this.#baseOf(offset), offset)
     // A trim or a compaction has already relied on records that an operator has since discarded.
     if (point?.offset !== offset || offset < this.#purged) {
       const message = `${directory} cannot be truncated at offset ${offset}, where the other replicas end; keep the files`
@@ -340,12 +340,12 @@ export class ReplicaLog {
   forget(offset: number): void {
     if (offset <= this.first) return
     assert(offset <= this.synced, 'only synced records are trimmed')
-    const { fs, directory, hasUpkeep = false } = this.#options
+    const { fs, directory, hasMaintenance = false } = this.#options
     writeState(fs, directory, { offsetFirst: offset })
     this.#first = offset
     // A deleted file keeps its disk space while it is open.
     this.#reader.closeFile()
-    if (!hasUpkeep) removeForgotten(fs, directory, this.#log.openBaseOffset)
+    if (!hasMaintenance) removeTrimmed(fs, directory, this.#log.openBaseOffset)
   }
 
   /** After `fail`: trims, and removes the files at once, because a repair on a full disk may need the space. */
@@ -353,7 +353,7 @@ export class ReplicaLog {
     if (this.#syncer.durable === undefined || this.#beginning !== undefined) return
     const { fs, directory } = this.#options
     this.forget(offset)
-    removeForgotten(fs, directory, this.#syncer.durable.baseOffset, loadState(fs, directory).producersSince)
+    removeTrimmed(fs, directory, this.#syncer.durable.baseOffset, loadState(fs, directory).producersSince)
   }
 
   /** Whether the disk has room for `bytes`. Writes a probe file, because free block counts ignore quotas and reserves. */
@@ -398,21 +398,21 @@ export class ReplicaLog {
   /** Lets maintenance work on the full segments, until `maintenanceLock.end`. */
   lend(): void {
     this.#reader.closeFile()
-    this.loan.begin()
+    this.maintenanceLock.begin()
   }
 
   /** Reads at least one batch, and up to `bytesMax`, from the batch that contains `offset` to `end`. Undefined if there are none. */
   read(offset: number, end = this.next, bytesMax = PIECE_BYTES): Batches | undefined {
-    const batches = this.look(offset, end, bytesMax)
+    const batches = this.readView(offset, end, bytesMax)
     return batches && { ...batches, bytes: batches.bytes.slice() }
   }
 
   /** Like `read`, but without copying: the next read of any replica in this thread overwrites the bytes. */
-  look(offset: number, end: number, bytesMax: number): Batches | undefined {
+  readView(offset: number, end: number, bytesMax: number): Batches | undefined {
     const written = { baseOffset: this.#log.openBaseOffset, position: this.#log.positionWritten }
     const batches = this.#reader.read(offset, end, bytesMax, written)
     // Maintenance may replace a full segment at any time, and a bounded file system reopens files by name.
-    if (this.loan.isOut) this.#reader.closeFile()
+    if (this.maintenanceLock.isHeld) this.#reader.closeFile()
     return batches
   }
 

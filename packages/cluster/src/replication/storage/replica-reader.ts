@@ -148,7 +148,7 @@ export function epochOfLast(fs: FileSystem, directory: string, { bases, offsetNe
 }
 
 /** The end of the last batch that begins below `offset`, within the segment at `baseOffset`. */
-export function placeOf(fs: FileSystem, directory: string, baseOffset: number, offset: number): KnownGood {
+export function batchEndBelow(fs: FileSystem, directory: string, baseOffset: number, offset: number): KnownGood {
   let point: KnownGood = { baseOffset, position: SEGMENT_HEADER_BYTES, offset: baseOffset }
   if (offset === baseOffset) return point
   const file = openSegmentFile(fs, path.join(directory, segmentFileName(baseOffset)), 'read')

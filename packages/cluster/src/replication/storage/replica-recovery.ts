@@ -27,7 +27,7 @@ interface Recovery {
 
 /** Recovers the partition's files. Throws on damage instead of skipping it. */
 export function recoverReplica(options: ReplicaLogOptions, recovery: Recovery): PartitionLog {
-  const { fs, directory, partition, now, markFile, storage, isNameless = false, hasUpkeep = false } = options
+  const { fs, directory, partition, now, markFile, storage, isNameless = false, hasMaintenance = false } = options
   const { acknowledged, hasSyncFailed, rolled, walOwner, onRecovered } = recovery
   if (!isNameless) dropHalfBegun(fs, directory)
   return PartitionLog.open({
@@ -40,7 +40,7 @@ export function recoverReplica(options: ReplicaLogOptions, recovery: Recovery): 
     get segmentEntries() {
       return options.segmentEntries ?? Number.MAX_SAFE_INTEGER
     },
-    ...(hasUpkeep && { onRolled: (full: RolledSegment) => void rolled.push(full) }),
+    ...(hasMaintenance && { onRolled: (full: RolledSegment) => void rolled.push(full) }),
     ...(storage && { shared: { wal: storage.wal, owner: walOwner } }),
     recovery: 'strict',
     now,

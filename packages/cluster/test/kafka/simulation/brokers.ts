@@ -37,7 +37,7 @@ interface Connection {
 }
 
 /** The name of an error code, or `NO_ANSWER` if there was no response. */
-export type Told = ErrorName | 'NO_ANSWER'
+export type ResultName = ErrorName | 'NO_ANSWER'
 
 /** A client's connections and cached cluster metadata, modelled on Java's `NetworkClient` and `Metadata`. */
 export class Brokers {
@@ -85,7 +85,7 @@ export class Brokers {
   }
 
   /** Returns the error code's name. Throws if the Java client would treat the error as fatal. */
-  told(api: ApiName, code: number | undefined, harmless: readonly ErrorName[]): Told {
+  checkResult(api: ApiName, code: number | undefined, harmless: readonly ErrorName[]): ResultName {
     const name = code === undefined ? 'NO_ANSWER' : (errorName(code) as ErrorName)
     if (name === 'NONE') return name
     this.say(`receives ${name} for ${api}`)
@@ -159,7 +159,7 @@ export class Brokers {
     const topic = response?.topics[0]
     for (const { nodeId, host } of response?.brokers ?? []) this.learn(nodeId, host)
     this.controllerId = response?.controllerId ?? this.controllerId
-    if (this.told('Metadata', topic?.errorCode, ['UNKNOWN_TOPIC_OR_PARTITION']) === 'NONE') {
+    if (this.checkResult('Metadata', topic?.errorCode, ['UNKNOWN_TOPIC_OR_PARTITION']) === 'NONE') {
       this.topicId ??= topic!.topicId
       if (this.topicId !== topic!.topicId) throw new Error('the topic has two ids')
       for (const { partitionIndex, leaderId, leaderEpoch } of topic!.partitions)
@@ -196,8 +196,8 @@ export class Brokers {
       )
       if (!(await isSecured) || socket.destroyed) return undefined
       client = new KafkaClient(socket, `client-${this.program.host}`)
-      this.told('ApiVersions', (await client.send('ApiVersions', CLIENT_SOFTWARE)).errorCode, [])
-      if (login !== undefined) this.told('SaslAuthenticate', await this.#logIn(client, login), [])
+      this.checkResult('ApiVersions', (await client.send('ApiVersions', CLIENT_SOFTWARE)).errorCode, [])
+      if (login !== undefined) this.checkResult('SaslAuthenticate', await this.#logIn(client, login), [])
       timer.cancel()
       return client
     }

@@ -1,6 +1,6 @@
 import type { ApiName, ClientRequest, ClientResponse, ErrorName } from '#kafka/wire/index.js'
 import { decodeBatches } from '../../../../kafka/test/support/batches.js'
-import { type Brokers, LEADER_ERRORS, TOPIC, type Told } from './brokers.js'
+import { type Brokers, LEADER_ERRORS, type ResultName, TOPIC } from './brokers.js'
 import type { GroupLedger, Ownership } from './ledger.js'
 
 const FETCH_WAIT_MS = 1500
@@ -90,12 +90,12 @@ export abstract class KafkaConsumer {
     codeOf: (response: ClientResponse<Name>) => number,
     harmless: readonly ErrorName[],
     timeoutMs = Math.min(this.brokers.setting.requestMs, 10_000),
-  ): Promise<[Told, ClientResponse<Name>]> {
+  ): Promise<[ResultName, ClientResponse<Name>]> {
     const { brokers } = this
     if (this.#failures > 0) await brokers.backOff(this.#failures - 1)
     this.#coordinator ??= await this.#findCoordinator()
     const response = await brokers.call(this.#coordinator, name, request, { lane: 'coordinator', timeoutMs })
-    const result = brokers.told(name, response && codeOf(response), [...COORDINATOR_ERRORS, ...harmless])
+    const result = brokers.checkResult(name, response && codeOf(response), [...COORDINATOR_ERRORS, ...harmless])
     const isGone = ['NO_ANSWER', 'REQUEST_TIMED_OUT', ...COORDINATOR_ERRORS].includes(result)
     if (isGone) this.#coordinator = undefined
     this.#failures = isGone || result === 'COORDINATOR_LOAD_IN_PROGRESS' ? this.#failures + 1 : 0
@@ -108,7 +108,7 @@ export abstract class KafkaConsumer {
       const options = { lane: 'metadata', timeoutMs: Math.min(brokers.setting.requestMs, 10_000) }
       const request = { coordinatorKeys: [this.ledger.name] }
       const found = (await brokers.call(brokers.any(), 'FindCoordinator', request, options))?.coordinators[0]
-      if (brokers.told('FindCoordinator', found?.errorCode, COORDINATOR_ERRORS) !== 'NONE') continue
+      if (brokers.checkResult('FindCoordinator', found?.errorCode, COORDINATOR_ERRORS) !== 'NONE') continue
       brokers.learn(found!.nodeId, found!.host)
       return found!.nodeId
     }
@@ -180,7 +180,7 @@ export abstract class KafkaConsumer {
     if (result !== 'NONE') return
     for (const [index, owned] of waiting.entries()) {
       const { errorCode, committedOffset } = response.groups[0].topics[0].partitions[index]
-      this.brokers.told('OffsetFetch', errorCode, [])
+      this.brokers.checkResult('OffsetFetch', errorCode, [])
       this.brokers.say(`resumes partition ${owned.partition} of ${this.ledger.name} at ${committedOffset}`)
       checks[index](Math.max(committedOffset, 0))
       owned.position = committedOffset < 0 ? EARLIEST : committedOffset
@@ -223,7 +223,7 @@ export abstract class KafkaConsumer {
     const request = { maxWaitMs: FETCH_WAIT_MS, minBytes: 1, topics: [{ topicId: brokers.topicId!, partitions }] }
     const timeoutMs = brokers.setting.requestMs + FETCH_WAIT_MS
     const response = await brokers.call(leader, 'Fetch', request, { timeoutMs })
-    if (brokers.told('Fetch', response?.errorCode, []) !== 'NONE') return false
+    if (brokers.checkResult('Fetch', response?.errorCode, []) !== 'NONE') return false
     for (const { nodeId, host } of response!.nodeEndpoints) brokers.learn(nodeId, host)
     let isCurrent = ready.length === all.length
     for (const { partitionIndex, errorCode, currentLeader, records } of response!.responses[0].partitions) {
@@ -232,7 +232,7 @@ export abstract class KafkaConsumer {
       if (currentLeader.leaderId !== -1)
         brokers.learnLeader(partitionIndex, currentLeader.leaderId, currentLeader.leaderEpoch)
       const outOfRange = brokers.setting.mayShorten ? (['OFFSET_OUT_OF_RANGE'] as const) : []
-      const result = brokers.told('Fetch', errorCode, [...LEADER_ERRORS, 'UNKNOWN_TOPIC_ID', ...outOfRange])
+      const result = brokers.checkResult('Fetch', errorCode, [...LEADER_ERRORS, 'UNKNOWN_TOPIC_ID', ...outOfRange])
       isCurrent &&= result === 'NONE'
       const isStale = this.owned.get(partitionIndex) !== owned || owned.position !== partitions[index].fetchOffset
       if (isStale || owned.isRevoking) continue
@@ -264,7 +264,7 @@ export abstract class KafkaConsumer {
         { name: TOPIC, partitions: [{ partitionIndex: partition, currentLeaderEpoch, timestamp: position }] },
       ]
       const found = (await brokers.call(leader, 'ListOffsets', { replicaId: -1, topics }))?.topics[0].partitions[0]
-      if (brokers.told('ListOffsets', found?.errorCode, harmless) !== 'NONE') return false
+      if (brokers.checkResult('ListOffsets', found?.errorCode, harmless) !== 'NONE') return false
       if (position === EARLIEST && found!.offset !== 0)
         throw new Error(`partition ${partition} is reported to start at ${found!.offset}`)
       if (owned.position === position) owned.position = found!.offset
@@ -272,7 +272,7 @@ export abstract class KafkaConsumer {
       const topics = [{ topic: TOPIC, partitions: [{ partition, currentLeaderEpoch, leaderEpoch: recordEpoch }] }]
       const response = await brokers.call(leader, 'OffsetForLeaderEpoch', { replicaId: -1, topics })
       const found = response?.topics[0].partitions[0]
-      if (brokers.told('OffsetForLeaderEpoch', found?.errorCode, harmless) !== 'NONE') return false
+      if (brokers.checkResult('OffsetForLeaderEpoch', found?.errorCode, harmless) !== 'NONE') return false
       // Java treats this as a truncation, and rewinds to that offset. If there is no end offset, it resets its position.
       if (found!.endOffset < position!) {
         const what = `epoch ${recordEpoch} of partition ${partition} ends at ${found!.endOffset}, before ${position}`

@@ -144,7 +144,7 @@ class KafkaClients implements Load {
     for (let isUncertain = false; ; await admin.backOff(1)) {
       const code = (await admin.call(admin.any(), 'CreateTopics', { topics }))?.topics[0].errorCode
       const existing = isUncertain ? (['TOPIC_ALREADY_EXISTS'] as const) : []
-      const result = admin.told('CreateTopics', code, [...RETRIABLE_FOR_ADMIN, ...existing])
+      const result = admin.checkResult('CreateTopics', code, [...RETRIABLE_FOR_ADMIN, ...existing])
       if (result === 'NONE' || result === 'TOPIC_ALREADY_EXISTS') return
       isUncertain ||= result !== 'NOT_CONTROLLER'
     }
@@ -157,7 +157,7 @@ class KafkaClients implements Load {
     for (let isUncertain = false; ; await admin.backOff(1)) {
       const code = (await admin.call(admin.any(), 'CreatePartitions', { topics }))?.results[0].errorCode
       const existing = isUncertain ? (['INVALID_PARTITIONS'] as const) : []
-      const result = admin.told('CreatePartitions', code, [...RETRIABLE_FOR_ADMIN, ...existing])
+      const result = admin.checkResult('CreatePartitions', code, [...RETRIABLE_FOR_ADMIN, ...existing])
       if (result === 'NONE' || result === 'INVALID_PARTITIONS') break
       isUncertain ||= result !== 'NOT_CONTROLLER'
     }
@@ -188,7 +188,7 @@ class KafkaClients implements Load {
       const response = await admin.call(admin.leaders[partitionIndex].id, 'ListOffsets', { replicaId: -1, topics })
       const found = response?.topics[0].partitions[0]
       const harmless = [...LEADER_ERRORS, 'LEADER_NOT_AVAILABLE', 'REQUEST_TIMED_OUT'] as const
-      if (admin.told('ListOffsets', found?.errorCode, harmless) !== 'NONE') await admin.refresh()
+      if (admin.checkResult('ListOffsets', found?.errorCode, harmless) !== 'NONE') await admin.refresh()
       else if (found!.offset < end)
         throw new Error(
           `partition ${partitionIndex} is reported to end at ${found!.offset}, but ${end} were acknowledged`,
@@ -206,7 +206,7 @@ class KafkaClients implements Load {
       const topics = [{ name: TOPIC, partitions: [{ partitionIndex, offset }] }]
       const response = await admin.call(admin.leaders[partitionIndex].id, 'DeleteRecords', { topics })
       const harmless = [...LEADER_ERRORS, 'LEADER_NOT_AVAILABLE', 'REQUEST_TIMED_OUT'] as const
-      const result = admin.told('DeleteRecords', response?.topics[0].partitions[0].errorCode, harmless)
+      const result = admin.checkResult('DeleteRecords', response?.topics[0].partitions[0].errorCode, harmless)
       if (result === 'NONE') this.#setting.count('(trims)')
       else await admin.refresh()
     }

@@ -1,5 +1,5 @@
 import { encodeBatch } from '../../../../kafka/test/support/batches.js'
-import { type Brokers, TOPIC, type Told } from './brokers.js'
+import { type Brokers, type ResultName, TOPIC } from './brokers.js'
 import type { RecordLedger, Sent } from './ledger.js'
 
 const IN_FLIGHT_MAX = 5
@@ -73,7 +73,7 @@ export class KafkaProducer {
     await brokers.awaitTopic()
     for (let failures = 0; this.#options.isIdempotent && this.#id === -1; failures++) {
       const response = await brokers.call(brokers.any(), 'InitProducerId', { transactionTimeoutMs: 2 ** 31 - 1 })
-      const result = brokers.told('InitProducerId', response?.errorCode, ['COORDINATOR_LOAD_IN_PROGRESS'])
+      const result = brokers.checkResult('InitProducerId', response?.errorCode, ['COORDINATOR_LOAD_IN_PROGRESS'])
       if (result === 'NONE') this.#id = response!.producerId
       else await brokers.backOff(failures)
     }
@@ -160,7 +160,7 @@ export class KafkaProducer {
       queue.inFlight--
       batch.isInFlight = false
       // A sequence error is legitimate only if an earlier batch is still unacknowledged.
-      const result = brokers.told('Produce', answer?.errorCode, [
+      const result = brokers.checkResult('Produce', answer?.errorCode, [
         ...CERTAIN,
         ...UNCERTAIN,
         ...(attempts[slot].mayFollowGap ? SEQUENCE_ERRORS : []),
@@ -214,7 +214,7 @@ export class KafkaProducer {
     queue.batches = queue.batches.filter((other) => other !== batch)
   }
 
-  #fail(queue: Queue, batch: Batch, result: Told, logStartOffset: number): void {
+  #fail(queue: Queue, batch: Batch, result: ResultName, logStartOffset: number): void {
     batch.isUncertain ||= result === 'NO_ANSWER' || UNCERTAIN.some((name) => name === result)
     const isOldest = batch === queue.batches[0]
     if (!this.#options.isIdempotent) this.#abandon(queue, batch)

@@ -56,7 +56,7 @@ export function settleProducersSince(
  * If no producer snapshot survives, as after a repair, advances `producersSince` to the first segment, so that the next open does not
  * require one. Segments from `baseLost` on are about to be removed. The partition must not be open.
  */
-export function giveUpProducers(fs: FileSystem, directory: string, baseLost = Number.POSITIVE_INFINITY): void {
+export function discardProducerState(fs: FileSystem, directory: string, baseLost = Number.POSITIVE_INFINITY): void {
   const since = loadProducersSince(fs, directory)
   const bases = segmentBases(fs.list(directory))
   if (since === undefined || bases.length === 0 || bases[0] <= since) return

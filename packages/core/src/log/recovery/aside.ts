@@ -1,7 +1,7 @@
 import path from 'node:path'
 import { copyFile } from '../../storage/copy-file.js'
 import type { FileSystem } from '../../storage/file-system.js'
-import { removeAgain } from '../../storage/publish-file.js'
+import { removeQuietly } from '../../storage/publish-file.js'
 
 /** Preserves damaged files under the suffix `.damaged-<time>`, and lists them in `files`. */
 export class Aside {
@@ -25,7 +25,7 @@ export class Aside {
       copyFile(this.#fs, from, to)
     } catch (error) {
       // A partial copy is useless, and may have used the last free space.
-      removeAgain(this.#fs, to)
+      removeQuietly(this.#fs, to)
       throw error
     }
     this.#fs.syncDirectory(this.#directory)

@@ -1,17 +1,17 @@
 import { isDiskFull } from '../../errors.js'
 import { inflateSegment } from '../../segment/compress-segment.js'
-import { type Behind, classifyDamage, decideRecovery } from '../../segment/recovery.js'
+import { type AfterDamage, classifyDamage, decideRecovery } from '../../segment/recovery.js'
 import type { ScanResult } from '../../segment/scan.js'
 import { isImmutable } from '../../segment/segment-file.js'
 import { segmentFileName } from '../../segment/segment-name.js'
 import { Aside } from './aside.js'
-import { corrupt, dropFrom, type SegmentInHand, witnessBehind } from './recovered-segment.js'
+import { corrupt, dropFrom, type RecoveringSegment, witnessAfter } from './recovered-segment.js'
 
 /** Truncates the segment at the damage and drops all later segments. Throws if the recovery mode forbids that. */
-export function cutTornTail(segment: SegmentInHand, scan: ScanResult): void {
+export function cutTornTail(segment: RecoveringSegment, scan: ScanResult): void {
   const { mode, result, ordinal, name, file } = segment
   const { position, offsetNext, damage, later } = scan
-  const kind = classifyDamage(offsetNext, later, witnessBehind(segment))
+  const kind = classifyDamage(offsetNext, later, witnessAfter(segment))
   if (decideRecovery(mode, kind) !== 'cut') {
     const lost =
       later.batchCount > 0 ? `, ${later.batchCount} intact batches follow from byte ${later.positionFirst}` : ''
@@ -31,10 +31,10 @@ export function cutTornTail(segment: SegmentInHand, scan: ScanResult): void {
 }
 
 /** Copies the segment before mode `tail` truncates acknowledged records. A full disk skips the copy, since the user asked to truncate. */
-function preserveIfAcknowledged(segment: SegmentInHand, kind: Behind): void {
+function preserveIfAcknowledged(segment: RecoveringSegment, kind: AfterDamage): void {
   const { options, result, base } = segment
-  segment.isPrecious ||= kind === 'acknowledged'
-  if (!segment.isPrecious || options.isKept) return
+  segment.mustPreserve ||= kind === 'acknowledged'
+  if (!segment.mustPreserve || options.isKept) return
   const aside = new Aside(options.fs, options.directory, options.nowMs)
   try {
     aside.copy(segmentFileName(base))
@@ -45,7 +45,7 @@ function preserveIfAcknowledged(segment: SegmentInHand, kind: Behind): void {
 }
 
 /** Replaces a compressed file or a stub with the raw segment, so that it can be truncated or appended to. */
-export function makeRaw(segment: SegmentInHand, rawBytes?: number): void {
+export function makeRaw(segment: RecoveringSegment, rawBytes?: number): void {
   const { options, base, name, file } = segment
   if (!isImmutable(file)) return
   // Windows cannot replace an open file. If a later step fails, the caller's second `close` is a no-op.

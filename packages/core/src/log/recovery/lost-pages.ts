@@ -7,7 +7,7 @@ import { BATCH_HEADER_BYTES } from '../../format/layout.js'
 import { contentEnd, scanSegment } from '../../segment/scan.js'
 import { segmentFileName } from '../../segment/segment-name.js'
 import type { OpenFile } from '../../storage/file-system.js'
-import { type SegmentInHand, soundHeader } from './recovered-segment.js'
+import { type RecoveringSegment, readCheckedHeader } from './recovered-segment.js'
 
 /** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512
@@ -18,7 +18,7 @@ const SECTOR_BYTES = 512
  * If recovery `hasDropped` later segments, the last remaining one is full, which only looks like a clean close.
  */
 export function isLostPage(
-  segment: SegmentInHand,
+  segment: RecoveringSegment,
   error: unknown,
   sealed: ReadonlySet<number>,
   hasDropped: boolean,
@@ -31,7 +31,7 @@ export function isLostPage(
   if (result.bases.slice(ordinal).some((base) => sealed.has(base)) || (!hasDropped && wasClosed(segment))) return false
   // The segment is intact, but ends before the next one begins.
   if (error.file !== name) return true
-  const segmentId = soundHeader(segment)?.segmentId
+  const segmentId = readCheckedHeader(segment)?.segmentId
   if (segmentId === undefined) return hasZerosToSectorEnd(file, 0, 1)
   const { later } = scanSegment({ file, segmentId, position, offset })
   return hasZerosToSectorEnd(
@@ -42,7 +42,7 @@ export function isLostPage(
 }
 
 /** Closing releases the last segment's preallocated zeros. A backup has none either. */
-function wasClosed({ options: { fs, directory }, result: { bases } }: SegmentInHand): boolean {
+function wasClosed({ options: { fs, directory }, result: { bases } }: RecoveringSegment): boolean {
   const file = fs.open(path.join(directory, segmentFileName(bases[bases.length - 1])), 'read')
   try {
     const end = contentEnd(file)

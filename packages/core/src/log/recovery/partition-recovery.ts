@@ -6,7 +6,7 @@ import type { SegmentGap, SegmentGaps } from '../../format/gaps-file.js'
 import type { SegmentIndex } from '../../format/index-file.js'
 import { ALIGNMENT_BYTES, SEGMENT_HEADER_BYTES } from '../../format/layout.js'
 import type { SegmentHeader } from '../../format/segment-header.js'
-import { isHeaderGivenUp, loadGaps, publishGaps, unlessDamaged } from '../../segment/gaps.js'
+import { hasHeaderGap, loadGaps, publishGaps, unlessDamaged } from '../../segment/gaps.js'
 import { IndexBuilder, type SealedSegment } from '../../segment/index-builder.js'
 import { OpenSegment } from '../../segment/open-segment.js'
 import { classifyDamage, decideRecovery } from '../../segment/recovery.js'
@@ -20,9 +20,9 @@ import {
   GAPS_SUFFIX,
   gapsFileName,
   INDEX_SUFFIX,
-  INDEX_TO_COME_SUFFIX,
   indexFileName,
-  indexToComeFileName,
+  NEXT_INDEX_SUFFIX,
+  nextIndexFileName,
   PRODUCERS_SUFFIX,
   producersFileName,
   SEGMENT_SUFFIX,
@@ -31,7 +31,7 @@ import {
   TEMPORARY_SUFFIX,
 } from '../../segment/segment-name.js'
 import { damagedObject } from '../../segment/stub-file.js'
-import { removeIfThere } from '../../storage/publish-file.js'
+import { removeIfExists } from '../../storage/publish-file.js'
 import { loadProducers } from '../producers/producer-file.js'
 import { writeState } from '../state-file.js'
 import { settleTicket } from '../wal/wal-replay.js'
@@ -42,16 +42,16 @@ import {
   corrupt,
   dropFrom,
   endsEarly,
+  knownEndOffset,
   misplaced,
-  offsetBehind,
   type RecoveredPartition,
+  type RecoveringSegment,
   type RecoveryOptions,
-  type SegmentInHand,
+  readCheckedHeader,
   type SegmentToRead,
-  soundHeader,
-  witnessBehind,
+  witnessAfter,
 } from './recovered-segment.js'
-import { forgetBefore, requireFirst, settleFirst } from './trimmed-segments.js'
+import { excludeTrimmed, requireFirst, settleFirst } from './trimmed-segments.js'
 
 export type { RecoveredPartition, RecoveryOptions } from './recovered-segment.js'
 
@@ -103,28 +103,28 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
   for (const base of options.tidy ? basesWithSuffix(names, SEGMENT_SUFFIX + TEMPORARY_SUFFIX) : []) {
     fs.remove(path.join(directory, segmentFileName(base) + TEMPORARY_SUFFIX))
   }
-  for (const base of options.tidy ? basesWithSuffix(names, INDEX_TO_COME_SUFFIX) : [])
+  for (const base of options.tidy ? basesWithSuffix(names, NEXT_INDEX_SUFFIX) : [])
     finishReplacement(fs, directory, base)
-  for (const base of options.tidy ? basesWithSuffix(names, INDEX_TO_COME_SUFFIX + TEMPORARY_SUFFIX) : []) {
-    fs.remove(path.join(directory, indexToComeFileName(base) + TEMPORARY_SUFFIX))
+  for (const base of options.tidy ? basesWithSuffix(names, NEXT_INDEX_SUFFIX + TEMPORARY_SUFFIX) : []) {
+    fs.remove(path.join(directory, nextIndexFileName(base) + TEMPORARY_SUFFIX))
   }
   const compaction = COMPACTION_STATE_FILE + TEMPORARY_SUFFIX
   if (options.tidy && names.includes(compaction)) fs.remove(path.join(directory, compaction))
   const bases = segmentBases(names)
   const sealed = new Set(basesWithSuffix(names, INDEX_SUFFIX))
-  const { offsetFirst, producersSince, trimmed } = forgetBefore(options, bases, sealed)
+  const { offsetFirst, producersSince, trimmed } = excludeTrimmed(options, bases, sealed)
   if (options.tidy !== false) requireFirst(options, trimmed[0] ?? bases[0], offsetFirst)
   const isSegment = new Set([...trimmed, ...bases])
   // Remove the files that an interrupted removal left without a segment.
   for (const base of basesWithSuffix(names, GAPS_SUFFIX)) {
     // Another thread may be removing the files below the first segment right now.
     const mayRemove = options.tidy || base >= (bases[0] ?? 0)
-    if (!isSegment.has(base) && mayRemove) removeIfThere(fs, path.join(directory, gapsFileName(base)))
+    if (!isSegment.has(base) && mayRemove) removeIfExists(fs, path.join(directory, gapsFileName(base)))
   }
   for (const base of basesWithSuffix(names, PRODUCERS_SUFFIX)) {
     // A snapshot below the first segment holds the producers' state at the start of the log.
     const isBeforeStart = base < (bases[0] ?? offsetFirst)
-    if (!isSegment.has(base) && !isBeforeStart) removeIfThere(fs, path.join(directory, producersFileName(base)))
+    if (!isSegment.has(base) && !isBeforeStart) removeIfExists(fs, path.join(directory, producersFileName(base)))
   }
   const orphans = [...sealed].filter((base) => !isSegment.has(base))
   if (options.mode !== 'skip') dropOrphans(options, bases, orphans)
@@ -146,7 +146,7 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
   for (let ordinal = firstToCheck({ ...options, mode }, bases, sealed); ordinal < bases.length; ordinal++) {
     const base = bases[ordinal]
     const name = path.join(directory, segmentFileName(base))
-    const segment: SegmentInHand = {
+    const segment: RecoveringSegment = {
       options,
       mode: bases[ordinal + 1] <= offsetFirst ? 'skip' : options.mode,
       result,
@@ -155,7 +155,7 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
       name,
       file: openSegmentFile(fs, name, 'write'),
       offsetEnd: 0,
-      isPrecious: false,
+      mustPreserve: false,
     }
     if (ordinal === bases.length - 1) segment.offsetEnd = offsetEnd
     result.offsetNext = base
@@ -218,10 +218,10 @@ function endOfOrphans({ fs, directory }: RecoveryOptions, orphans: number[]): nu
 }
 
 /** Validates a sealed segment against its index. Returns false if it must be rescanned and the mode allows that. */
-function acceptSealed(segment: SegmentInHand): boolean {
+function acceptSealed(segment: RecoveringSegment): boolean {
   const { options, mode, result, base, name } = segment
   const { fs, directory, knownGood } = options
-  const validHeader = soundHeader(segment)
+  const validHeader = readCheckedHeader(segment)
   let index: SegmentIndex | undefined
   try {
     index = loadIndex(fs, directory, base)!
@@ -233,12 +233,12 @@ function acceptSealed(segment: SegmentInHand): boolean {
     result.epochLast = Math.max(result.epochLast, index.epochLast)
     if (options.suspects?.has(base)) throw corrupt(name, 0, base, 'must be rescanned')
     // Rescan the segment, to record the offsets missing after it as a gap.
-    const knownEnd = offsetBehind(segment)
+    const knownEnd = knownEndOffset(segment)
     if (mode === 'skip' && knownEnd !== undefined && knownEnd > result.offsetNext) return false
   } catch (error) {
     if (mode === 'strict' || !(isWalrusError(error) && error.code === 'SEGMENT_CORRUPT')) throw error
     if (mode === 'tail') {
-      segment.isPrecious = true
+      segment.mustPreserve = true
       fs.remove(path.join(directory, indexFileName(base)))
       fs.syncDirectory(directory)
     } else if (index?.baseOffset === base && (validHeader === undefined || validHeader.segmentId === index.segmentId)) {
@@ -252,14 +252,14 @@ function acceptSealed(segment: SegmentInHand): boolean {
 
 /** Returns the segment's header and gaps, or undefined if its header is invalid and not recorded as lost. */
 function toRead(
-  segment: SegmentInHand,
+  segment: RecoveringSegment,
   header: SegmentHeader | undefined,
   forgiving: boolean,
 ): SegmentToRead | undefined {
   const { fs, directory } = segment.options
   const known = unlessDamaged(forgiving, () => loadGaps(fs, directory, segment.base))
   if (header === undefined) {
-    if (known === undefined || !isHeaderGivenUp(known.gaps)) return undefined
+    if (known === undefined || !hasHeaderGap(known.gaps)) return undefined
     return { ...withoutHeader(segment, known.segmentId), gaps: known.gaps }
   }
   // Ignore the gaps of an earlier segment with the same name.
@@ -267,7 +267,7 @@ function toRead(
 }
 
 /** Checks that the index matches the segment. The batches themselves are verified when they are read. */
-function checkSealed({ name, base, file }: SegmentInHand, index: SegmentIndex, header: SegmentHeader): void {
+function checkSealed({ name, base, file }: RecoveringSegment, index: SegmentIndex, header: SegmentHeader): void {
   const { segmentId, baseOffset, dataBytes, recordCount } = index
   if (segmentId !== header.segmentId || baseOffset !== base || index.generation !== header.generation)
     throw corrupt(name, 0, base, 'does not match its index')
@@ -285,7 +285,7 @@ function checkSealed({ name, base, file }: SegmentInHand, index: SegmentIndex, h
 
 /** Calls `onBatch` for the batches after the known-good point, in a segment that has since been sealed. */
 function visitSealed(
-  { options, name, base, file }: SegmentInHand,
+  { options, name, base, file }: RecoveringSegment,
   index: SegmentIndex,
   gaps: readonly SegmentGap[],
 ): void {
@@ -297,9 +297,9 @@ function visitSealed(
 }
 
 /** Scans a segment that has no usable index, then seals it or reopens it for appending. */
-function recoverSegment(segment: SegmentInHand): void {
+function recoverSegment(segment: RecoveringSegment): void {
   const { options, mode, result, ordinal, base, name, file } = segment
-  const read = toRead(segment, soundHeader(segment), mode !== 'strict') ?? decideHeaderless(segment)
+  const read = toRead(segment, readCheckedHeader(segment), mode !== 'strict') ?? decideHeaderless(segment)
   if (read === undefined) {
     dropFrom(segment, ordinal)
     return
@@ -362,7 +362,7 @@ function recoverSegment(segment: SegmentInHand): void {
 }
 
 /** Damage in an object is never a torn write, and the object can be restored, so no mode truncates a stub or skips its records. */
-function requireStubIntact({ file, name }: SegmentInHand, scan: ScanResult, known: readonly SegmentGap[]): void {
+function requireStubIntact({ file, name }: RecoveringSegment, scan: ScanResult, known: readonly SegmentGap[]): void {
   if (file.stub === undefined) return
   const lost = scan.gaps.find((gap) => !known.some(({ positionFrom }) => positionFrom === gap.positionFrom))
   if (lost === undefined && scan.damage === undefined) return
@@ -375,12 +375,12 @@ function requireStubIntact({ file, name }: SegmentInHand, scan: ScanResult, know
  * Whether the segment has a producer snapshot. If so, it was full, and its seal was interrupted or its index lost. It must be
  * sealed again, because further writes would invalidate the snapshot.
  */
-function hasProducers({ options: { fs, directory }, base, result: { offsetNext } }: SegmentInHand): boolean {
+function hasProducers({ options: { fs, directory }, base, result: { offsetNext } }: RecoveringSegment): boolean {
   return loadProducers(fs, directory, offsetNext, base) !== undefined
 }
 
 /** Rewrites the header and all bytes that are not known to be synced. See `rewrite`. */
-function rewriteUnproven({ file }: SegmentInHand, position: number, dataBytes: number): void {
+function rewriteUnproven({ file }: RecoveringSegment, position: number, dataBytes: number): void {
   // An immutable file was synced and verified before it was renamed into place.
   if (isImmutable(file)) return
   rewrite(file, 0, Math.min(SEGMENT_HEADER_BYTES, dataBytes))
@@ -390,10 +390,10 @@ function rewriteUnproven({ file }: SegmentInHand, position: number, dataBytes: n
 }
 
 /** In mode `skip`, returns the range lost at the segment's end, if any, judging by what follows it. */
-function gapAtEnd(segment: SegmentInHand, { position, offsetNext, damage }: ScanResult): SegmentGap | undefined {
+function gapAtEnd(segment: RecoveringSegment, { position, offsetNext, damage }: ScanResult): SegmentGap | undefined {
   const { file } = segment
-  const offsetTo = offsetBehind(segment) ?? offsetNext
-  const kind = damage === undefined ? 'nothing' : classifyDamage(offsetNext, witnessBehind(segment))
+  const offsetTo = knownEndOffset(segment) ?? offsetNext
+  const kind = damage === undefined ? 'nothing' : classifyDamage(offsetNext, witnessAfter(segment))
   const isKept = decideRecovery('skip', kind) === 'keep-and-skip'
   if (offsetTo <= offsetNext && !isKept) return undefined
   const end = damage === undefined ? position : Math.ceil(contentEnd(file) / ALIGNMENT_BYTES) * ALIGNMENT_BYTES
@@ -402,7 +402,7 @@ function gapAtEnd(segment: SegmentInHand, { position, offsetNext, damage }: Scan
 }
 
 /** Runs before the seal, so that a reader that finds the segment sealed also finds its gaps. */
-function saveGaps({ options: { fs, directory }, base }: SegmentInHand, gaps: SegmentGaps): void {
+function saveGaps({ options: { fs, directory }, base }: RecoveringSegment, gaps: SegmentGaps): void {
   const exists = fs.exists(path.join(directory, gapsFileName(base)))
   if (gaps.gaps.length > 0) {
     const known = exists ? unlessDamaged(true, () => loadGaps(fs, directory, base)) : undefined
@@ -415,7 +415,7 @@ function saveGaps({ options: { fs, directory }, base }: SegmentInHand, gaps: Seg
 
 /** Builds the index of a segment with gaps. Its record count spans the gaps, but its batch count and digest cover only surviving batches. */
 function indexOverGaps(
-  { file, base, result }: SegmentInHand,
+  { file, base, result }: RecoveringSegment,
   rolled: SealedSegment,
   gaps: readonly SegmentGap[],
 ): SegmentIndex {
@@ -427,7 +427,7 @@ function indexOverGaps(
 }
 
 function resume(
-  { options, result, base, name, file }: SegmentInHand,
+  { options, result, base, name, file }: RecoveringSegment,
   header: SegmentHeader,
   builder: IndexBuilder | undefined,
   scan: ScanResult,
@@ -447,7 +447,7 @@ function resume(
  * Whether a next segment exists and begins where this one ends. If this segment's end was lost, drops the later segments, or throws
  * if the mode forbids that.
  */
-function joinNext(segment: SegmentInHand): boolean {
+function joinNext(segment: RecoveringSegment): boolean {
   const { options, mode, result, ordinal } = segment
   const { offsetNext } = result
   const next = result.bases[ordinal + 1]
@@ -455,11 +455,11 @@ function joinNext(segment: SegmentInHand): boolean {
   if (next === offsetNext) return true
   const name = path.join(options.directory, segmentFileName(next))
   if (next < offsetNext) throw misplaced(name, next, `begins inside the segment before it, which ends at ${offsetNext}`)
-  const kind = classifyDamage(offsetNext, witnessBehind(segment))
+  const kind = classifyDamage(offsetNext, witnessAfter(segment))
   if (decideRecovery(mode, kind) !== 'cut') {
     throw corrupt(name, 0, offsetNext, `begins with offset ${next}, ${offsetNext} expected`)
   }
-  segment.isPrecious ||= kind === 'acknowledged'
+  segment.mustPreserve ||= kind === 'acknowledged'
   dropFrom(segment, ordinal + 1)
   return false
 }

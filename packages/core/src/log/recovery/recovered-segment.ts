@@ -12,12 +12,12 @@ import { openSegmentFile } from '../../segment/segment-file.js'
 import {
   gapsFileName,
   indexFileName,
-  indexToComeFileName,
+  nextIndexFileName,
   producersFileName,
   segmentFileName,
 } from '../../segment/segment-name.js'
 import type { FileSystem, OpenFile } from '../../storage/file-system.js'
-import { fileBytes, removeIfThere } from '../../storage/publish-file.js'
+import { fileBytes, removeIfExists } from '../../storage/publish-file.js'
 import { removeSegments } from '../cut-partition.js'
 import type { KnownGood } from '../known-good.js'
 import { Aside } from './aside.js'
@@ -73,7 +73,7 @@ export interface RecoveredPartition {
 }
 
 /** A segment under recovery. `ordinal` is its index in `result.bases`. */
-export interface SegmentInHand {
+export interface RecoveringSegment {
   options: RecoveryOptions
   /** The user's recovery mode, or `skip` if the segment is entirely trimmed, since nothing can be lost then. */
   mode: RecoveryMode
@@ -85,7 +85,7 @@ export interface SegmentInHand {
   /** In mode `skip`, the offset that the segment is known to have reached. */
   offsetEnd: number
   /** Whether the data to be truncated was acknowledged or sealed, and must therefore be preserved in a copy. */
-  isPrecious: boolean
+  mustPreserve: boolean
 }
 
 /** The header that the segment's batches must match, and the gaps to skip. */
@@ -95,7 +95,7 @@ export interface SegmentToRead {
 }
 
 /** The segment's end offset, according to the next segment or an index. Undefined if it is unknown. */
-export function offsetBehind({ result, ordinal, offsetEnd, base }: SegmentInHand): number | undefined {
+export function knownEndOffset({ result, ordinal, offsetEnd, base }: RecoveringSegment): number | undefined {
   return result.bases[ordinal + 1] ?? (offsetEnd > base ? offsetEnd : undefined)
 }
 
@@ -103,12 +103,12 @@ export function offsetBehind({ result, ordinal, offsetEnd, base }: SegmentInHand
  * Returns the segment's header, or undefined if it is invalid. Throws in every mode if the header belongs to another segment,
  * because recovery must never remove such a file.
  */
-export function soundHeader({
+export function readCheckedHeader({
   options,
   base,
   name,
   file,
-}: Pick<SegmentInHand, 'base' | 'name' | 'file'> & Pick<InRow, 'options'>): SegmentHeader | undefined {
+}: Pick<RecoveringSegment, 'base' | 'name' | 'file'> & Pick<SegmentInPartition, 'options'>): SegmentHeader | undefined {
   const header = readSegmentHeader(file, name)
   if (header !== undefined && (header.partition !== options.partition || header.baseOffset !== base)) {
     const { partition, baseOffset } = header
@@ -117,20 +117,20 @@ export function soundHeader({
   return header
 }
 
-export interface InRow {
+export interface SegmentInPartition {
   options: Pick<RecoveryOptions, 'fs' | 'directory' | 'partition' | 'acknowledged'>
   result: Pick<RecoveredPartition, 'bases'>
   ordinal: number
 }
 
 /** Scans the later segments for their number of intact batches, and the highest acknowledged offset in their stamps and headers. */
-export function witnessBehind({ options, result, ordinal }: InRow): Witness {
+export function witnessAfter({ options, result, ordinal }: SegmentInPartition): Witness {
   const witness = { batchCount: 0, acknowledgedOffset: options.acknowledged ?? 0 }
   for (const base of result.bases.slice(ordinal + 1)) {
     const name = path.join(options.directory, segmentFileName(base))
     const file = openSegmentFile(options.fs, name, 'read')
     try {
-      const header = soundHeader({ options, base, name, file })
+      const header = readCheckedHeader({ options, base, name, file })
       const found = findBatches(file, header?.segmentId, base)
       const known = Math.max(header?.acknowledgedOffset ?? 0, found.acknowledgedOffset)
       witness.acknowledgedOffset = Math.max(witness.acknowledgedOffset, known)
@@ -146,18 +146,18 @@ export function witnessBehind({ options, result, ordinal }: InRow): Witness {
  * Drops the segments from `ordinal` on, whose offsets would otherwise occur twice. Either they were never acknowledged, or the user
  * accepted their loss. Acknowledged ones are renamed instead of removed. Works from last to first, so that the log stays a prefix.
  */
-export function dropFrom({ options, result, isPrecious }: SegmentInHand, ordinal: number): void {
+export function dropFrom({ options, result, mustPreserve }: RecoveringSegment, ordinal: number): void {
   const { fs, directory, nowMs, isKept = false } = options
   const dropped = result.bases.splice(ordinal)
   if (dropped.length > 0) result.isShorter = true
-  if (!isPrecious || isKept) return removeSegments(fs, directory, dropped)
+  if (!mustPreserve || isKept) return removeSegments(fs, directory, dropped)
   const aside = new Aside(fs, directory, nowMs)
   for (const base of dropped.reverse()) {
     const name = segmentFileName(base)
     result.cutBytes += fileBytes(fs, path.join(directory, name))
     for (const fileName of [indexFileName(base), name, gapsFileName(base)]) aside.move(fileName)
-    for (const fileName of [producersFileName(base), indexToComeFileName(base)])
-      removeIfThere(fs, path.join(directory, fileName))
+    for (const fileName of [producersFileName(base), nextIndexFileName(base)])
+      removeIfExists(fs, path.join(directory, fileName))
     fs.syncDirectory(directory)
   }
   result.kept.push(...aside.files)

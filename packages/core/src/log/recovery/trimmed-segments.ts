@@ -6,7 +6,7 @@ import { type PartitionBegin, STATE_NONE } from '../../format/partition-state.js
 import { segmentFileName } from '../../segment/segment-name.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { countDispensable } from '../producers/producer-file.js'
-import { countForgettable, countForgotten } from '../retention/retention.js'
+import { countTrimmable, countTrimmed } from '../retention/retention.js'
 import { removeOldest } from '../retention/trim.js'
 import { loadState, STATE_FILE, writeState } from '../state-file.js'
 import { corrupt, type RecoveredPartition } from './recovered-segment.js'
@@ -20,7 +20,7 @@ interface Context {
 }
 
 /** Removes trimmed segments from `bases` and `sealed`. Which files may be deleted is decided when producers are recovered. */
-export function forgetBefore(
+export function excludeTrimmed(
   context: Context,
   bases: number[],
   sealed: Set<number>,
@@ -28,10 +28,10 @@ export function forgetBefore(
   const { offsetFirst, producersSince } = loadOrResetState(context)
   const last = bases.at(-1)
   const isLastOpen = last !== undefined && !sealed.has(last)
-  const forgettable = countForgettable(bases, isLastOpen ? last : Number.POSITIVE_INFINITY)
+  const forgettable = countTrimmable(bases, isLastOpen ? last : Number.POSITIVE_INFINITY)
   // A segment that needs repair is read even if its records are trimmed.
   const suspect = bases.findIndex((base) => context.suspects?.has(base))
-  const count = countForgotten(bases, suspect === -1 ? forgettable : Math.min(forgettable, suspect), offsetFirst)
+  const count = countTrimmed(bases, suspect === -1 ? forgettable : Math.min(forgettable, suspect), offsetFirst)
   const trimmed = bases.splice(0, count)
   // An index below the first segment is being removed, perhaps by another thread right now.
   for (const base of sealed)
@@ -68,7 +68,7 @@ export function settleFirst(context: Context, result: PartitionBegin & { offsetN
 }
 
 /** Removes segments trimmed before this open, unless they are the only source of the idempotent producers' sequences. */
-export function finishForgetting(
+export function finishTrim(
   fs: FileSystem,
   directory: string,
   { bases, trimmed }: RecoveredPartition,

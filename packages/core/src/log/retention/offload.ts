@@ -14,11 +14,11 @@ import { isCompressed, openSegmentFile } from '../../segment/segment-file.js'
 import { segmentBases, segmentFileName, TEMPORARY_SUFFIX } from '../../segment/segment-name.js'
 import { damagedObject, isStubFile, stubHeadBytes } from '../../segment/stub-file.js'
 import type { FileSystem, OpenFile } from '../../storage/file-system.js'
-import { fileBytes, publishFile, removeAgain, removeIfThere, writeBeside } from '../../storage/publish-file.js'
+import { fileBytes, publishFile, removeIfExists, removeQuietly, writeTemporary } from '../../storage/publish-file.js'
 import type { LocalRetention } from '../topics/cleanup-config.js'
 import { planRetention } from './retention.js'
 import { type KnownTimes, SegmentTimes } from './segment-times.js'
-import { lastMsOf, look, type OpenPlace } from './trim.js'
+import { lastMsOf, listSegments, type OpenPlace } from './trim.js'
 
 /** A sealed segment whose extents are committed and final. */
 export interface SettledSegment {
@@ -51,7 +51,7 @@ export function planOffload(
   known: KnownTimes,
   localFrom = 0,
 ): OffloadPlan {
-  const { bases: all, removable, isSealed } = look(fs, directory, open.baseOffset)
+  const { bases: all, removable, isSealed } = listSegments(fs, directory, open.baseOffset)
   const nameOf = (base: number): string => path.join(directory, segmentFileName(base))
   const bases = all.filter((base) => base >= localFrom && !isStubFile(fs, nameOf(base)))
   const times = new SegmentTimes(fs, directory, all, known)
@@ -105,9 +105,9 @@ export function stubSegment(fs: FileSystem, logDirectory: string, directory: str
   try {
     publishFile(fs, directory, fileName, stub)
   } catch (error) {
-    removeAgain(fs, name + TEMPORARY_SUFFIX)
+    removeQuietly(fs, name + TEMPORARY_SUFFIX)
     if (!isDiskFull(error)) throw error
-    removeIfThere(fs, path.join(logDirectory, RESERVE_FILE))
+    removeIfExists(fs, path.join(logDirectory, RESERVE_FILE))
     // Some file systems free the blocks only when their journal commits.
     fs.syncDirectory(logDirectory)
     publishFile(fs, directory, fileName, stub)
@@ -156,7 +156,7 @@ export function recallNext(
   const name = nameOf(base)
   const temporary = name + TEMPORARY_SUFFIX
   const isCopied = withFile(fs.open(name, 'read'), (source) =>
-    writeBeside(fs, temporary, (target) => {
+    writeTemporary(fs, temporary, (target) => {
       const chunk = new Uint8Array(READ_CHUNK_BYTES)
       for (let position = 0; position < source.size(); position += chunk.length) {
         if (isStopped()) return undefined

@@ -74,12 +74,12 @@ export function countRemovable(
  * How many leading segments may be trimmed: all below the open segment except the last, which preserves the offset and lease epoch.
  * Unsealed segments count too, because a full disk has no room for their index but must still be freed.
  */
-export function countForgettable(bases: readonly number[], openBase: number): number {
+export function countTrimmable(bases: readonly number[], openBase: number): number {
   return Math.max(bases.filter((base) => base < openBase).length - 1, 0)
 }
 
 /** How many of the trimmable segments are entirely below `offsetFirst`. */
-export function countForgotten(bases: readonly number[], trimmable: number, offsetFirst: number): number {
+export function countTrimmed(bases: readonly number[], trimmable: number, offsetFirst: number): number {
   let count = 0
   while (count < trimmable && bases[count + 1] <= offsetFirst) count++
   return count

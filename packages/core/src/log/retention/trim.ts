@@ -11,21 +11,21 @@ import {
   growingIndexFileName,
   INDEX_SUFFIX,
   indexFileName,
-  indexToComeFileName,
+  nextIndexFileName,
   PRODUCERS_SUFFIX,
   producersFileName,
   segmentBases,
   segmentFileName,
 } from '../../segment/segment-name.js'
 import type { FileSystem } from '../../storage/file-system.js'
-import { fileBytes, removeIfThere } from '../../storage/publish-file.js'
+import { fileBytes, removeIfExists } from '../../storage/publish-file.js'
 import { countDispensable } from '../producers/producer-file.js'
 import { loadProducersSince } from '../producers/producer-since.js'
 import { loadState } from '../state-file.js'
 import {
-  countForgettable,
-  countForgotten,
   countRemovable,
+  countTrimmable,
+  countTrimmed,
   planRetention,
   type Retention,
   type RetentionPlan,
@@ -39,17 +39,17 @@ import { type KnownTimes, SegmentTimes } from './segment-times.js'
 export function removeOldest(fs: FileSystem, directory: string, bases: readonly number[]): void {
   if (bases.length === 0) return
   for (const base of bases) {
-    removeIfThere(fs, path.join(directory, segmentFileName(base)))
-    removeIfThere(fs, path.join(directory, indexFileName(base)))
+    removeIfExists(fs, path.join(directory, segmentFileName(base)))
+    removeIfExists(fs, path.join(directory, indexFileName(base)))
     // Exists only if the segment is unsealed.
-    removeIfThere(fs, path.join(directory, growingIndexFileName(base)))
-    removeIfThere(fs, path.join(directory, gapsFileName(base)))
-    removeIfThere(fs, path.join(directory, indexToComeFileName(base)))
+    removeIfExists(fs, path.join(directory, growingIndexFileName(base)))
+    removeIfExists(fs, path.join(directory, gapsFileName(base)))
+    removeIfExists(fs, path.join(directory, nextIndexFileName(base)))
   }
   fs.syncDirectory(directory)
   // This must follow the sync. Until then, a power failure may bring back segments that need an earlier `.producers` file.
   for (const base of basesWithSuffix(fs.list(directory), PRODUCERS_SUFFIX)) {
-    if (base < bases[bases.length - 1]) removeIfThere(fs, path.join(directory, producersFileName(base)))
+    if (base < bases[bases.length - 1]) removeIfExists(fs, path.join(directory, producersFileName(base)))
   }
 }
 
@@ -58,10 +58,10 @@ export function removeOldest(fs: FileSystem, directory: string, bases: readonly 
  * sequences. Some may not be sealed yet; the sealing thread then finds them gone. Returns the number removed. No
  * idempotent producer has written below `since`, which defaults to the value in the topic's `producers.json`.
  */
-export function removeForgotten(fs: FileSystem, directory: string, openBase: number, since?: number): number {
+export function removeTrimmed(fs: FileSystem, directory: string, openBase: number, since?: number): number {
   const { offsetFirst } = loadState(fs, directory)
   const bases = segmentBases(fs.list(directory))
-  const trimmed = countForgotten(bases, countForgettable(bases, openBase), offsetFirst)
+  const trimmed = countTrimmed(bases, countTrimmable(bases, openBase), offsetFirst)
   if (trimmed === 0) return 0
   const count = countDispensable(fs, directory, bases, trimmed, since ?? loadProducersSince(fs, directory))
   removeOldest(fs, directory, bases.slice(0, count))
@@ -85,7 +85,7 @@ export function decideRetention(
   retention: Retention,
   known: KnownTimes,
 ): RetentionPlan {
-  const { bases, removable, isSealed } = look(fs, directory, open.baseOffset)
+  const { bases, removable, isSealed } = listSegments(fs, directory, open.baseOffset)
   const times = new SegmentTimes(fs, directory, bases, known)
   const bytesOf = (index: number): number => fileBytes(fs, path.join(directory, segmentFileName(bases[index])))
   return planRetention(
@@ -120,11 +120,11 @@ export function lastMsOf(fs: FileSystem, directory: string, base: number, times:
 
 /** Base offsets of the segments that may be rewritten while the partition is in use: see `countRemovable`. */
 export function rewritableBases(fs: FileSystem, directory: string, openBase: number): number[] {
-  const { bases, removable } = look(fs, directory, openBase)
+  const { bases, removable } = listSegments(fs, directory, openBase)
   return bases.slice(0, removable)
 }
 
-export function look(fs: FileSystem, directory: string, openBase: number) {
+export function listSegments(fs: FileSystem, directory: string, openBase: number) {
   const names = fs.list(directory)
   const bases = segmentBases(names)
   const sealed = new Set(basesWithSuffix(names, INDEX_SUFFIX))
@@ -133,7 +133,7 @@ export function look(fs: FileSystem, directory: string, openBase: number) {
 }
 
 /** Seals a segment that `removeTrimmed` may remove concurrently. Returns true if the segment is now sealed or removed. */
-export function sealUnlessForgotten(
+export function sealUnlessTrimmed(
   fs: FileSystem,
   directory: string,
   rolled: RolledSegment,

@@ -50,7 +50,7 @@ export function isKept({ retention, segmentMs }: CleanupConfig): boolean {
 }
 
 /** The name of the first invalid setting, if any. */
-export function wrongKeepingField({
+export function invalidCleanupField({
   retention,
   localRetention,
   segmentMs,

@@ -8,7 +8,7 @@ import path from 'node:path'
 import { isDiskFull, systemErrorCode, WalrusError } from '../../errors.js'
 import { decodeWatermarksHeader } from '../../format/watermarks-file.js'
 import type { FileSystem } from '../../storage/file-system.js'
-import { listIfDirectory, readWholeFile, removeIfThere } from '../../storage/publish-file.js'
+import { listIfDirectory, readWholeFile, removeIfExists } from '../../storage/publish-file.js'
 import { STATE_FILE } from '../state-file.js'
 import { listWalFiles, namespaceOf } from '../wal/wal-folder.js'
 import { loadWatermarks } from '../watermarks/watermarks.js'
@@ -158,6 +158,6 @@ export function forgetPartitions(fs: FileSystem, namespace: string, topic: strin
   const folder = path.join(namespace, FOLDER)
   if (!fs.exists(folder)) return
   for (let partition = 0; partition < partitions; partition++)
-    removeIfThere(fs, path.join(folder, `${topic}.${partition}`))
+    removeIfExists(fs, path.join(folder, `${topic}.${partition}`))
   fs.syncDirectory(folder)
 }

@@ -41,7 +41,7 @@ const REPAIRABLE_BYTES_MAX = 4096
  * Repairs a single corrupt byte by trying every value at every position. Returns undefined if no change satisfies the checksum.
  * At most one does, because CRC-32 detects every error burst of up to four bytes.
  */
-export function mendSettings(bytes: Uint8Array): Uint8Array | undefined {
+export function repairSettings(bytes: Uint8Array): Uint8Array | undefined {
   if (bytes.length > REPAIRABLE_BYTES_MAX) return undefined
   const tried = bytes.slice()
   for (let at = 0; at < tried.length; at++) {

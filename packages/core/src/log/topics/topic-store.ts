@@ -13,7 +13,7 @@ import { isPlainObject } from '../../realms.js'
 import { shown } from '../../shown.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { publishFile, readWholeFile } from '../../storage/publish-file.js'
-import { type CleanupConfig, wrongKeepingField } from './cleanup-config.js'
+import { type CleanupConfig, invalidCleanupField } from './cleanup-config.js'
 import { forgetPartitions } from './known-partitions.js'
 import { checkName, isName, isNodeFileName, topicNameError } from './names.js'
 import { deletionMark, STORE_NOTE } from './store-note.js'
@@ -21,7 +21,7 @@ import {
   CONFIG_FILE,
   checkSettings,
   encodeSettings,
-  mendSettings,
+  repairSettings,
   SETTINGS_BYTES_MAX,
   settingsVersion,
 } from './topic-file.js'
@@ -120,7 +120,7 @@ export class TopicStore {
    */
   accept(name: string): void {
     const directory = path.join(this.#directory, name)
-    const repaired = mendSettings(readWholeFile(this.#fs, path.join(directory, CONFIG_FILE), SETTINGS_BYTES_MAX))
+    const repaired = repairSettings(readWholeFile(this.#fs, path.join(directory, CONFIG_FILE), SETTINGS_BYTES_MAX))
     if (repaired === undefined) this.#write(directory, this.#read(name, true))
     else publishFile(this.#fs, directory, CONFIG_FILE, repaired)
   }
@@ -264,7 +264,7 @@ function parseConfig(file: string, bytes: Uint8Array, isAccepted: boolean): Topi
   const { version, check: _check, ...config } = parsed
   if (version !== settingsVersion(config)) {
     // The version field itself may be corrupt.
-    if (version === undefined || mendSettings(bytes) !== undefined) throw corrupt()
+    if (version === undefined || repairSettings(bytes) !== undefined) throw corrupt()
     throw new WalrusError(
       'FORMAT_VERSION',
       `${file} has version ${version}, this version reads ${FORMAT_VERSION}; open it with the version that wrote it`,
@@ -288,7 +288,7 @@ function invalidField(config: Partial<TopicConfig>): keyof TopicConfig | undefin
   if (!isWithin(segmentEntries, 1, Number.MAX_SAFE_INTEGER)) return 'segmentEntries'
   if (config.copies !== undefined && !isWithin(config.copies, 1, COPIES_MAX)) return 'copies'
   if (config.kafka !== undefined && !isKafkaSettings(config.kafka)) return 'kafka'
-  return wrongKeepingField(config)
+  return invalidCleanupField(config)
 }
 
 /** Leaves room for the other settings in `SETTINGS_BYTES_MAX`, even if the file indents thousands of short entries. */

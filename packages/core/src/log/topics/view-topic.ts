@@ -5,7 +5,7 @@ import {
   decodeWatermarksHeader,
   type Watermark,
   watermarkKey,
-  watermarkPlaces,
+  watermarkPositions,
 } from '../../format/watermarks-file.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { lockHolder } from '../../storage/lock-holder.js'
@@ -58,7 +58,7 @@ export function publishedWatermarks(holder: number | undefined, region: Region |
   const header = region && decodeWatermarksHeader(region)
   // The lock may be held by a process that does not write, such as `walrus verify`.
   const isHeld = header !== undefined && (header.pid === holder || header.pid === PID_OF_STORE)
-  const places = region && watermarkPlaces(region)
+  const places = region && watermarkPositions(region)
   return {
     of({ name, createdMs }, partition) {
       const at = places?.get(watermarkKey(name, createdMs, partition))

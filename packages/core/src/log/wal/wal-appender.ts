@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto'
 import path from 'node:path'
 import { FrameBuilder } from '../../format/wal-file.js'
 import type { FileSystem, OpenFile } from '../../storage/file-system.js'
-import { removeIfThere } from '../../storage/publish-file.js'
+import { removeIfExists } from '../../storage/publish-file.js'
 import { WAL_FOLDER, walFilePath } from './wal-folder.js'
 
 /** Bounded because replay reads all of a writer's files into memory. */
@@ -107,7 +107,7 @@ export class WalAppender {
     while (this.hasRetired) {
       const [name] = this.#retired
       if ([...this.#pins.values()].some((names) => names.includes(name))) this.#kept.add(name)
-      else removeIfThere(this.#fs, name)
+      else removeIfExists(this.#fs, name)
       this.#retired.shift()
     }
   }

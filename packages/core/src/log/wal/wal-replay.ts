@@ -10,7 +10,7 @@ import type { WalEntry } from '../../format/wal-file.js'
 import { decideRecovery, type RecoveryMode } from '../../segment/recovery.js'
 import { indexFileName, segmentFileName } from '../../segment/segment-name.js'
 import type { FileSystem, OpenFile } from '../../storage/file-system.js'
-import { removeIfThere } from '../../storage/publish-file.js'
+import { removeIfExists } from '../../storage/publish-file.js'
 import { Aside } from '../recovery/aside.js'
 import { clearTicket, loadTicket, STATE_FILE } from '../state-file.js'
 import { findMissingPartitions, missingError } from '../topics/known-partitions.js'
@@ -61,7 +61,7 @@ function replayWriter(fs: FileSystem, namespace: string, writer: number, nowMs: 
   fs.syncDirectory(namespace)
   const folder = path.join(namespace, WAL_FOLDER)
   const damaged = contents.damage.map(({ file }) => file)
-  for (const file of contents.files) if (!damaged.includes(file)) removeIfThere(fs, file)
+  for (const file of contents.files) if (!damaged.includes(file)) removeIfExists(fs, file)
   // Move the damaged files last, because the others would look complete without them.
   fs.syncDirectory(folder)
   if (damaged.length === 0) return

@@ -7,7 +7,7 @@ import {
   WATERMARK_BYTES,
   WATERMARKS_FILE,
   type WatermarksHeader,
-  watermarkPlaces,
+  watermarkPositions,
 } from '../../format/watermarks-file.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { publishFile, readWholeFile } from '../../storage/publish-file.js'
@@ -36,7 +36,7 @@ export interface WatermarkEntry {
 /** The entries of a file, by key. */
 export function watermarkEntries(region: Region): Map<string, WatermarkEntry> {
   const entries = new Map<string, WatermarkEntry>()
-  for (const [key, at] of watermarkPlaces(region)) {
+  for (const [key, at] of watermarkPositions(region)) {
     const watermark = decodeWatermark(region, at)
     if (watermark?.isSynced === false) entries.set(key, { at, synced: 0, acknowledged: watermark.offset })
     else entries.set(key, { at, synced: watermark?.offset ?? 0 })

@@ -190,7 +190,7 @@ export async function deleteGroup(
 
 /** Also refreshes this thread's view of the partitions and their ends, so that it is at least as recent as the cursors. */
 async function readGroups({ client, place }: AdministeredTopic): Promise<GroupCursors[]> {
-  client.requireTaking()
+  client.requireAccepting()
   const groups = await client.control.groupCursors(place.config.name, place.config.createdMs)
   currentPartitions(client.memory, place)
   return groups

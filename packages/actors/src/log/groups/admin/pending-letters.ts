@@ -34,7 +34,7 @@ export async function planLetters(
   { client, place }: AdministeredTopic,
   { partition, offset, ends }: DeadLetterFilter,
 ): Promise<{ cursors: Map<number, Cursor>; ranges: LetterRange[]; nexts: number[] }> {
-  client.requireTaking()
+  client.requireAccepting()
   const { name, createdMs } = place.config
   const groups = await client.control.groupCursors(name, createdMs)
   const nexts = currentPartitions(client.memory, place).map((at) => highWatermark(client, at))

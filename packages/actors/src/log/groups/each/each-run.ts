@@ -2,7 +2,7 @@ import { CallDeadlines, type Delivery, RetryScheduler, WalrusError } from '@walr
 import { clearImmediate, clearTimeout, performance, setImmediate, setTimeout } from '../../../runtime/timers.js'
 import { tracedHandler } from '../../../runtime/tracing/records.js'
 import type { LogClient } from '../../client/log-client.js'
-import { isOutage, outlast } from '../../client/outages.js'
+import { isOutage, retryThroughOutage } from '../../client/outages.js'
 import type { TopicPlace } from '../../client/place.js'
 import { isReadTurnOver } from '../../client/turn.js'
 import type { LogRecord } from '../../read/batch.js'
@@ -90,12 +90,12 @@ export class EachRun implements Contender {
     try {
       const { deadLetters } = this.#options
       const withRetries = <Result>(attempt: () => Promise<Result>) =>
-        outlast(client, () => this.#outlastsOutage, attempt)
+        retryThroughOutage(client, () => this.#outlastsOutage, attempt)
       if (deadLetters !== undefined)
         this.#deadLetters = await withRetries(() => DeadLetters.open(client, deadLetters, topic.config.codec))
       await withRetries(() => use(() => session.deliverTo(this.deliveries, this.#options.order === 'key')))
       while (!this.#isStopped) {
-        const generation = watch.look()
+        const generation = watch.arm()
         await withRetries(() => use(() => this.#read()))
         this.#proceed()
         this.#turnSoon()
@@ -106,7 +106,7 @@ export class EachRun implements Contender {
           if (!this.#awaitsAssignment && this.#isExhausted) break
         }
         if (this.#isOver) break
-        if (generation !== session.held.generation || session.isNoticed || this.#hasWork) continue
+        if (generation !== session.held.generation || session.hasNotice || this.#hasWork) continue
         await (this.#awaitsAssignment ? watch.waitForAssignment() : watch.wait())
       }
       if (!this.#isStopped) options.signal?.throwIfAborted()

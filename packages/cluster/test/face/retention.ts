@@ -22,7 +22,7 @@ async function appendTens(topic: Topic<number>, from: number, to: number, keys =
   await producer.close()
 }
 
-export function keepingTests(host: Host): void {
+export function retentionTests(host: Host): void {
   test('a trim removes the records before an offset, a time or the end', async () => {
     const topic = await (await host.walrus({ admin: ['trimmed'] })).topic<number>('trimmed', SMALL)
     const producer = topic.producer()
@@ -104,7 +104,7 @@ export function keepingTests(host: Host): void {
   })
 }
 
-export function clusterKeepingTests(cluster: ClusterHost): void {
+export function clusterRetentionTests(cluster: ClusterHost): void {
   test('other clients, including text protocol clients, see a trim and a deletion', async () => {
     const [walrus, other, nodes] = await Promise.all([cluster.walrus(), cluster.connect(), cluster.nodes()])
     const text = new TextConnection(nodes.places.get(2)!.clientPort)
