@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's administration of topics, and those that its simulated clients find.
+// The rules of topic administration through the Kafka listener, and rules checked by simulated Kafka clients.
 
 import { foundIn, rule } from '../world-rule.mjs'
 
@@ -21,39 +21,43 @@ export const KAFKA_ADMIN_RULES = [
     '«this.#deleting.has(name)»',
     'false',
   ]),
-  inTopics('may only be described', 'Metadata creates a topic only with the right', [
+  inTopics('describe permission does not allow', 'Metadata creates a topic only with create permission', [
     '@kafka/admin/metadata',
     "«!context.may('create', 'topic', name)»",
     'false',
   ]),
-  inConfigs('only while the policy', 'retention needs the policy delete', [
+  inConfigs('only while cleanup.policy', 'retention applies only if cleanup.policy includes delete', [
     SETTINGS,
     "const retention = «policy.includes('delete')»",
     'true',
   ]),
-  inConfigs('several connections', "a topic's changes take turns", [TOPICS, '«this.#turns.set(name, changed)»', '0']),
-  inCluster('beyond their majority', 'a setting that would not be honoured is refused', [
+  inConfigs('several connections', 'changes to a topic are serialized', [
+    TOPICS,
+    '«this.#turns.set(name, changed)»',
+    '0',
+  ]),
+  inCluster('cannot exceed a majority', 'an unsupported setting is refused', [
     SETTINGS,
     'if («reason !== undefined»)',
     'false',
   ]),
-  inCluster('that lags', 'a change begins with the latest settings', [
+  inCluster('a lagging node', 'a change is applied to the latest settings', [
     TOPICS,
     'await «this.backend.refresh()»;\n            const { config }',
     '0',
   ]),
-  foundIn('kafka/simulation/stories', 'Kafka clients: ')('overtakes it', 'an overtaken first batch raises no epoch', [
-    '@kafka/records/produce',
-    '«errorCode === ErrorCode.UNKNOWN_PRODUCER_ID» &&',
-    'false',
-  ]),
-  seeded('a repeated batch is stored once', ['log/producers/idempotence', 'return «recent[at + 2]»;\n    }', 'ADMIT']),
-  seeded('no batch is stored after a gap', [
+  foundIn('kafka/simulation/stories', 'Kafka clients: ')(
+    'overtakes it',
+    'an overtaken first batch does not make the producer bump its epoch',
+    ['@kafka/records/produce', '«errorCode === ErrorCode.UNKNOWN_PRODUCER_ID» &&', 'false'],
+  ),
+  seeded('a retried batch is stored once', ['log/producers/idempotence', 'return «recent[at + 2]»;\n    }', 'ADMIT']),
+  seeded('a batch is not stored after a sequence gap', [
     'log/producers/idempotence',
     'if («entry.sequenceNext === sequenceFirst»)\n        return ADMIT;\n    const { recent }',
     'entry.sequenceNext <= sequenceFirst',
   ]),
-  seeded('a former leader answers with a code from which consumers recover', [
+  seeded('a former leader returns an error code that consumers recover from', [
     '@kafka/records/fetch',
     'progress.errorCode = «codeOf(error)»',
     'ErrorCode.LEADER_NOT_AVAILABLE',
@@ -63,10 +67,14 @@ export const KAFKA_ADMIN_RULES = [
     '«starts.leaderEpochOf(this.#key, number) > leaderEpoch»',
     'starts.leaderEpochOf(this.#key, number) >= leaderEpoch',
   ]),
-  seeded('a group resumes at its commit', [
+  seeded('a group resumes at its committed offset', [
     '@kafka/offsets/fetch',
     '«cursors.get(name)?.get(partitionIndex)»',
     'undefined',
   ]),
-  seeded('a partition waits for its last owner', ['@kafka/groups/consumer-group', 'if («holds(other, key)»)', 'false']),
+  seeded('a partition is reassigned only after its previous owner releases it', [
+    '@kafka/groups/consumer-group',
+    'if («holds(other, key)»)',
+    'false',
+  ]),
 ]

@@ -2,57 +2,69 @@
 
 import { foundIn } from '../world-rule.mjs'
 
-const ofCore = foundIn('@core/cursor/kafka-groups', 'kafka cursors: ')
-const ofCluster = foundIn('kafka/cursors', 'kafka cursors: ')
+const inCore = foundIn('@core/cursor/kafka-groups', 'Kafka cursors: ')
+const inCluster = foundIn('kafka/cursors', 'Kafka cursors: ')
 const GROUPS = 'cursor/kafka-groups'
 
 /** @type {import('../world-rule.mjs').WorldRule[]} */
 export const KAFKA_CURSORS_RULES = [
-  ofCore('fences the late commit', 'a commit has a new generation', [GROUPS, 'table.generationOf(key) + «1»', '0']),
-  ofCore('keep out native ones', 'a claim refuses native members', [
+  inCore('fences the late commit', 'a commit increments the generation', [
+    GROUPS,
+    'table.generationOf(key) + «1»',
+    '0',
+  ]),
+  inCore('Kafka members block native members', 'a claim blocks native members', [
     GROUPS,
     'if («this.#isClaimed(name)»)\n                throw',
     'false',
   ]),
-  ofCore('native members keep out', "native members refuse Kafka's", [GROUPS, 'if («members.length > 0» ||', 'false']),
-  ofCore('being written', 'a join that is under way refuses a claim', [GROUPS, '«this.#entering.add(name)»', '0']),
-  ofCore('outlives its coordinator', 'a claim is stored', [
+  inCore('native members block Kafka members', 'native members block Kafka members', [
+    GROUPS,
+    'if («members.length > 0» ||',
+    'false',
+  ]),
+  inCore('waits for the commit in flight', 'a native join in progress blocks a claim', [
+    GROUPS,
+    '«this.#entering.add(name)»',
+    '0',
+  ]),
+  inCore('outlives its coordinator', 'a claim is stored', [
     GROUPS,
     '«claimText(earlier) === claimText(claim)»',
     'true',
   ]),
-  ofCore('outlives its coordinator', 'former members are forgotten', [
+  inCore('outlives its coordinator', 'former members are forgotten', [
     GROUPS,
     'if («this.#hasFormerMembers(group)»)',
     'false',
   ]),
-  ofCore('entities and GET', "entities' cursors are their own", [GROUPS, '«reserved.has(name.topic)»', 'false']),
-  ofCore('shorter log', "a group's record belongs to no topic", [
+  inCore('entities and GET', 'cursors of entities are reserved', [GROUPS, '«reserved.has(name.topic)»', 'false']),
+  inCore('survive compaction of the cursor log', "a group's record is not removed with the cursors of deleted topics", [
     'cursor/cursor',
     '«!isGroupData(key)» && isDead',
     'true',
   ]),
-  ofCore('just before', 'a deletion sees earlier commits', [
+  inCore('just before', 'a deletion sees earlier commits', [
     'cursor/shared-writes',
     'addAfterOthers(decide) {\n        «this.#next = undefined»',
     'undefined',
   ]),
-  ofCluster('has not reached it yet', 'a new coordinator waits for native members', [
+  inCluster('has not reconnected yet', 'a new coordinator waits for native members', [
     'groups/coordinator',
     'return «mayReturn» ?',
     'false',
   ]),
-  ofCluster('cut off', 'a fetch confirms the lease', [
+  inCluster('cut off', 'a fetch confirms the lease', [
     'node/api/groups',
     'const isDead = «await this.#deadKeys()»',
     '(() => false)',
   ]),
-  ofCluster('shorten the cursor log', "Kafka's commits shorten the log", [
+  inCluster('trigger compaction of the cursor log', 'Kafka commits trigger compaction of the cursor log', [
     'groups/coordinator-cursors',
     'if («this.#isLong»)',
     'false',
   ]),
-  ofCluster('whatever fails', "a node's native members pass Kafka's claims", [
+  inCluster('under random faults', 'a node checks native members against Kafka claims', [
     'groups/coordinator',
     '«this.#options.kafka?.enter(key, action)» ??',
     'undefined',

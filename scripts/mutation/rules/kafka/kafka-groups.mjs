@@ -13,7 +13,7 @@ const DURABLE = '@kafka/groups/durable-group'
 
 /** @type {import('../world-rule.mjs').WorldRule[]} */
 export const KAFKA_GROUPS_RULES = [
-  inSimulation('one owner', 'an answer waits for the write', [
+  inSimulation('one owner', 'a response waits until the group is stored', [
     DURABLE,
     'await «this.call(this.term.save(this.#id, record))»',
     'void this.term.save(this.#id, record).catch(() => {})',
@@ -28,22 +28,22 @@ export const KAFKA_GROUPS_RULES = [
     '«[...member.revoking].some((key) => owned.has(key))»',
     'false',
   ]),
-  inSimulation('one owner', 'a stale generation does not commit', [
+  inSimulation('one owner', 'a commit from a stale generation is refused', [
     CLASSIC,
     '«sender.generation !== this.generation»',
     'false',
   ]),
-  inSimulation('one owner', 'an epoch from before a revocation does not commit', [
+  inSimulation('one owner', 'a commit with an epoch from before a revocation is refused', [
     CONSUMER,
     '«epoch >= member.firstEpoch»',
     'true',
   ]),
-  inSimulation('one owner', 'a topic that grows is assigned again', [
+  inSimulation('one owner', 'adding partitions to a topic triggers a new assignment', [
     CONSUMER,
     '«(topic?.partitions ?? 0) <= (known?.partitions ?? 0)»',
     'true',
   ]),
-  inClassic('commits pass', 'no commit comes between a generation and its assignments', [
+  inClassic('commits are accepted while', 'commits are refused until a new generation has its assignments', [
     CLASSIC,
     "errorCode || («this.state === 'CompletingRebalance'»",
     'false',
@@ -64,7 +64,7 @@ export const KAFKA_GROUPS_RULES = [
     '«!this.#isDropped && this.#mayHaveClaim»',
     'false',
   ]),
-  inConsumer('lost several answers', 'a lost answer fences no member', [
+  inConsumer('missed several responses', 'a lost response does not fence a member', [
     CONSUMER,
     '«epoch === known.reportedEpoch»',
     'false',
@@ -74,12 +74,12 @@ export const KAFKA_GROUPS_RULES = [
     '«Math.min(expiresMs, revokeByMs)»',
     'expiresMs',
   ]),
-  inConsumer('within the rights', 'a pattern matches only topics that its member may read', [
+  inConsumer('a pattern subscription tracks', 'a pattern matches only topics that its member may read', [
     '@kafka/groups/consumer-handlers',
     '«matched.filter(mayRead)»',
     'matched',
   ]),
-  inConsumer('changes its protocol', 'a group with members keeps its protocol', [
+  inConsumer('switch protocols only when empty', 'a group with members keeps its protocol', [
     '@kafka/groups/consumer-handlers',
     '«group !== present && present?.memberCount»',
     'false',

@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's part of a node.
+// The rules of the Kafka listener on a cluster node.
 
 import { foundIn } from '../world-rule.mjs'
 
@@ -13,62 +13,62 @@ export const KAFKA_NODE_RULES = [
     '.every(({ canServeKafka }) => «canServeKafka»)',
     'true',
   ]),
-  partitions("applies Kafka's rule", "a producer's missing first batch is refused", [
+  partitions('checks Kafka sequences and epochs', "a batch is refused if the producer's first batch is missing", [
     'replication/partition-leader',
     'if («answer === UNKNOWN_PRODUCER»)',
     'false',
   ]),
-  partitions('a split batch', 'parts with other records between them have no first offset', [
+  partitions('a retried split batch', 'a split batch whose parts are not contiguous reports no base offset', [
     'node/kafka/ordered-appends',
     '«offset === offsets[index - 1] + recordCounts[index - 1]»',
     'true',
   ]),
-  partitions('a full lease stays', 'leases with Kafka writes do not rotate', [
+  partitions('a full lease is not rotated', 'leases with Kafka writes do not rotate', [
     'replication/partition-leader',
     '«!this.#hasKafkaWrites» &&',
     'true',
   ]),
-  partitions('moves to another thread', 'a refused append is repeated in order', [
+  partitions('moves to another thread', 'a refused append is retried in order', [
     'node/kafka/ordered-appends',
     "if («code === 'RECORD_TOO_LARGE'»)",
     'true',
   ]),
-  partitions('balancing leaves a leader', 'a move keeps a leader with producers without idempotence', [
-    'replication/handover',
-    'const stays = «this.isPinned» &&',
-    'false',
-  ]),
-  partitions('balancing leaves a leader', 'a new replica does not change such a leader', [
+  partitions(
+    'balancing does not move a leader',
+    'a move does not replace a leader pinned by non-idempotent producers',
+    ['replication/handover', 'const stays = «this.isPinned» &&', 'false'],
+  ),
+  partitions('balancing does not move a leader', 'adding a replica does not replace a pinned leader', [
     'replication/handover',
     'if («this.isPinned» && complete',
     'false',
   ]),
-  partitions('balancing leaves a leader', 'the balancer does not wait for such a leader', [
+  partitions('balancing does not move a leader', 'the balancer does not wait for a pinned leader', [
     'node/balancer',
     'if («status?.isPinned»)',
     'false',
   ]),
-  partitions('goes to another zone', 'zones come before such a leader', [
+  partitions('moves to another zone', 'zone placement takes priority over a pinned leader', [
     'replication/handover',
     '|| «!isForZones»)',
     'true',
   ]),
-  partitions('replaced without knowing it', 'a leader confirms its lease before an offset is out of range', [
-    'node/kafka/led-partition',
-    'await «parts.topics.refresh(majority.signal)»',
-    'Promise.resolve()',
-  ]),
-  security('both tokens of a name', 'a revocation ends open connections', [
+  partitions(
+    'a stale leader does not report',
+    'a leader confirms its lease before it reports an offset as out of range',
+    ['node/kafka/led-partition', 'await «topics.refresh(majority.signal)»', 'Promise.resolve()'],
+  ),
+  security('both tokens of a name', 'revoking a token closes its connections', [
     'node/kafka/access',
     '«authenticator.watch(caller, end)»',
     '() => {}',
   ]),
-  security('each right permits', 'requests are judged by the rights', [
+  security('each right permits', "requests are checked against the caller's rights", [
     'node/kafka/access',
     '|| «permits(caller.rights, operation, resource)»',
     'true',
   ]),
-  security('no token is taken without TLS', 'SASL needs TLS', [
+  security('tokens are rejected without TLS', 'SASL needs TLS', [
     'node/kafka/access',
     '|| «peer === undefined»)',
     'false',

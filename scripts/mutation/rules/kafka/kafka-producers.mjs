@@ -2,7 +2,7 @@
 
 import { foundIn } from '../world-rule.mjs'
 
-const PREFIX = "Kafka's producers: "
+const PREFIX = 'Kafka producers: '
 const inTable = foundIn('@core/log/kafka-producers', PREFIX)
 const inListener = foundIn('@kafka/embedded/listener', PREFIX)
 const inPartitions = foundIn('@kafka/embedded/partitions', PREFIX)
@@ -17,34 +17,34 @@ export const KAFKA_PRODUCERS_RULES = [
     'if (entry.epoch < epoch)\n        return «sequenceFirst === 0»',
     'true',
   ]),
-  inTable(MODEL, "a repeat gets the original's offset", [TABLE, 'return «recent[at + 2]»;', 'ADMIT']),
-  inTable('its sequence wrap', 'sequences wrap', [
+  inTable(MODEL, "a duplicate batch gets the original's offset", [TABLE, 'return «recent[at + 2]»;', 'ADMIT']),
+  inTable('wraps its sequence', 'sequences wrap', [
     '@core/log/producers/kafka-producers',
     '«(sequenceFirst + recordCount) % SEQUENCES»',
     '(sequenceFirst + recordCount) % (SEQUENCES + 1)',
   ]),
-  inTable(MODEL, 'a first batch is not overtaken', [TABLE, 'sequenceFirst === 0 || «mayBeForgotten»', 'true']),
-  inTable('no batch of an old epoch', 'a new epoch has no recent batches', [
+  inTable(MODEL, 'a first batch is not overtaken', [TABLE, 'sequenceFirst === 0 || «mayHaveExpired»', 'true']),
+  inTable('mistaken for a duplicate in the new epoch', 'a new epoch clears the recent batches', [
     TABLE,
     'if («isKafka && epoch > entry.epoch»)',
     'false',
   ]),
-  inTable('its sequence wrap', 'a sequence that has wrapped to 0 is stored', [
+  inTable('wraps its sequence', 'a sequence that has wrapped to 0 is stored', [
     TABLE,
     'sequenceNext === 0 && «recent.length === 0»',
     'true',
   ]),
-  inTable('longest idle', 'none with an unacknowledged batch is forgotten', [
+  inTable('least recently used order', 'a producer with an unacknowledged batch is not evicted', [
     TABLE,
     '>> 2], «acknowledgedOffset»)',
     'Infinity',
   ]),
-  inListener('after kill -9', 'an embedded log recovers them', [
+  inListener('after kill -9', 'an embedded log recovers producer state', [
     '@actors/log/host/topic-feed',
     '«await this.#register(place)»',
     'true',
   ]),
-  inPartitions('writer dies', 'a restarted writer looks past their batches', [
+  inPartitions('writer dies', 'a restarted writer keeps searching for written batches past an idempotent one', [
     '@actors/log/lanes/writer-lane',
     'if («offset !== undefined»)',
     'offset !== undefined && !offsets.includes(undefined)',

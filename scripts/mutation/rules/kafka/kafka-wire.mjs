@@ -12,27 +12,27 @@ const DISPATCHER = '@kafka/server/dispatcher'
 
 /** @type {import('../world-rule.mjs').WorldRule[]} */
 export const KAFKA_WIRE_RULES = [
-  inConnections('runs alone', 'a request waits for the Produce requests before it', [
+  inConnections('other than Produce run one at a time', 'a request waits for the Produce requests before it', [
     CONNECTION,
     '«running.length > 0 && !isProduce»',
     'false',
   ]),
-  inConnections('hangs up', 'no request starts after one that ends the connection', [
+  inConnections('when a handler closes the connection', 'no request starts after one that closes the connection', [
     CONNECTION,
     'if («this.#hasLastOutcome»)',
     'false',
   ]),
-  inConnections('has left', 'the requests of a client that has left still run', [
+  inConnections('a disconnected client', "a disconnected client's requests still run", [
     CONNECTION,
     "«this.#stage !== 'open' || !this.hasSession»",
     'true',
   ]),
-  inConnections('reads no answers', 'no request starts while answers are unread', [
+  inConnections('does not read its responses', 'no request starts while the client is not reading responses', [
     CONNECTION,
     '? «this.#socket.writableNeedDrain» :',
     'false',
   ]),
-  inConnections('fill the budget', 'one connection may exceed the budget', [
+  inConnections('exhaust the memory budget', 'one connection may exceed the memory budget', [
     '@kafka/server/budget',
     '«isStarved && this.#overdrawn === reader»',
     'false',
@@ -47,12 +47,12 @@ export const KAFKA_WIRE_RULES = [
     '«!echoedNonce.endsWith(nonce)»',
     'false',
   ]),
-  inAuthentication('that is revoked', 'a revoked session ends its connection', [
+  inAuthentication('immediately when revoked', 'revoking a session closes its connection', [
     DISPATCHER,
-    '«this.#line.destroy()»',
+    '«this.#connection.destroy()»',
     'undefined',
   ]),
-  inRights('just one right is missing', 'handlers ask the session for rights', [
+  inRights('any one required permission', "handlers check the session's rights", [
     DISPATCHER,
     '«session.may(operation, { type, name })»',
     'true',

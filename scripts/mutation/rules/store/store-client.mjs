@@ -11,46 +11,50 @@ const DIAGNOSIS = '@store/s3/diagnosis'
 
 /** @type {import('../world-rule.mjs').WorldRule[]} */
 export const STORE_CLIENT_RULES = [
-  inCheck('is refused, and left empty', 'a store that lets two writers win is refused', [
+  inCheck('is rejected and left empty', 'a store that lets two writers win is refused', [
     CHECK,
     '«await check.race(1)»',
     'undefined',
   ]),
-  inCheck('races without answers', 'a race needs its answers', [
+  inCheck('racing writes get no response', 'the check fails if most racing writes get no response', [
     CHECK,
     '«errors.length > RACES_PER_ROUND / 2»',
     'false',
   ]),
   inCheck('missing bucket', 'the bucket is listed before it is written', [CHECK, '«await check.reach()»', 'undefined']),
-  inClient('signed Content-MD5', 'a body has its MD5', [STORE, '«await md5(parts)»', "''"]),
-  inClient('a request is repeated after', 'a conflict is repeated', [DIAGNOSIS, '«[408, 409, 429]»', '[408, 429]']),
-  inClient('a request is repeated after', "a server's error is repeated", [DIAGNOSIS, '«status >= 500»', 'false']),
-  inClient('silent server', 'silence is repeated', [
+  inClient('signed Content-MD5', 'a request body is sent with its MD5', [STORE, '«await md5(parts)»', "''"]),
+  inClient('a request is retried after', 'a conflict is retried', [DIAGNOSIS, '«[408, 409, 429]»', '[408, 429]']),
+  inClient('a request is retried after', 'a server error is retried', [DIAGNOSIS, '«status >= 500»', 'false']),
+  inClient('unresponsive server', 'a request that gets no response is retried', [
     '@store/s3/requests',
     "abort(new Failure(«'transient'»",
     "'unsupported'",
   ]),
-  inClient('may outlast', 'progress extends the time limit', [
+  inClient('may take longer than the timeout', 'progress extends the timeout', [
     '@store/s3/requests',
     'onProgress: «watch.progressed»',
     '() => {}',
   ]),
-  inClient('no missing key', 'only NoSuchKey is a missing key', [
+  inClient('not mistaken for a missing key', 'only NoSuchKey means that a key is missing', [
     STORE,
     "«textOf(bodyText(answer), 'Code') === 'NoSuchKey'»",
     'true',
   ]),
-  inClient('is no success', 'an error with status 200 stores nothing', [
+  inClient('is not treated as success', 'an error with status 200 does not count as stored', [
     STORE,
     'if («isSuccess(answer)»)',
     'answer.status === 200',
   ]),
-  inClient('a range is refused', 'a range is the one asked for', [
+  inClient('a range request fails', 'a returned range must match the requested one', [
     STORE,
     '«first !== position || last !== end - 1»',
     'false',
   ]),
-  inClient('is short', 'a range has its length', [STORE, '«answer.body.length !== range.length»', 'false']),
+  inClient('is short', 'a returned range must have the requested length', [
+    STORE,
+    '«answer.body.length !== range.length»',
+    'false',
+  ]),
   inRoles('renewed before', 'credentials are renewed early', [
     '@store/s3/role-credentials',
     '«this.#expiresMs - RENEW_BEFORE_MS»',

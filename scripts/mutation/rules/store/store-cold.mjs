@@ -7,7 +7,7 @@ const inReads = foundIn('@store/cold/cold-reads', 'stubs: ')
 
 /** @type {import('../world-rule.mjs').WorldRule[]} */
 export const STORE_COLD_RULES = [
-  inStubs('only the very file', 'a file is replaced only after a commit has all of it', [
+  inStubs('exactly matches the stored file', 'a file is replaced only after all of it is committed', [
     'log/retention/offload',
     '«bytes === extentsBytes(settled.extents)»',
     'true',
@@ -17,22 +17,22 @@ export const STORE_COLD_RULES = [
     "«cleanup === 'compact'»",
     'false',
   ]),
-  inStubs('waits for its commit', 'a segment is compressed before it leaves the disk', [
+  inStubs('compressed and committed', 'a segment is compressed before it is offloaded', [
     'log/maintenance/offloading',
     '«base < compressedTo»',
     'true',
   ]),
-  inStubs('the reserve makes room', 'a full disk gives up its reserve', [
+  inStubs('the reserve makes room', 'the reserve file is deleted when the disk is full', [
     'log/retention/offload',
-    '«removeIfThere(fs, path.join(logDirectory, RESERVE_FILE))»',
+    '«removeIfExists(fs, path.join(logDirectory, RESERVE_FILE))»',
     'undefined',
   ]),
-  inReads('a silent store', 'cold reads have a pool of their own', [
+  inReads('an unresponsive store', 'cold reads use a separate pool', [
     'log/pool/reader-pool',
     '«isCold ? this.#coldPool() : this.#pool»',
     'this.#pool',
   ]),
-  inReads('a silent store', "an actor's thread never waits for the store", [
+  inReads('an unresponsive store', "an actor's thread never waits for the store", [
     'log/read/file-sources',
     '«fs.local ?? fs»',
     'fs',

@@ -7,82 +7,82 @@ const inRounds = foundIn('@store/mirror/rounds', 'mirror: ')
 
 /** @type {import('../world-rule.mjs').WorldRule[]} */
 export const STORE_MIRROR_RULES = [
-  inCuts('has the cause of each effect', 'the ends are read until two passes agree', [
-    'mirror/steady-points',
+  inCuts('includes the cause of each effect', 'end offsets are read until two passes agree', [
+    'mirror/cutter',
     '«movedCount === 0»',
     'true',
   ]),
-  inCuts('has a cause in a topic that is opened', 'a cut begins again if a topic was opened', [
+  inCuts('includes a cause in a topic that is opened', 'a cut restarts if a topic was opened', [
     'mirror/cutter',
     'if («this.takeNotices()»)',
     'false',
   ]),
-  inCuts('has no compaction that rests on later records', 'a compaction must be seen before the cut', [
+  inCuts('excludes a compaction that depends on later records', 'a compaction must be seen before the cut', [
     'mirror/mirrored-partition',
     'if («segment.generation !== known?.generation»)',
     'false',
   ]),
-  inCuts('never has a deleted value without its tombstone', 'a rewritten segment has the earlier ones inspected', [
+  inCuts('a deleted value without its tombstone', 'a rewritten segment triggers inspection of earlier segments', [
     'mirror/mirrored-partition',
     'isAll ||= «segment.generation !== known?.generation»',
     'false',
   ]),
-  inCuts('has nothing that is only written', 'a segment is sealed only if the cut has all of it', [
+  inCuts('written but not acknowledged', 'a segment is sealed only if the cut includes all of it', [
     'mirror/mirrored-partition',
     '«segment = { ...segment, seal: undefined }»',
     'undefined',
   ]),
-  inCuts('follows a writer that has removed segments', 'segments after the cut are forgotten', [
+  inCuts('after the writer removes segments', 'segments after the cut are forgotten', [
     'mirror/mirrored-partition',
     '«(this.#baseLast ?? -1) <= baseOffset»',
     'true',
   ]),
-  inCuts('replaces a topic that was created again', 'a topic is known by its time of creation', [
+  inCuts('replaces a topic that was deleted and recreated', 'a topic is identified by its creation time', [
     'mirror/mirrored-topic',
     '«this.#storedIdentity()?.createdMs === this.createdMs»',
     'true',
   ]),
-  inCuts('is reported, and its batches are not uploaded', 'batches are verified before they leave', [
+  inCuts('is reported, and its batches are not uploaded', 'batches are verified before upload', [
     'mirror/batch-verifier',
     "«check !== 'sound' || !isInPlace»",
     'false',
   ]),
-  inCuts('does not replace good bytes', 'bytes that are uploaded again are compared', [
+  inCuts('does not corrupt stored bytes', 'bytes that are uploaded again are compared', [
     'mirror/segment-upload',
     '«differsAt !== undefined»',
     'false',
   ]),
-  inCuts('does not replace good bytes', 'a tail moves from the disk only if it is intact', [
+  inCuts('does not corrupt stored bytes', 'a tail is uploaded again from disk only if it is intact', [
     'mirror/stored-files',
     '«isRead && findDifference(open, file, position, into) === undefined»',
     'isRead',
   ]),
-  inCuts('takes no sealed segment from the bucket', 'a segment that the disk has lost stays in the bucket', [
+  inCuts('does not remove sealed segments from the bucket', 'a segment that is missing on disk stays in the bucket', [
     'mirror/mirrored-partition',
     '«this.#isMissingOnDisk(base, ends)»',
     'false',
   ]),
-  inCuts('does not shorten a partition', 'only recovery shortens a partition', [
+  inCuts('does not truncate the stored copy', 'only recovery truncates a partition', [
     'mirror/mirrored-partition',
     '«end.offset < stored.next»',
     'false',
   ]),
-  inCuts('that truncates a segment reaches the bucket', 'a file is continued only if it ends as the stored one', [
+  inCuts('that truncates a segment is mirrored', 'a stored file is extended only if its tail matches the local file', [
     'mirror/segment-upload',
     '«hasSameIndex || endsAlike(stored)»',
     'true',
   ]),
-  inCuts('that removes segments reaches the bucket', 'a stub needs the same index in the bucket', [
+  inCuts('that removes segments is mirrored', 'a stub needs the same index in the bucket', [
     'mirror/stored-files',
     '«hasHead(open, index)»',
     'true',
   ]),
-  inRounds('is shared by all that come during the one before', 'stored() waits for a later cut', [
+  inRounds('arrived during the previous round', 'stored() waits for a later cut', [
     'mirror/mirror',
     'resolve, reject } of «this.#waiting.splice(0, count)»',
     'this.#waiting.splice(0)',
   ]),
-  inRounds('is told once, shows as lag', 'an outage closes the pinned files', [
+  inRounds('is reported once, shows as lag', 'an outage closes the pinned files', [
     'mirror/cutter',
     '«this.#log.uploads.files.unpinAll()»',
     'undefined',
@@ -97,12 +97,12 @@ export const STORE_MIRROR_RULES = [
     '«this.#outdatedCount >= OUTDATED_CUTS_TO_PAUSE»',
     'false',
   ]),
-  inRounds('is not over because idle commits succeed', 'recovery needs the failed request', [
+  inRounds('when only idle commits succeed', 'an outage ends only when the failed request succeeds', [
     '@store/protocol/session',
     '«this.#retryingCount === 0»',
     'true',
   ]),
-  inCuts('holds back only its topic', "an entity type's topics stay in one cut", [
+  inCuts('blocks only the affected topic', "an entity type's topics stay in one cut", [
     'mirror/damaged-topics',
     '«typeOf(damaged) === typeOf(topic)»',
     'damaged === topic',

@@ -14,7 +14,7 @@ const STUBS = '@store/opening/stub-directory'
 
 /** @type {import('../world-rule.mjs').WorldRule[]} */
 export const STORE_OPENING_RULES = [
-  inTable('directory: a former host; prefix: this log', 'a former host puts its directory aside', [
+  inTable('directory: a former host; prefix: this log', 'a former host moves its directory aside', [
     DECISION,
     "'later fence': «'replace'»",
     "'resume'",
@@ -29,30 +29,42 @@ export const STORE_OPENING_RULES = [
     '«objects.find(isForeign)»',
     'undefined',
   ]),
-  inTable('whose conditions are', 'a new log checks its store', [
+  inTable('whose conditional writes are', 'a new log checks its store', [
     TAKE_OVER,
     "«action === 'create' || hasMoved»",
     'false',
   ]),
-  inTable('keeps others out', 'a copy of a directory waits for the lease', [TAKE_OVER, '«ownerHost === host»', 'true']),
-  inTable('answer was lost', 'a stale directory is marked before its fence', [DECISION, '«!note?.isStale»', 'true']),
-  inTable('answer was lost', 'an unconfirmed fence is recognized', [
+  inTable('locks out other hosts', 'a copy of a directory waits for the lease', [
+    TAKE_OVER,
+    '«ownerHost === host»',
+    'true',
+  ]),
+  inTable('response was lost', 'a directory is marked stale before its fence is written', [
+    DECISION,
+    '«!note?.isStale»',
+    'true',
+  ]),
+  inTable('response was lost', 'an unconfirmed fence is recognized', [
     DECISION,
     '«tenure.owner === note?.ownerNext»',
     'false',
   ]),
-  inTable('followed after one lease', 'a silent host is outlasted', [TAKE_OVER, '«commit !== commitFirst»', 'true']),
-  inCrashes('power failure has taken', 'lost ends are fetched before recovery', [
+  inTable('after one lease period', 'a new host waits out the lease of an unresponsive host', [
+    TAKE_OVER,
+    '«commit !== commitFirst»',
+    'true',
+  ]),
+  inCrashes('lost in a power failure', 'lost tails are downloaded before recovery', [
     CATCH_UP,
     '«this.#tails.push(comparison)»',
     'undefined',
   ]),
-  inCrashes('other records at stored', 'another history is not overwritten', [
+  inCrashes('conflicting records at stored', 'a conflicting history is not overwritten', [
     DOWNLOADS,
     '«tail?.wholeBytes ?? 0»',
     '0',
   ]),
-  inCrashes('an empty directory: power', 'a download is synced before it gets its name', [
+  inCrashes('an empty directory: power', 'a download is synced before it is renamed', [
     DOWNLOADS,
     '«file.sync()»',
     'undefined',
@@ -67,35 +79,39 @@ export const STORE_OPENING_RULES = [
     '«current(file) === file»',
     'true',
   ]),
-  inCrashes('settled segments only', 'compacted topics are downloaded', [CATCH_UP, '«!topic.staysLocal»', 'true']),
+  inCrashes('only for settled segments', 'compacted topics are downloaded', [CATCH_UP, '«!topic.staysLocal»', 'true']),
   inCrashes('earlier copy', 'a topic that the directory never had is not deleted', [
     CATCH_UP,
     '«!names.has(deletionMark(name, createdMs))»',
     'false',
   ]),
-  inCrashes('earlier copy', 'producer epochs never go back', [CATCH_UP, '«isBehind(fs, folder, registry)»', 'false']),
+  inCrashes('earlier copy', 'producer epochs never decrease', [CATCH_UP, '«isBehind(fs, folder, registry)»', 'false']),
   inCrashes('keeps a trim', 'a deleted topic stays deleted', [
     CATCH_UP,
     '«!names.has(deletionMark(name, createdMs))»',
     'true',
   ]),
-  inSnapshots('does not undo', 'an earlier copy of the disk is put aside', [
+  inSnapshots('does not undo', 'an earlier copy of the disk is moved aside', [
     TAKE_OVER,
     "'resume' && «isCurrent»",
     'true',
   ]),
-  inSnapshots('restored directory', 'a restore takes the revision', [TAKE_OVER, 'revision: «revisionStored» }', '0']),
-  inSnapshots('full disk', 'a full disk holds no commit back', [
+  inSnapshots('restored directory', 'a restore adopts the stored revision', [
+    TAKE_OVER,
+    'revision: «revisionStored» }',
+    '0',
+  ]),
+  inSnapshots('full disk', 'a full disk does not block commits', [
     '@store/mirror/mirror',
     '«isDiskFull(error)»',
     'false',
   ]),
-  inFollowing('one cut', 'a trim is shown after its watermarks', [
+  inFollowing('shows a consistent cut', 'a trim becomes visible only after the watermarks are written', [
     STUBS,
     '«this.#writeWatermarks(topics)»',
     '(pairs.map(([local, stored]) => this.#writeBegin(local, stored.range)), this.#writeWatermarks(topics))',
   ]),
-  inFollowing('does not share', 'a refresh sends a request of its own', [
+  inFollowing('does not share', 'a refresh does not share a request already in flight', [
     '@store/opening/following',
     '«this.#next = undefined»',
     'this.#next.finally(() => { this.#next = undefined })',
