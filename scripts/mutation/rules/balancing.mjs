@@ -1,4 +1,4 @@
-// The rules of balancing.
+// Mutation rules for balancing replicas and leases.
 
 import { foundIn } from './world-rule.mjs'
 
@@ -17,114 +17,126 @@ export const BALANCING_RULES = [
     '«matesOf(best) < matesOf(node)»',
     'false',
   ]),
-  planner('as many zones', 'even numbers cost no zone', [
+  planner('as many zones', 'evening out replica counts does not reduce zone spread', [
     'balancing/planner',
     '&& «zoneMates(nodes, to, copies, item.node)» <=',
     '0',
   ]),
-  planner('without zones', 'each topic is spread', ['balancing/spread', '|| «this.#evenTopics()»', 'false']),
-  planner('passed along', 'leases are passed along', ['balancing/spread', '«areIndependent» && this', 'false']),
-  planner('new topics', 'a new topic begins on the emptiest nodes', [
+  planner('without zones', 'each topic is spread over the nodes', [
+    'balancing/spread',
+    '|| «this.#evenTopics()»',
+    'false',
+  ]),
+  planner('intermediate node', 'leases move through an intermediate node', [
+    'balancing/spread',
+    '«areIndependent» && this',
+    'false',
+  ]),
+  planner('new topics', 'a new topic is placed on the least loaded nodes', [
     'balancing/placement',
     '«total.replicasOf(id)»',
     '0',
   ]),
-  planner('new topics', 'a new topic begins in several zones', [
+  planner('new topics', 'a new topic is placed in several zones', [
     'balancing/placement',
     '«zoneMates(zones, id, copies)»',
     '0',
   ]),
-  schedule('a new node', 'a node receives few replicas at a time', [
+  schedule('a new node', 'incoming replicas are limited per node', [
     'balancing/schedule',
     '«incoming.replicasOf(node)» <',
     '0',
   ]),
-  schedule('number of leases', 'a node receives few leases at a time', [
+  schedule('number of leases', 'incoming leases are limited per node', [
     'balancing/schedule',
     '«incoming.leasesOf(to.holder)» <',
     '0',
   ]),
   schedule('briefly down', 'a restart moves nothing', ['balancing/schedule', '(«isHeld» && move.reason', 'false']),
-  schedule('flapping', 'a flapping node holds up no others', [
+  schedule('flapping', 'a flapping node does not block other moves', [
     'balancing/node-watch',
     '&& «!isFlapping(node)»)',
     'true',
   ]),
-  schedule('makes progress', 'a slow copy is not given up', [
+  schedule('makes progress', 'a slow move that makes progress is not abandoned', [
     'balancing/schedule',
     '«synced > progress.synced» ||',
     'false',
   ]),
   schedule('has rotated', 'a rotation is not undone', ['balancing/schedule', '«canWait» ?', 'false']),
-  story('restarts with a full lease', 'a failover from a full lease leads to a plan at once', [
+  story("lease's entry limit", 'a failover from a full lease triggers planning at once', [
     'balancing/schedule',
     '&& «!this.#isChanging(partition, chain.at(-2))»',
     'true',
   ]),
-  schedule('does not move', 'a stalled move makes way', ['balancing/schedule', '«this.#stalled.has(key)» ||', 'false']),
-  schedule('earlier version', 'no move is planned for an earlier version', [
+  schedule('a stalled lease move', 'a stalled move is set aside', [
+    'balancing/schedule',
+    '«this.#stalled.has(key)» ||',
+    'false',
+  ]),
+  schedule('earlier version', 'no move is planned for a leader on an earlier version', [
     'balancing/schedule',
     '«leader?.canBalance === true»',
     'true',
   ]),
   leader(
-    'appends go on',
-    'a lease stays open until its move is near',
+    'appends continue under the old lease',
+    'a lease stays open until the new replica has nearly caught up',
     ['replication/reassignment', '«synced < this.#round.end»', 'false'],
     ['replication/reassignment', '«synced >= log.next»', 'true'],
   ),
-  leader('is full', 'a move keeps the number of complete replicas', [
+  leader('rotation of a full lease', 'a move preserves the number of caught-up replicas', [
     'replication/handover',
     '«[holder, ...added]»',
     '[holder]',
   ]),
-  leader('another lease', 'a move counts in its lease only', [
+  leader('another lease', 'a move applies only to the lease it was planned for', [
     'replication/partition-leader',
     '«move.lease !== this.#lease.number»',
     'false',
   ]),
-  leader('is off', 'a leader makes no move while it is off', [
+  leader('is off', 'a leader makes no move while balancing is off', [
     'replication/handover',
     '«nodes.get(node)?.isBalanced === true»',
     'true',
   ]),
-  leader('lapses', 'a move lapses', ['replication/handover', '«move.hasLapsed»', 'false']),
-  leader('has proposed', 'a proposed replica keeps its files', [
+  leader('a move expires', 'a move expires', ['replication/handover', '«move.hasLapsed»', 'false']),
+  leader('proposed lease', 'a proposed replica keeps its files', [
     'replication/partition-leader',
-    '«this.#proposed.add(copy)»',
+    '«this.#proposed.add(replica)»',
     '0',
   ]),
-  leader('draining replica', 'a drain keeps to the limits', [
+  leader('draining replica', 'a drain respects the move limits', [
     'replication/handover',
     '= «nodes.get(node)?.isBalanced» ?',
     'false',
   ]),
-  story('balancing off', 'a replacement is in another zone', [
+  story('balancing off', 'a replacement replica is placed in another zone', [
     'replication/handover',
     '«zoneMates(nodes, id, [...staying, ...chosen])»',
     '0',
   ]),
-  story('not given up', 'a replica that is being filled keeps its files', [
+  story('until its replacement has caught up', 'a replica that is catching up keeps its files', [
     'node/moved-replicas',
-    '«!fed.includes(node)»',
+    '«!followers.includes(node)»',
     'true',
   ]),
   story('current one is down', 'files stay until all replicas are up', [
     'node/moved-replicas',
-    '«neighbours.isAlive(copy)»',
+    '«peers.isAlive(copy)»',
     'true',
   ]),
-  story('after a rescue', 'records that were given up stay', [
+  story('after a rescue', 'records that a rescue discarded are kept', [
     'node/moved-replicas',
-    '«givenUpFrom(chain, node)»,',
+    '«abandonedFrom(chain, node)»,',
     'null',
   ]),
-  story('joins', 'the watermark goes before the records', [
+  story('a joining node', 'the watermark is removed before the records', [
     'replication/storage/remove-replica',
     '«forgetWatermark(fs, log, watermark)»',
     '0',
   ]),
-  story('is undone', 'the mark goes before the records', [
+  story('is undone', 'the mark is lowered before the records are removed', [
     'replication/storage/remove-replica',
     '«mark.lower(0)»',
     '0',

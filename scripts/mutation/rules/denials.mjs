@@ -1,4 +1,4 @@
-// The rules by which a client treats a secured cluster's refusals as final.
+// Mutation rules for when a client treats a secured cluster's denials as final.
 
 import { foundIn } from './world-rule.mjs'
 
@@ -6,12 +6,12 @@ const denial = foundIn('applications/denials', 'denials: ')
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const DENIAL_RULES = [
-  denial('another cluster', 'an untrusted cluster is final', [
+  denial("another cluster's token", 'failing to trust any node is final', [
     'client/node-connections',
     'throw «this.#denialOfAll()» ??',
     'undefined',
   ]),
-  denial('a stranger', 'one untrusted address is not final', [
+  denial('one seed address', 'one untrusted seed address is not final', [
     'client/node-connections',
     '«this.#failures < this.#seeds.length»',
     'false',
@@ -21,52 +21,52 @@ export const DENIAL_RULES = [
     '«this.#connections.isRefusedBy(leader.holder)»',
     'false',
   ]),
-  denial('dropped the old secret', 'an untrusted leader that is alive is final', [
+  denial('dropped the old secret', 'failing to trust a live leader is final', [
     'client/node-connections',
     '«await this.#isAlive(known)»',
     'false',
   ]),
-  denial('dropped the old secret', 'an untrusted leader that is down is not final', [
+  denial('dropped the old secret', 'failing to trust a leader that is down is not final', [
     'client/node-connections',
     '«node.isAlive» && node.host',
     'true',
   ]),
-  denial('a forbidden append', 'a denied batch is not sent again', [
+  denial('a forbidden append', 'a denied batch is not resent', [
     'log/forward/forwarded-lane',
     '«isDenial(error) && batch === this.#sent[0]»',
     'false',
   ]),
-  denial('search for its leader', 'a batch that was sent stays in doubt', [
+  denial('leader lookup is denied', 'a batch that was already sent has an unknown outcome', [
     'client/append-batching',
     '«isInDoubt && isDenial(other)»',
     'false',
   ]),
-  denial('sent before', 'a trim that was sent stays in doubt', [
+  denial('sent before', 'a trim that was already sent has an unknown outcome', [
     'client/cluster-destination',
     '«isInDoubt && isDenial(error)»',
     'false',
   ]),
-  denial('a revocation ends all', 'waiting readers are told', [
+  denial('a revocation ends them all', 'waiting readers are notified', [
     'log/forward/forwarding-loop',
     '«shared.deny(this.#denials.store(error))»',
     'undefined',
   ]),
-  denial('did not wait', 'a reader asks again', [
+  denial('refused while idle', 'a denied reader retries', [
     'log/read/reader',
     '«this.#client.follow(this.#places[index])»',
     'undefined',
   ]),
-  denial("another group's commit", 'a forbidden commit is repeated alone', [
+  denial("another group's commit", 'a denied commit is retried separately', [
     'log/groups/cursor-writer',
     '«producer !== this.#producer»',
     'true',
   ]),
-  denial('makes no dead letter', 'a denial is no try of a record', [
+  denial('without writing a dead letter', 'a denial does not count as a delivery attempt', [
     'entities/routing/entity-subscription',
     'if («isDenial(error)»)',
     'false',
   ]),
-  denial('a backup is refused', 'a backup sees all topics', [
+  denial('a backup is refused', 'a backup requires rights to all topics', [
     'backup/cluster-backup',
     '«requireBackupRights(cluster)»',
     'undefined',

@@ -1,4 +1,4 @@
-// The rules of `consumer.each`.
+// Mutation rules for `consumer.each`.
 
 import { foundIn } from './world-rule.mjs'
 
@@ -10,32 +10,40 @@ const GUARD = 'cursor/crash-guard'
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const EACH_RULES = [
-  story('whatever the seed', 'a mark is durable before its call', [GUARD, 'if («!delivery.of.isSettled»)', 'false']),
+  story('for any seed', 'a crash mark is durable before its call starts', [
+    GUARD,
+    'if («!delivery.of.isSettled»)',
+    'false',
+  ]),
   guard('calls before it', 'a marked record waits for running calls', [GUARD, '(«running > 0» || !this', 'false']),
-  story('whatever the seed', 'nothing starts until a mark is removed', [
+  story('for any seed', 'no call starts while a mark is being removed', [
     GUARD,
     '|| «this.#unmarked !== undefined»)',
     'false',
   ]),
-  guard('two kills', 'one crash is no proof', [GUARD, 'else if («delivery.hasCrashed»)', 'true']),
-  guard('later calls end', 'a watch outlasts its calls', [GUARD, '«watch.running > 0»', 'false']),
-  guard('an outage', 'a lost partition is no crash', [GUARD, 'if («wasLost»)', 'false']),
-  guard('saves up nothing', 'idle time allows no burst', [
+  guard('two kills', 'a single crash does not dead-letter a record', [
+    GUARD,
+    'else if («delivery.hasCrashed»)',
+    'true',
+  ]),
+  guard('later calls complete', 'a watch lasts until its calls have finished', [GUARD, '«watch.running > 0»', 'false']),
+  guard('an outage', 'losing a partition does not count as a crash', [GUARD, 'if («wasLost»)', 'false']),
+  guard('accumulates no credit', 'idle time does not allow a burst', [
     'cursor/rate-limit',
     'this.#sinceMs = «nowMs»',
     'Math.max(this.nextMs, 0)',
   ]),
-  limits('aborts the signal', 'a late outcome is ignored', [
+  limits('aborts the signal', 'the outcome of a timed-out call is ignored', [
     'log/groups/each/each-run',
     '«this.#deadlines?.end(call) === false»',
     '(this.#deadlines?.end(call), false)',
   ]),
-  limits('cuts off the others', 'a stop is no crash', [
+  limits('aborts the others', 'a stop does not count as a crash', [
     'log/groups/each/each-run',
     '«this.deliveries.stop()»',
     'undefined',
   ]),
-  crash('takes turns', 'a suspect excludes the other consumers', [
+  crash('waits a limited time', 'a suspect record pauses the other consumers', [
     'log/groups/each/each-exclusion',
     '«running === 0»',
     'true',

@@ -1,4 +1,4 @@
-// The rules of entities' trimming and of a following reader's prefetch.
+// Mutation rules for trimming entities' topics, and for a following reader's prefetch.
 
 import { inTest, rule } from './world-rule.mjs'
 
@@ -8,8 +8,8 @@ const TRIMMING = '@actors/entities/trimming'
 export const ENTITY_RULES = [
   inTest(
     TRIMMING,
-    'trimmed by their bytes',
-    rule('large messages bring a checkpoint', [
+    'trimmed by size',
+    rule('large messages trigger a checkpoint', [
       'entities/storage/partition-store',
       '|| «this.#trimmer.wantsCheckpoint»',
       'false',
@@ -17,8 +17,8 @@ export const ENTITY_RULES = [
   ),
   inTest(
     TRIMMING,
-    'stands still',
-    rule('answers are kept for slow senders', [
+    'a sender that stalls',
+    rule('replies are kept for slow senders', [
       'entities/storage/trimming',
       '«this.bytes - bytes >= this.#keepBytes»',
       'true',
@@ -26,7 +26,7 @@ export const ENTITY_RULES = [
   ),
   inTest(
     'programs/prefetch',
-    'without the reader',
+    "reader's thread is blocked",
     rule('a following reader prefetches', ['log/read/reader', '«readers.length === 1»', 'false']),
   ),
 ]

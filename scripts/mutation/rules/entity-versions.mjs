@@ -1,4 +1,4 @@
-// The rules of entities' versions, ids and turns.
+// Mutation rules for entities' versions, message ids and command ordering.
 
 import { foundIn } from './world-rule.mjs'
 
@@ -9,42 +9,42 @@ const inStored = foundIn('@actors/entities/stored-entities')
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const ENTITY_VERSION_RULES = [
-  inVersions('gets a newer partition', 'versions: a partition takes the version of its writer', [
+  inVersions('assigned a migrated partition', "versions: a partition records its writer's version", [
     'entities/storage/entity-loader',
     'return «this.#claimVersion()»',
     'undefined',
   ]),
-  inVersions('gets a newer partition', 'versions: an old runner leaves the group', [
+  inVersions('assigned a migrated partition', 'versions: an old runner leaves the group', [
     'entities/runner',
     'this.#isSuperseded = «true»',
     'false',
   ]),
-  inVersions('also without the states', 'versions: newer events are refused at the opening', [
+  inVersions('even without stored states', 'versions: newer events are refused when a partition opens', [
     'entities/storage/partition-store',
     '«versionOf(headers)»',
     '1',
   ]),
-  inVersions('neither reads nor fences', 'versions: an old actor does not fence a newer one', [
+  inVersions('neither read nor fence', 'versions: an old actor does not fence a newer one', [
     'journal/journal-log',
     'if («first === next»)',
     'true',
   ]),
-  inTurns('keep their order', 'versions: commands take turns', [
+  inTurns('keep their order', 'versions: commands run one at a time', [
     'entities/shard',
     'reentrant: «kind.options.reentrant ?? true»',
     'true',
   ]),
-  inTurns('is no cycle', 'versions: only an ask that closes a cycle is refused', [
+  inTurns('is not a cycle', 'versions: only an ask that completes a cycle is refused', [
     'entities/deadlocks',
     "«awaited.get(this.#waiting.get(ask) ?? '')»",
     '[]',
   ]),
-  inIds('among the last ones or young', 'versions: young ids are kept', [
+  inIds('within idsMax or idsMs', 'versions: ids within idsMs are kept', [
     'entities/storage/remembered-answers',
     'if («idsMs > 0»',
     'false',
   ]),
-  inStored('could not be stored', 'versions: a reader finds the events of a key that was left behind', [
+  inStored('could not be stored', 'versions: a reader finds the events of a key whose state was not stored', [
     'entities/storage/stored-entities',
     '«Math.min(lowest, at.events)»',
     'lowest',

@@ -1,4 +1,4 @@
-// The rules of admission and authentication.
+// Mutation rules for connection admission and authentication.
 
 import { foundIn } from './world-rule.mjs'
 
@@ -9,7 +9,7 @@ const socket = foundIn('text/tls', 'admission: ')
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const GATE_RULES = [
-  admission('are split', 'the protocol is chosen by four bytes', [
+  admission('are split', 'protocol detection waits for four bytes', [
     'net/access/admission',
     '«connection.early.length >= HEAD_BYTES»',
     'true',
@@ -25,27 +25,27 @@ export const GATE_RULES = [
     'undefined',
   ]),
   admission('a thousand', 'handshakes have a rate limit', ['net/access/admission', '«usedUntilMs > nowMs»', 'false']),
-  admission('keeps connecting', 'addresses take turns to handshake', [
+  admission('a flood of connections', 'handshakes are scheduled fairly between addresses', [
     'net/access/fair-queue',
     '[address, queue] of «this.#queues»',
     '[...this.#queues].sort(([, one], [, other]) => other.size - one.size)',
   ]),
-  admission('full of known', 'a known client keeps its slot', [
+  admission('a full port keeps', 'an authenticated client is not evicted', [
     'net/access/admission',
     '«this.#unauthenticated.oldestOfLongest()»',
     '[...this.#connections][0]',
   ]),
-  admission('full of known', 'a handshake gets no plain answer', [
+  admission('a full port keeps', 'a TLS handshake gets no plaintext reply', [
     'net/access/admission',
     '«wantsTls ? undefined : fullFarewell»',
     'fullFarewell',
   ]),
-  socket('beyond its limit', 'a handshake has a size limit', [
+  socket('exceeds the size limit', 'a handshake has a size limit', [
     'net/access/admission',
     "«stage === 'handshake'» ? HANDSHAKE_BYTES_MAX",
     'false',
   ]),
-  client('greets only', 'a node with a secret greets last', [
+  client('greets only', "a node with a secret waits for the client's greeting", [
     'net/client-connections',
     '«this.#options.authenticator !== undefined»',
     'false',
@@ -55,32 +55,32 @@ export const GATE_RULES = [
     "«this.#stage === 'authenticating'»",
     'false',
   ]),
-  client('without TLS', 'a plain connection is not taken for TLS', [
+  client('without TLS', 'a plain connection is not treated as TLS', [
     'net/access/client-authentication',
     'isTls: «peer !== undefined»',
     'true',
   ]),
-  client('also paused', 'a revocation ends connections', [
+  client('including paused ones', 'a revocation closes connections', [
     'net/access/client-authentication',
     "«refuse(error, 'revoked')»",
     'undefined',
   ]),
-  client('under way', 'a PUT that may be stored gets no ERR', [
+  client('a PUT in flight', 'a PUT that may have been stored gets no ERR', [
     'text/connection',
     'isSafe = «this.#answers.length === 0»',
     'true',
   ]),
-  client('one by one', 'text requests are authorized', [
+  client('authorized individually', 'text requests are authorized', [
     'text/connection',
     '«authorize(this.#caller, request)»',
     'undefined',
   ]),
-  client('routes and receipts', 'a route needs a right', [
+  client('routes and receipts', 'a route requires a right to the partition', [
     'net/client-connections',
     '«mayKnowPartition(caller, partition)»',
     'true',
   ]),
-  http('need HTTPS', 'metrics need a right', [
+  http('require HTTPS', 'metrics require the monitor right', [
     'node/http/http-access',
     "«authorize(caller, { operation: '/metrics' })»",
     'undefined',

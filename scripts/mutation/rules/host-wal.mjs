@@ -1,4 +1,4 @@
-// The rules of the write-ahead log on one host.
+// Mutation rules for the write-ahead log on a single host.
 
 import { inTest, rule } from './world-rule.mjs'
 
@@ -9,7 +9,7 @@ const hostRule = (name, test, file, place, instead) =>
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const HOST_WAL_RULES = [
   hostRule(
-    'a round that the WAL has not synced gets real syncs',
+    'a round that the WAL has not synced falls back to segment syncs',
     'sync their own segments if',
     'write/partition-wal',
     'if («this.#isRequested») {',
@@ -18,19 +18,19 @@ export const HOST_WAL_RULES = [
   hostRule(
     'watermarks are written before records are acknowledged',
     'publish their watermarks',
-    'write/acknowledgements',
+    'write/writer-loop',
     '«this.#watermarks.flush()»',
     'void 0',
   ),
   hostRule(
     "the sync thread's syncs are reported to the WAL",
-    'share it again after',
+    'share one sync again',
     'write/partition-wal',
     '«this.#files.log?.wal?.synced(offset)»',
     'void 0',
   ),
   hostRule(
-    'what the WAL has acknowledged does not count as synced',
+    'records acknowledged through the WAL do not count as synced',
     'keeps the old file until',
     'write/partition-progress',
     '«this.#wal.noteAcknowledged(point.offset)»',
@@ -52,20 +52,26 @@ export const HOST_WAL_RULES = [
   ),
   hostRule('an idle writer checkpoints', 'of an idle log', 'write/writer-loop', '«this.#wal.dueInMs > 0»', 'true'),
   hostRule(
-    'a sync beside a failed one proves nothing',
-    'does not trust a sync',
+    'a sync concurrent with a failed one is not trusted',
+    "does not trust the writer's sync",
     'write/partition-wal',
     '«this.#shared.hasNotedFailedSync»',
     'false',
   ),
   hostRule(
-    'a close after a failed sync replays',
+    'a close after a failed sync replays the WAL',
     'is replayed at a close',
     'write/partition-writer',
     '«this.#files.abandonIfInDoubt()»',
     'void 0',
   ),
-  hostRule('a clean close removes the WAL', 'is gone after', 'write/writer-loop', '«this.#wal.close()»', 'void 0'),
+  hostRule(
+    'a clean close removes the WAL',
+    'removed on a clean close',
+    'write/writer-loop',
+    '«this.#wal.close()»',
+    'void 0',
+  ),
   hostRule(
     "a successor replays its predecessor's WAL",
     'is replayed and removed',
@@ -74,21 +80,21 @@ export const HOST_WAL_RULES = [
     'void 0',
   ),
   hostRule(
-    'a partition whose replay fails is cut',
-    'whose sync fails in a replay',
+    'a partition whose replay fails is truncated',
+    'sync fails during replay',
     'write/writer-wal',
     '«failure !== undefined»',
     'false',
   ),
   hostRule(
-    'nothing is refused before its partition has left the WAL',
-    'makes an outcome unknown',
+    'no record is refused before its partition has left the WAL',
+    'if a partition cannot leave',
     'write/write-failures',
     '«!failure.isUntouched»',
     'true',
   ),
   hostRule(
-    'tickets stay below the limit of open files',
+    'tickets stay within the open file limit',
     'get no more tickets',
     'write/partition-wal',
     '«this.#wal.hasRoom»',

@@ -1,74 +1,82 @@
-// The rules of dialling and node links.
+// Mutation rules for dialling and node links.
 
 import { foundIn } from './world-rule.mjs'
 
-const ofNodes = foundIn('security/secure-links', 'links: ')
-const ofClients = foundIn('security/dialling', 'links: ')
+const inNodes = foundIn('security/secure-links', 'links: ')
+const inClients = foundIn('security/dialling', 'links: ')
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const LINK_RULES = [
-  ofNodes('open no node link', 'only a certificate of the derived CA makes a node', [
+  inNodes('cannot open a node link', 'only a certificate from the derived CA identifies a node', [
     'net/link-listener',
     "«peer.kind !== 'node'»",
     'false',
   ]),
-  ofNodes('without the secret', 'a plain node is told why it is refused', [
+  inNodes('without the secret', 'a plain node is told why it is refused', [
     'net/link-listener',
     '«!takesPlain(this.#options.security())»',
     'false',
   ]),
-  ofNodes('were forbidden', 'the settings at the greeting count', [
+  inNodes('were forbidden', 'the settings are checked again when the greeting arrives', [
     'net/link-guard',
     '«!this.allows(connection)»',
     'false',
   ]),
-  ofNodes('end at once', 'plain links end when they are forbidden', [
+  inNodes('close immediately', 'plain links close when they are forbidden', [
     'net/link-guard',
     ': «takesPlain(security)»',
     'true',
   ]),
-  ofNodes('in turn', 'the links of a removed line end', ['net/link-guard', '«caKeyOf(secret) === caKey»', 'true']),
-  ofNodes('in turn', 'the line that worked is tried first', ['net/dialler', '«id === preferred»', 'false']),
-  ofNodes('has restarted', 'an incarnation that has spoken TLS is not downgraded', [
+  inNodes('in turn', 'removing a secret line closes its links', [
+    'net/link-guard',
+    '«caKeyOf(secret) === caKey»',
+    'true',
+  ]),
+  inNodes('in turn', 'the last secret line that worked is tried first', ['net/dialler', '«id === preferred»', 'false']),
+  inNodes('only after a restart', 'an incarnation that has used TLS cannot downgrade', [
     'net/link-guard',
     '|| «!isKnown»',
     'true',
   ]),
-  ofNodes('has restarted', 'a node may restart without its secret', [
+  inNodes('only after a restart', 'a node may restart without its secret', [
     'net/link-guard',
     '«generation <= secured.generation»',
     'true',
   ]),
-  ofNodes('different secrets', 'an untrusted node is no reason to fall back', [
+  inNodes('different secrets', 'an untrusted node causes no fallback to plain TCP', [
     'net/dialler',
     "«result.failure === 'plain'»",
     'true',
   ]),
-  ofNodes('is cut', 'a handshake that is cut is retried', ['net/dialler', "«result.failure === 'lost'»", 'false']),
-  ofNodes('finds nobody', 'a plain attempt makes no node look gone', [
+  inNodes('an interrupted handshake', 'an interrupted handshake is retried', [
+    'net/dialler',
+    "«result.failure === 'lost'»",
+    'false',
+  ]),
+  inNodes('mark a node as gone', 'a refused plain connection does not mark a node as gone', [
     'net/dialler',
     "onClosed = () => onFailed(«'lost'»)",
     "'nobody'",
   ]),
-  ofNodes('a final refusal', 'a final refusal needs TLS', ['net/link-guard', '«!hasSecret»', 'true']),
-  ofNodes('4 KiB', 'a greeting is short', ['net/link', ', «GREETING_BYTES_MAX»)', 'undefined']),
-  ofNodes('4 KiB', 'a link that has greeted is admitted', ['net/links', '«admit()»;', 'undefined']),
-  ofClients('without a secret', 'a client falls back only if it may', [
+  inNodes('accepted as final', 'a final refusal requires TLS', ['net/link-guard', '«!hasSecret»', 'true']),
+  inNodes('4 KiB', 'a greeting has a size limit', ['net/link', ', «GREETING_BYTES_MAX»)', 'undefined']),
+  inNodes('4 KiB', 'a link is admitted after its greeting', ['net/links', '«admit()»;', 'undefined']),
+  inClients('without a secret', 'a client falls back to plain TCP only with allowPlain', [
     'net/dialler',
     '&& «proofs.allowPlain»',
     'true',
   ]),
-  ofClients('unknown outcome', 'a call that was sent is not denied', [
+  inClients('unknown outcome', 'a call that was already sent is not reported as denied', [
     'net/calls/single-call',
     'if («isSent»)',
     'false',
   ]),
-  ofClients('rarely', 'a refused token is rarely tried', [
+  inClients('retried with backoff', 'a rejected token is retried with backoff', [
     'net/dialler',
     '«this.#machine.nowMs() < denial.untilMs»',
     'false',
   ]),
-  ofClients('rarely', 'a renewed token is tried at once', [
+  inClients('retried with backoff', 'a renewed token is tried at once', [
     'net/dialler',
     '«peer.denial?.fingerprint !== fingerprintOf(proofs)»',
     'false',

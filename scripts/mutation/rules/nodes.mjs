@@ -1,4 +1,4 @@
-// The rules of pruning, of wrong directories and of nearly full disks.
+// Mutation rules for metadata pruning, wrong data directories and nearly full disks.
 
 import { foundIn } from './world-rule.mjs'
 
@@ -6,37 +6,37 @@ const pruning = foundIn('operations/pruning')
 const directories = foundIn('operations/wrong-directories')
 
 export const NODE_RULES = [
-  pruning('a proposal from before a pruning', 'a change does not outlast a pruning', [
+  pruning('a proposal made before pruning', 'a proposal made before pruning is rejected', [
     'controller/metadata',
     '«isPrunable(key)»',
     'false',
   ]),
-  pruning('once no member runs an earlier release', 'nothing is pruned beside an earlier release', [
+  pruning('once no member runs an earlier release', 'nothing is pruned while a member runs an earlier release', [
     'node/pruner',
     '«canPruneSinceMs !== undefined»',
     'true',
   ]),
-  pruning('keeps nothing of its uncommitted tail', 'an outdated replica starts over', [
+  pruning('discards its uncommitted tail', 'an outdated replica starts over', [
     'replication/truncation',
     '«epochLast > 0» &&',
     'false',
   ]),
-  directories('however often it is started', 'a lower stamp is refused', [
+  directories('refused on every attempt', 'a directory with an older stamp is refused', [
     'node/membership/node-admission',
     '«stamp < (known.stamp ?? 0)»',
     'false',
   ]),
-  directories('beside its running original', 'a copy waits for its original', [
+  directories('while its original runs', 'a copied directory cannot join while its original runs', [
     'node/membership/membership',
     '«this.#besideOriginal(hello)»;',
     'undefined',
   ]),
-  directories('in its mount point', 'a lone founder gives way', [
+  directories('its empty mount point', 'a node that founded a cluster by mistake exits', [
     'node/membership/membership',
     'if («isMistaken»',
     'false',
   ]),
-  foundIn('operations/nearly-full')('take few leases', 'a leader without room writes nothing', [
+  foundIn('operations/nearly-full')('take few leases', 'a leader without disk space writes nothing', [
     'replication/replica',
     '&& «!isRefusing»',
     'true',

@@ -1,4 +1,4 @@
-// The rules of reminders and deleted entities.
+// Mutation rules for reminders and deleted entities.
 
 import { foundIn } from './world-rule.mjs'
 
@@ -11,17 +11,17 @@ const OWN = 'entities/entity-reminders'
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const REMINDER_RULES = [
-  scripted('activates its passivated entity', 'an opening indexes the states', [
+  scripted('activates its passivated entity', 'opening a partition indexes the stored states', [
     'entities/storage/state-index',
     'if («this.#dueStates !== undefined»)',
     'false',
   ]),
-  scripted('is on time after a crash', 'an opening indexes the replayed events', [
+  scripted('on time after a crash', 'opening a partition indexes the replayed events', [
     'entities/storage/partition-store',
     '«earliestOf(headers.reminders)»',
     'Infinity',
   ]),
-  simulated('on one host', "changes travel with their command's events", [
+  simulated('on one host', "changes are stored with their command's events", [
     'entities/entity',
     'if («changes?.length»)',
     'false',
@@ -31,44 +31,44 @@ export const REMINDER_RULES = [
     '«this.#decided(firing.name) !== firing.reminder»',
     'false',
   ]),
-  scripted('is dropped if its command fails', 'a failed command leaves none', [OWN, 'if («hasFailed»)', 'false']),
+  scripted('is dropped if its command fails', 'a failed command sets no reminder', [OWN, 'if («hasFailed»)', 'false']),
   scripted('a later one has cancelled it', 'the last call wins', [OWN, '«!written.has(held.change[0])»', 'true']),
-  scripted('missed periods become one', 'missed periods become one', [
+  scripted('missed periods are merged', 'missed periods are merged into one run', [
     'entities/storage/reminder-set',
     '«Math.floor((nowMs - atMs) / everyMs)»',
     '0',
   ]),
-  scripted('is retried with a backoff', 'a failure backs off', [
+  scripted('is retried with a backoff', 'a failed reminder is retried with backoff', [
     'entities/storage/reminder-set',
     ': «retryPauseMs(failures)»)',
     '1000',
   ]),
-  scripted('while the clock was ahead runs again', 'an opening looks at states that are dated ahead', [
+  scripted('while the clock was ahead runs again', 'opening a partition checks states with future timestamps', [
     'entities/storage/due-states',
     'if («isDue»)',
     'false',
   ]),
-  scripted('that ends its process', 'a crash counts against the suspect that ran alone', [
+  scripted('that crashes the process', 'a crash counts against the suspect that ran alone', [
     'entities/crash-guard',
     '«token === marks.alone»',
     'false',
   ]),
-  scripted('precede it after an await', 'events after an await wait for their reminders', [
+  scripted('set after an await', 'events after an await wait for their reminders', [
     'entities/entity',
     'if («decision.isAtOnce»)',
     'true',
   ]),
-  onDisk('keeps earlier releases out', 'a checkpoint keeps earlier releases out', [
+  onDisk('lock out earlier releases', 'a checkpoint locks out earlier releases', [
     'entities/storage/states',
     '«rest.hasControl» ?',
     'false',
   ]),
-  onDisk('are rebuilt from the events', 'a replay skips the answers that a deletion forgot', [
+  onDisk('are rebuilt from the events', 'a replay skips the replies that a deletion discarded', [
     'entities/storage/deleted',
     '«answer.offset < below»',
     'false',
   ]),
-  scripted('comes after earlier messages', 'later messages wait for a deletion', [
+  scripted('takes effect after earlier messages', 'later messages wait for a deletion', [
     'entities/shard',
     '«this.#deletions.maybeHold(message)»',
     'false',
@@ -78,17 +78,17 @@ export const REMINDER_RULES = [
     'if («done === undefined»)',
     'true',
   ]),
-  repairs('later calls are on time', 'an early run is not taken for a clock that was ahead', [
+  repairs('later calls are on time', 'an early run is not mistaken for a clock that was ahead', [
     'entities/storage/reminder-set',
     'if («dueMsOf(reminder) < atMs && nowMs < atMs»)',
     'false',
   ]),
-  repairs('goes to the next shard', 'a repeated request to run changes nothing', [
+  repairs('resent to the next shard', 'a repeated request to run a reminder has no effect', [
     'entities/deletions',
     'else if («isRepeat»)',
     'false',
   ]),
-  repairs('also after a restart', 'an opening loads the states with failing reminders', [
+  repairs('also after a restart', 'opening a partition loads the states with failing reminders', [
     'entities/storage/states',
     '«memory.reminders?.failing» ?',
     'false',

@@ -1,90 +1,98 @@
-// The rules of authorization.
+// Mutation rules for authorization.
 
 import { foundIn } from './world-rule.mjs'
 
-const ofRights = foundIn('security/rights', 'rights: ')
-const ofCallers = foundIn('security/authenticator', 'rights: ')
-const ofTokens = foundIn('security/token-calls', 'rights: ')
-const COMMITS = 'a batch is refused with'
+const inRights = foundIn('security/rights', 'rights: ')
+const inCallers = foundIn('security/authenticator', 'rights: ')
+const inTokens = foundIn('security/token-calls', 'rights: ')
+const COMMITS = 'a batch with'
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const RIGHTS_RULES = [
-  ofRights('no client makes', 'clients make no calls of nodes', [
+  inRights('node-only calls', 'clients cannot make node-only calls', [
     'net/access/authorizer',
     "«need === 'node'»",
     'false',
   ]),
-  ofRights('no client makes', 'only the secret manages tokens', [
+  inRights('node-only calls', 'managing tokens requires the secret', [
     'net/access/authorizer',
     "«caller.kind !== 'secret'»",
     'false',
   ]),
-  ofRights('a refusal names', 'a group needs its right', [
+  inRights('a denial names', 'using a group requires a right to it', [
     'net/access/authorizer',
     '«line.group !== undefined»',
     'false',
   ]),
-  ofRights('lists have only', 'lists are filtered', ['net/access/authorizer', '«filter === undefined»', 'true']),
-  ofRights('no pattern covers', 'no pattern covers the cursors', [
+  inRights('listings include only', 'listings are filtered', [
+    'net/access/authorizer',
+    '«filter === undefined»',
+    'true',
+  ]),
+  inRights('no pattern matches', 'no pattern matches the internal topics', [
     'security/rights',
     'if («isOwnTopic(topic)»)\n        return false',
     'false',
   ]),
-  ofRights(COMMITS, 'a commit needs its group', [
+  inRights(COMMITS, 'a commit requires a right to its group', [
     'net/access/commits',
     '«requireGroupRight(caller, cursor.group)»',
     'undefined',
   ]),
-  ofRights(COMMITS, 'a commit has no receipt', ['net/access/commits', '«key !== null»', 'false']),
-  ofRights(COMMITS, 'a commit has no copied version', ['net/access/commits', '«version !== NO_OFFSET»', 'false']),
-  ofRights(COMMITS, 'a commit has no named producer', [
+  inRights(COMMITS, 'a commit may not carry a receipt', ['net/access/commits', '«key !== null»', 'false']),
+  inRights(COMMITS, 'a commit may not carry a copied version', [
+    'net/access/commits',
+    '«version !== NO_OFFSET»',
+    'false',
+  ]),
+  inRights(COMMITS, 'a commit may not use a named producer', [
     'net/access/commits',
     '«batchProducerId(region, at) < UNNAMED_PRODUCER_ID_MIN»',
     'false',
   ]),
-  ofRights('loses the race', 'each attempt to open is judged', [
+  inRights('loses the race', 'each attempt to open a topic is authorized', [
     'node/topics',
     '«permit?.(config, known)»',
     'permit?.(config, undefined)',
   ]),
-  ofRights('REGISTER needs', 'registering is judged by its effect', ['node/topics', '«permit?.()»', 'undefined']),
-  ofRights('a member belongs', 'a member belongs to its token', [
+  inRights('REGISTER needs', 'registering is authorized by its effect', ['node/topics', '«permit?.()»', 'undefined']),
+  inRights('a group member is bound', 'a member is bound to its token', [
     'groups/coordinator',
     '«owner.name === caller.name»',
     'true',
   ]),
-  ofCallers('refused for good', 'a token needs TLS', ['security/authenticator', 'if («!isTls»)', 'false']),
-  ofCallers('a new token works', 'an unknown token costs a refresh', [
+  inCallers('rejected permanently', 'a token requires TLS', ['security/authenticator', 'if («!isTls»)', 'false']),
+  inCallers('a new token works', 'an unknown token triggers a refresh', [
     'security/authenticator',
     '«!verdict.mayBeNew»)',
     'true',
   ]),
-  ofCallers('share few refreshes', 'refreshes are rationed', [
+  inCallers('rate-limited refreshes', 'refreshes are rate-limited', [
     'security/authenticator',
     '«this.#refreshedMs + REFRESH_PAUSE_MS»',
     '0',
   ]),
-  ofCallers('a starting node', 'a starting node trusts no token', [
+  inCallers('a starting node', 'a starting node does not trust its cached tokens', [
     'security/authenticator',
     '«!this.#state.isCurrent»',
     'false',
   ]),
-  ofCallers('expires by the date', 'an expiry ends connections', [
+  inCallers('expires on time', "expiry closes a token's connections", [
     'security/authenticator',
     '«this.#reviewBy(verdict.expiresMs)»',
     'undefined',
   ]),
-  ofCallers('removing a line', 'a token depends on its secret', [
+  inCallers('removing a line', 'a token depends on its secret', [
     'security/authenticator',
     '«caKey === claim.hash.caKey»',
     'true',
   ]),
-  ofTokens('never comes back', 'a hash is used once', [
+  inTokens('cannot be recreated', 'a token hash cannot be reused', [
     'node/api/tokens',
     '«metadata.registers.versionOf(usedKey) > 0»',
     'false',
   ]),
-  ofTokens('a change is answered', 'a change reaches all nodes first', [
+  inTokens('a change resolves', 'a change reaches all nodes before it resolves', [
     'node/api/tokens',
     'await «this.#spread()»',
     'undefined',

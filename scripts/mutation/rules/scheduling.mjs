@@ -1,4 +1,4 @@
-// The rules of scheduled records.
+// Mutation rules for scheduled records.
 
 import { foundIn } from './world-rule.mjs'
 
@@ -7,31 +7,35 @@ const loss = foundIn('@actors/schedule/lost-tail', 'scheduling: ')
 const alarm = foundIn('@actors/due-index', 'scheduling: ')
 const cluster = foundIn('applications/scheduling', 'scheduling: ')
 const SEEDS = 'appends each record once'
-const LOSSES = 'through losses of the end'
+const LOSSES = 'despite lost tails'
 const RECONCILE = 'log/schedule/reconcile'
 const DELIVERY = 'log/schedule/delivery'
 const STORE = 'log/schedule/schedule-store'
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const SCHEDULING_RULES = [
-  alarm('waits for a date', 'the alarm checks the date', ['runtime/due-alarm', 'if («nowMs < this.#dueMs»)', 'false']),
-  story('less than a second late', 'a clock jump is noticed', [
+  alarm('the clock is set back', 'the alarm checks the wall clock', [
+    'runtime/due-alarm',
+    'if («nowMs < this.#dueMs»)',
+    'false',
+  ]),
+  story('less than a second late', 'a clock jump is detected', [
     'runtime/due-alarm',
     '«this.#clock.recheckMs ?? RECHECK_MS»',
     'Infinity',
   ]),
-  story(SEEDS, 'only what is due is appended', [DELIVERY, 'firstDue(«nowMs»', '1e15']),
-  story(SEEDS, 'an open intent is settled by its sequences', [
+  story(SEEDS, 'only due records are appended', [DELIVERY, 'firstDue(«nowMs»', '1e15']),
+  story(SEEDS, 'an open intent is resolved by its sequence numbers', [
     DELIVERY,
     '«writers[index].sequenceNext - sequence»',
     '0',
   ]),
-  story(SEEDS, 'settling fences the earlier attempt', [
+  story(SEEDS, 'resolving an intent fences the earlier attempt', [
     DELIVERY,
     '«this.#writers.discard(writer)»',
     'this.#writers.keep(writer)',
   ]),
-  story(SEEDS, 'a cancellation settles its item first', [DELIVERY, '«distinct.has(id)»', 'false']),
+  story(SEEDS, "a cancellation resolves its item's intent first", [DELIVERY, '«distinct.has(id)»', 'false']),
   story(SEEDS, 'a repeated request is stored once', [
     'log/schedule/scheduler',
     '«store.state.receipts.get(key)?.request ?? -1»',
@@ -42,12 +46,12 @@ export const SCHEDULING_RULES = [
     '(«this.#running.get(client) ?? Promise.resolve()»)',
     'Promise.resolve()',
   ]),
-  story('without its first item', 'an entry after a lost record is void', [
+  story('its first item was lost', 'an entry after a lost record is ignored', [
     'log/schedule/schedule-format',
     '«entry.at === offset»',
     'true',
   ]),
-  story(SEEDS, 'a checkpoint has the open intent', [
+  story(SEEDS, 'a checkpoint includes the open intent', [
     'log/schedule/schedule-state',
     'pending.intent = «part.intent»',
     '[]',
@@ -57,39 +61,39 @@ export const SCHEDULING_RULES = [
     '«candidate.offsetOf(id) === offset»',
     'false',
   ]),
-  story('reads only a checkpoint', 'a checkpoint follows a long tail', [
+  story('reads only a checkpoint', 'a long tail triggers a checkpoint', [
     STORE,
     '«this.#tailBytes > Math.max(2 * checkpointBytes, this.#slackBytes)»',
     'false',
   ]),
-  story('retries a record in its partition', 'a retried item keeps its partition', [
+  story('in its original partition', 'a retried item keeps its partition', [
     DELIVERY,
     '«pending.retries.get(id)»',
     'undefined',
   ]),
-  story('keeps few writers', 'a step takes only the writers that are left', [
-    DELIVERY,
-    '«shares.size === room»',
-    'false',
-  ]),
+  story('keeps few writers', 'a step stays within the writer limit', [DELIVERY, '«shares.size === room»', 'false']),
   story('frees a deleted', "a deleted topic's items are dropped", [
     DELIVERY,
     'if («(this.#pending ?? this.#progress) !== undefined»)',
     'false',
   ]),
-  loss(LOSSES, 'a sequence that a lost step has reused settles nothing', [
+  loss(LOSSES, 'a sequence number reused after a lost step resolves no intent', [
     DELIVERY,
     '«intent === this.#inherited»',
     'false',
   ]),
-  loss(LOSSES, 'a checkpoint has the sequences', ['log/schedule/schedule-state', '«new Map(sequences)»', 'new Map()']),
-  loss('counts equal records', 'a record stands for one item', [RECONCILE, 'item.isTaken = «true»', 'false']),
-  loss('history does not show', 'a producer that is ahead reveals a loss', [
+  loss(LOSSES, 'a checkpoint includes the sequence numbers', [
+    'log/schedule/schedule-state',
+    '«new Map(sequences)»',
+    'new Map()',
+  ]),
+  loss('counts identical records', 'a record matches only one item', [RECONCILE, 'item.isTaken = «true»', 'false']),
+  loss('missing from the history', 'a producer that is ahead reveals a loss', [
     DELIVERY,
     'if («this.#isBehind»)',
     'false',
   ]),
-  cluster('a backup has', 'a backup has the pending records', [
+  cluster('each scheduled record in a backup', 'a backup includes the pending records', [
     'backup/cluster-cut',
     '«readOwnTopic(cluster, SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST)»',
     'Promise.resolve()',

@@ -1,4 +1,4 @@
-// The rules of a cluster's security modes (node/securing.ts).
+// Mutation rules for a cluster's security modes (node/security/securing.ts).
 
 import { foundIn } from './world-rule.mjs'
 
@@ -6,7 +6,7 @@ const story = foundIn('world/secure-states', 'secure states: ')
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const SECURE_STATES_RULES = [
-  story('is founded with a secret', 'a founder with a secret is secure', [
+  story('is founded with a secret', 'a cluster founded with a secret is secure', [
     'node/membership/joining',
     '«isTlsOnly(options)» &&',
     'false',
@@ -16,7 +16,7 @@ export const SECURE_STATES_RULES = [
     'if («identity?.security?.isSecure»)',
     'false',
   ]),
-  story('is founded with a secret', '--allow-plain ends', [
+  story('is founded with a secret', '--allow-plain has no effect in a secure cluster', [
     'node/security/node-security',
     '&& «!this.#isSecure»',
     'true',
@@ -27,7 +27,7 @@ export const SECURE_STATES_RULES = [
     'undefined',
   ]),
   story('in common', 'members need the same secret', ['node/security/securing', '«keyIds.some(isEverywhere)»', 'true']),
-  story('in common', "a node's entry follows its secret", [
+  story('in common', "a node's metadata entry tracks its secret", [
     'node/security/securing',
     'while («this.#isRegistered»)',
     'false',
@@ -37,7 +37,7 @@ export const SECURE_STATES_RULES = [
     '(«isCurrent» || !this.#hasSecret)',
     'true',
   ]),
-  story('goes back to no secret', 'replayed modes are ignored', [
+  story('can drop its secret', 'replayed modes are ignored', [
     'node/security/securing',
     'if («!this.#isCurrent»)',
     'false',
@@ -52,7 +52,7 @@ export const SECURE_STATES_RULES = [
     '&& «isDue()»',
     'false',
   ]),
-  story('drops --allow-plain', 'a restart cancels no undo', [
+  story('drops --allow-plain', 'a restart does not cancel an undo', [
     'node/security/securing',
     '«this.#wasTlsOnly === false»',
     'true',

@@ -1,4 +1,4 @@
-// The rules of securing a running cluster.
+// Mutation rules for securing a running cluster.
 
 import { foundIn, rule } from './world-rule.mjs'
 
@@ -18,7 +18,7 @@ export const SECURING_RULES = [
     'const isCurrent = «this.#isCurrent»',
     'true',
   ]),
-  seeded('a change of a token ends its connections', [
+  seeded('changing a token closes its connections', [
     'security/authenticator',
     'this.#state = state;\n        «this.#review()»',
     'undefined',
@@ -28,12 +28,12 @@ export const SECURING_RULES = [
     '«threads.secure(this.state)»',
     'undefined',
   ]),
-  seeded('plain links end with the migration', ['node/cluster-node', '«parts.links.recheck()»;', 'undefined']),
-  seeded('a secured node takes no plain peer', ['net/link-guard', '|| «allowPlain»', 'true']),
-  seeded('a plain peer retires no node', ['net/link-guard', '«!hasSecret»', 'true']),
-  seeded('a node with a secret reaches one without', ['net/dialler', '&& «proofs.allowPlain»', 'false']),
+  seeded('plain links close when the migration ends', ['node/assemble', '«links.recheck()»;', 'undefined']),
+  seeded('a secured node accepts no plain peer', ['net/link-guard', '|| «allowPlain»', 'true']),
+  seeded('a plain peer cannot retire a node', ['net/link-guard', '«!hasSecret»', 'true']),
+  seeded('a node with a secret can reach a node without one', ['net/dialler', '&& «proofs.allowPlain»', 'false']),
   seeded('a changed secret takes effect', ['node/security/node-secret', 'if («isNew»)', 'false']),
-  seeded('the log names keys and not secrets', [
+  seeded('the log shows key ids, not secrets', [
     'node/security/node-security',
     '«this.secret.keyIds».join',
     'this.secret.lines',

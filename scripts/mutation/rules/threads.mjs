@@ -1,37 +1,47 @@
-// The rules of data threads.
+// Mutation rules for data threads.
 
 import { inTest, rule } from './world-rule.mjs'
 
-/** @param {string} story @param {string} name @param {string} file @param {string} place @param {string} without */
-const inStory = (story, name, file, place, without) =>
-  inTest('world/threads', story, rule(name, [`node/${file}`, place, without]))
+/** @param {string} story @param {string} name @param {string} file @param {string} place @param {string} instead */
+const inStory = (story, name, file, place, instead) =>
+  inTest('world/threads', story, rule(name, [`node/${file}`, place, instead]))
 
-/** @param {string} story @param {string} name @param {string} place @param {string} without */
-const ofPlacement = (story, name, place, without) =>
-  inTest('world/thread-placement', story, rule(name, ['node/threads/placement', place, without]))
+/** @param {string} story @param {string} name @param {string} place @param {string} instead */
+const inPlacement = (story, name, place, instead) =>
+  inTest('world/thread-placement', story, rule(name, ['node/threads/placement', place, instead]))
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const THREAD_RULES = [
   inStory(
     'a reader that waits',
-    "threads: a dead thread's callers try again",
+    "threads: a dead thread's callers retry",
     'dispatch',
     "«systemErrorCode(error) === 'ACTOR_FAILED'»",
     'false',
   ),
-  ofPlacement('nearly all', 'threads: a dominant replica stays', '«cost > total * DOMINANT»', 'false'),
-  ofPlacement('is not busy', 'threads: only a busy thread gives replicas away', '«measured.load <= busy»', 'false'),
-  ofPlacement('short bursts', 'threads: a burst moves nothing', 'BUSY_ROUNDS = «2»', '1'),
-  ofPlacement(
+  inPlacement('nearly all', 'threads: a dominant replica stays', '«cost > total * DOMINANT»', 'false'),
+  inPlacement('is not busy', 'threads: replicas move only from a busy thread', '«measured.load <= busy»', 'false'),
+  inPlacement('short bursts', 'threads: a burst moves nothing', 'BUSY_ROUNDS = «2»', '1'),
+  inPlacement(
     'stays for a minute',
     'threads: a replica stays after a move',
     '«this.#stays(partition, nowMs)»',
     'false',
   ),
-  ofPlacement('small replicas', 'threads: small replicas need an idle core', '(«isSmall» ? onIdleCores', 'false'),
-  ofPlacement('share their syncs', 'threads: replicas that share syncs are small', '«sharing.has(partition)»', 'false'),
-  ofPlacement('one slow round', 'threads: one slow round makes no replica large', '?? 0) < «BUSY_ROUNDS»', '1'),
-  ofPlacement('as busy', 'threads: a move has to gain', '«loads[to] + weight > loads[from] - weight / 2»', 'false'),
+  inPlacement('small replicas', 'threads: small replicas need an idle core', '(«isSmall» ? onIdleCores', 'false'),
+  inPlacement(
+    'share their syncs',
+    'threads: replicas that share syncs count as small',
+    '«sharing.has(partition)»',
+    'false',
+  ),
+  inPlacement('one slow round', 'threads: one slow round does not make a replica large', '?? 0) < «BUSY_ROUNDS»', '1'),
+  inPlacement(
+    'similarly busy',
+    'threads: a move must improve the balance',
+    '«loads[to] + weight > loads[from] - weight / 2»',
+    'false',
+  ),
   inStory(
     'stays the leader',
     'threads: a leader that moves renews its lease',
@@ -42,7 +52,7 @@ export const THREAD_RULES = [
   inStory('stays the leader', 'threads: a replica pauses for a move', 'threads/release', 'setPaused(«true»)', 'false'),
   inStory(
     'is cancelled',
-    'threads: a leader moves only with all committed',
+    'threads: a leader moves only when all its records are committed',
     'threads/release',
     '«partition.committed < log.next»',
     'false',
@@ -50,28 +60,28 @@ export const THREAD_RULES = [
   inStory('is rolled', 'threads: a large segment is rolled first', 'threads/release', '«log.roll()»', 'undefined'),
   inStory(
     'a quiet node',
-    "threads: the cursors' replica stays",
+    "threads: the cursor topic's replica does not move",
     'threads/data-threads',
     '«!isOwnTopic(partitionOf(partition).topic)»',
     'true',
   ),
   inStory(
-    'no node reaches',
-    'threads: nothing moves to a closed port',
+    'port is unreachable',
+    'threads: no replica moves to a thread with an unreachable port',
     'threads/data-threads',
     'return «thread.isReached» ||',
     'true',
   ),
   inStory(
-    'no node reaches',
-    'threads: one warning for closed ports',
+    'port is unreachable',
+    'threads: unreachable ports cause only one warning',
     'threads/data-threads',
     'this.#hasWarned = «true»',
     'false',
   ),
   inStory(
     'advertised address',
-    'threads: clients hear only of published ports',
+    'threads: clients are routed only to published ports',
     'threads/data-threads',
     'client: «isHidden»',
     'false',
@@ -92,42 +102,42 @@ export const THREAD_RULES = [
   ),
   inStory(
     'is idle when its thread dies',
-    'threads: a restarted replica gives its lease up',
+    'threads: a restarted replica resigns its lease',
     'replicas',
     'resigned = «lease?.holder === node»',
     'false',
   ),
   inStory(
-    'thread that hangs',
-    'threads: a hung thread costs the leases',
-    'cluster-node',
-    '«!this.#parts.threads.isHanging»',
+    'leases of a hung thread',
+    'threads: a node with a hung thread loses its leases',
+    'assemble',
+    '«!threads.isHanging»',
     'true',
   ),
   inStory(
-    'thread that hangs',
-    'threads: a hung thread is ended',
+    'leases of a hung thread',
+    'threads: a hung thread is terminated',
     'threads/data-threads',
     'missedBeats > «KILL_BEATS»',
     'Infinity',
   ),
   inStory(
-    'falls silent',
-    'threads: a thread is silent without thread 0',
+    'stops replicating without heartbeats',
+    'threads: a thread stops sending without heartbeats from thread 0',
     'threads/data-thread.actor',
     'this.#newsMs < «GONE_MS»',
     'Infinity',
   ),
   inStory(
     'write hold',
-    "threads: writes are held at a thread's port",
+    "threads: a write hold applies to a thread's port",
     'threads/data-thread.actor',
     '«this.#hold.hold(id, ms)»',
     'undefined',
   ),
   inStory(
     'without a majority',
-    "threads: a thread's port knows of a missing majority",
+    "threads: a thread's port reports a missing majority",
     'threads/data-thread.actor',
     '«stuck?.partitions.includes(partition)»',
     'false',
@@ -136,14 +146,14 @@ export const THREAD_RULES = [
     'in the metrics',
     "threads: a thread's appends are measured",
     'threads/data-threads',
-    '«programs.waits.add(waitMs)»',
+    '«produce.waits.add(waitMs)»',
     'undefined',
   ),
   inStory(
     'in the metrics',
-    "threads: nodes hear of a thread's port",
-    'cluster-node',
-    '«parts.copies?.hostOf(partition)?.raftRoute»',
+    "threads: a thread's port is announced to other nodes",
+    'node-base',
+    '«this.dispatcher?.hostOf(partition)?.raftRoute»',
     'undefined',
   ),
   inStory(

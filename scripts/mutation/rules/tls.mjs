@@ -1,4 +1,4 @@
-// The rules of TLS and certificates. The simulation has no certificates, so tests on real sockets find them.
+// Mutation rules for TLS and certificates. The simulation has no certificates, so their tests use real sockets.
 
 import { foundIn } from './world-rule.mjs'
 
@@ -19,14 +19,14 @@ export const TLS_RULES = [
     '«contexts.get(name) ?? first»',
     'first',
   ]),
-  inOpenssl('CN is its identity', 'only a verified certificate counts', [TLS, '«socket.authorized» ?', 'true']),
-  inOpenssl('signature makes a node', "a client's certificate is no node's", [
+  inOpenssl('CN is its identity', 'only a verified certificate is trusted', [TLS, '«socket.authorized» ?', 'true']),
+  inOpenssl('signed by the derived CA', "a client's certificate does not identify a node", [
     TLS,
     '«certificate.verify(publicKey)»',
     'true',
   ]),
-  inOpenssl('no session is resumed', 'no session is resumed', [TLS, '«constants.SSL_OP_NO_TICKET»', '0']),
-  inFiles('half-renewed pair', 'a fault in the files is reported once', [
+  inOpenssl('sessions are not resumed', 'sessions are not resumed', [TLS, '«constants.SSL_OP_NO_TICKET»', '0']),
+  inFiles('half-renewed pair', 'a problem with the certificate files is reported once', [
     'security/own-certificates',
     '«message !== this.#reported»',
     'true',

@@ -1,4 +1,4 @@
-// The rules of altering topics.
+// Mutation rules for altering topics.
 
 import { foundIn } from './world-rule.mjs'
 
@@ -9,27 +9,31 @@ const onHost = foundIn('@actors/log/added-partitions', 'added partitions: ')
 export const TOPIC_ADMIN_RULES = [
   inCluster('was fenced before', 'a producer is resumed only if it is not fenced', [
     'log/host/forwarding-host',
-    '«distant.slice(0, 1)»',
+    '«remote.slice(0, 1)»',
     '[]',
   ]),
-  inCluster('knows too few', 'a name is opened in all partitions', [
+  inCluster('outdated partition count', 'a named producer is opened in all partitions', [
     'log/host/forwarding-host',
     '«place.partitions.length > partitions.length»',
     'false',
   ]),
-  inCluster('only appends', 'a producer asks', ['log/forward/forwarding-loop', '«!partition.place.isFixed»', 'false']),
-  inCluster('began at the end', 'a group reads them from their first record', [
+  inCluster('only appends', 'a producer checks for new partitions', [
+    'log/forward/forwarding-loop',
+    '«!partition.place.isFixed»',
+    'false',
+  ]),
+  inCluster('started at the end', 'a group reads them from their first record', [
     'cursor/consumer-group',
     'isAdded = «hasBegun»',
     'false',
   ]),
-  inCluster('old handle', 'a read includes them', ['log/host/forwarding-host', '«count <= ends.length»', 'true']),
-  inCluster('older client', 'an older member gets none', [
+  inCluster('old topic handle', 'a read includes them', ['log/host/forwarding-host', '«count <= ends.length»', 'true']),
+  inCluster('older client', 'a member on an older client is assigned none', [
     'groups/coordinator',
     '«partitions > member.partitions»',
     'false',
   ]),
-  inCluster('older node', 'all nodes are upgraded', ['node/topics', '«older.length === 0»', 'true']),
+  inCluster('older node', 'all nodes must be upgraded first', ['node/topics', '«older.length === 0»', 'true']),
   foundIn('world/adoption', 'added partitions: ')('nodes that join', 'an adopted topic keeps its first lease number', [
     'node/topics',
     '«entry.leaseFirst ?? 1»',

@@ -1,4 +1,4 @@
-// The rules of the write-ahead log in the engine.
+// Mutation rules for the storage engine's write-ahead log.
 
 import { inTest, rule } from './world-rule.mjs'
 
@@ -7,7 +7,7 @@ const scripted = (name, test, ...places) => inTest('@core/log/wal', test, rule(`
 
 /** @param {string} name @param {...import('./world-rule.mjs').Place} places */
 const simulated = (name, ...places) =>
-  inTest('@core/simulation/wal', 'keep every promise', rule(`core WAL: ${name}`, ...places))
+  inTest('@core/simulation/wal', 'keep every guarantee', rule(`core WAL: ${name}`, ...places))
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const WAL_RULES = [
@@ -22,78 +22,86 @@ export const WAL_RULES = [
     "member.phase = 'listing';\n        «this.#holders.add(member)»",
     '(this.#holders.add(member), writeTicket(this.#options.fs, member.directory, member.ticket))',
   ]),
-  scripted('a ticket leaves both slots', 'when it is idle', [
+  scripted('a ticket is cleared from both slots', 'timers when idle', [
     'log/state-file',
     'update.secondAt);\n        «file.sync()»',
     '0',
   ]),
-  scripted('an update of the state keeps the ticket', 'through a trim and a fence', [
+  scripted('a state update keeps the ticket', 'with a trim and a fence', [
     'log/state-file',
     '{ ...STATE_NONE, ...placed, ...«change» }',
     '{ ...change, ticket: 0 }',
   ]),
-  scripted('tickets take turns', 'only a few tickets', ['log/wal/wal', '«++steps < TURN_STEPS_MAX»', 'true']),
-  scripted('a partition syncs before it leaves', 'full segments too', [
+  scripted('ticket operations are limited per turn', 'only a few tickets', [
+    'log/wal/wal',
+    '«++steps < TURN_STEPS_MAX»',
+    'true',
+  ]),
+  scripted('a partition syncs before it leaves', 'also syncs full segments', [
     'log/wal/wal',
     '«member.offsetSynced >= member.offsetCopied»',
     'true',
   ]),
-  scripted('a partition that leaves syncs its full segments', 'full segments too', [
+  scripted('a partition that leaves syncs its full segments', 'also syncs full segments', [
     'log/partition-log',
     '«offset < this.openBaseOffset»',
     'false',
   ]),
-  scripted('a sync after a failed one proves nothing', 'does not trust a sync', [
+  scripted('a sync after a failed one is not trusted', 'does not trust the sync on close', [
     'log/partition-log',
     '«this.#syncsInDoubt > 0»',
     'false',
   ]),
-  // What goes into the WAL.
-  scripted('only partitions that wait together enter', 'keep waiting together', [
+  // Admission to the WAL.
+  scripted('only partitions that sync together are admitted', 'repeatedly sync together', [
     'log/wal/wal-admission',
     '«last?.owner?.isWaiting() && beforeLast?.owner?.isWaiting()»',
     'last && beforeLast',
   ]),
-  scripted('idle partitions leave', 'when it is idle', [
+  scripted('idle partitions leave', 'timers when idle', [
     'log/wal/wal-admission',
     '«nowMs - demand.sharedMs >= IDLE_MS»',
     'false',
   ]),
-  scripted('large writes bypass it', 'leaves a large write', [
+  scripted('large writes bypass the WAL', 'leaves a large write', [
     'log/wal/wal-member',
     '&& «length <= WAL_WRITE_BYTES_MAX» &&',
     'true',
   ]),
-  scripted('no entry vouches for bytes after a hole', 'leaves a large write', [
+  scripted('no entry acknowledges bytes after a gap', 'leaves a large write', [
     'log/wal/wal-member',
     '«this.offsetSynced >= this.#offsetBypassed»',
     'true',
   ]),
-  scripted('a round covers no write that bypassed it', 'after the request', [
+  scripted('a round covers no write that bypassed the WAL', 'after the sync request', [
     'log/wal/wal',
     'point: «member.isCovered»',
     'true',
   ]),
-  scripted("a segment's first sync is a real one", 'first write to a real sync', [
+  scripted("a segment's first write gets a segment sync", 'first write to a segment sync', [
     'log/wal/wal-member',
     '«position > SEGMENT_HEADER_BYTES»',
     'true',
   ]),
-  simulated('a file has a durable name', ['log/wal/wal-appender', '«this.#fs.syncDirectory(folder)»', '0']),
+  simulated("a new file's directory entry is synced", [
+    'log/wal/wal-appender',
+    '«this.#fs.syncDirectory(folder)»',
+    '0',
+  ]),
   // Failures and checkpoints.
   scripted(
     'a failed frame acknowledges nothing',
-    'refuses no record when it fails: sync error',
+    'without refusing a record when it fails: sync error',
     ['log/wal/wal', '«error === undefined» && point', 'true'],
     ['log/wal/wal', '«this.#fail(error)»', '0'],
   ),
-  simulated('a failed frame ends its file', ['log/wal/wal', '«this.#fail(error)»', '0']),
+  simulated('a file is not written after a failed frame', ['log/wal/wal', '«this.#fail(error)»', '0']),
   scripted('a checkpoint waits for the segments', 'through a checkpoint', [
     'log/wal/wal-member',
     '«this.offsetSynced < needed»',
     'false',
   ]),
-  scripted('a new file lists the tickets that stay', 'through a checkpoint', [
+  scripted('a new file lists the remaining tickets', 'through a checkpoint', [
     'log/wal/wal',
     'else\n                «this.#list(member)»',
     '0',
@@ -108,7 +116,7 @@ export const WAL_RULES = [
     '«loadTicket(fs, member.directory)?.ticket === member.ticket»',
     'false',
   ]),
-  scripted('there are two files at most', 'keeps two files', [
+  scripted('there are at most two files', 'stays at two files', [
     'log/wal/wal',
     'this.#files.hasCurrent && «!this.#files.hasRetired»',
     'true',
@@ -118,39 +126,39 @@ export const WAL_RULES = [
     "«settleTicket(fs, directory, 'strict')»",
     '0',
   ]),
-  scripted('a new beginning ends the ticket', 'even if the WAL is lost', [
+  scripted('resetting a partition to a new start offset clears the ticket', 'even if the WAL is lost', [
     'log/begin-partition',
     "«settleTicket(fs, directory, 'tail')»",
     '0',
   ]),
-  scripted('putting files aside ends the ticket', 'even if the WAL is lost', [
+  scripted('moving files aside clears the ticket', 'even if the WAL is lost', [
     'log/recovery/put-aside',
     '«clearTicket(fs, directory)»',
     '0',
   ]),
   // Replay.
-  scripted('replay syncs before it clears a ticket', 'before any of its calls', [
+  scripted('replay syncs before it clears a ticket', 'power failure at any call', [
     'log/wal/wal-replay',
     '«file.sync()»',
     '0',
   ]),
-  scripted('files stay if a replay fails', 'for which it has failed', [
+  scripted('files are kept if a replay fails', 'that failed for a partition', [
     'log/wal/wal-replay',
     '«replay.failures.length > failuresBefore»',
     'false',
   ]),
-  scripted('an open settles the ticket', 'for which it has failed', [
+  scripted('opening a partition settles its ticket', 'that failed for a partition', [
     'log/recovery/partition-recovery',
     '«settleTicket(options.fs, options.directory, options.mode)»',
     '0',
   ]),
   scripted(
     'replay skips entries of other tickets',
-    'nothing that was truncated',
+    'does not restore truncated records',
     ['log/wal/wal-replay', '«contents.writes.get(ticket)»', '[...contents.writes.values()].flat()'],
     ['log/wal/wal-folder', '«entry.ticket !== ticket»', 'false'],
   ),
-  scripted('replay skips another segment', 'another segment of the same name', [
+  scripted('replay skips a different segment with the same name', 'another segment of the same name', [
     'log/wal/wal-replay',
     '«write.segmentId === segmentId»',
     'true',
@@ -165,23 +173,23 @@ export const WAL_RULES = [
     '«write.generation === generation»',
     'true',
   ]),
-  scripted('a ticket that outlives replay is damage', 'is acknowledged damage', [
+  scripted('a ticket that remains after replay is corruption', 'corruption of acknowledged data', [
     'log/wal/wal-replay',
     '«writes.has(ticket)»',
     'true',
   ]),
-  scripted('a damaged frame before an intact one is damage', 'is acknowledged damage', [
+  scripted('a corrupt frame before an intact one is reported', 'corruption of acknowledged data', [
     'format/wal-file',
     '«at > end»',
     'false',
   ]),
-  // Without a writer.
-  scripted('a reader compares WAL and segments', 'refuses segments that lack', [
+  // Reading and repairing without a writer.
+  scripted('a reader checks the segments against the WAL', 'refuses segments that lack', [
     'log/readable-end',
     '«walCheck.require(directory, skip)»',
     '0',
   ]),
-  scripted('a repair replays', 'refuses segments that lack', [
+  scripted('a repair replays the WAL', 'refuses segments that lack', [
     'verify/verify-log',
     '«replayWal(fs, directory, options.nowMs)»',
     '0',
