@@ -8,14 +8,14 @@ import { LEASE_RULES } from './lease-rules.mjs'
 import { RAFT_RULES } from './raft-rules.mjs'
 
 /**
- * A kind is a call that is skipped, a rejecting condition that is always false, a check that is always true, or a rule that is
- * replaced by the code in `instead`.
+ * A `call` is skipped, a `refusal` (a rejecting condition) becomes false, a `proof` (a validity check) becomes true, and a `rule`
+ * is replaced by the code in `instead`.
  *
  * @typedef {'call' | 'refusal' | 'proof' | 'rule'} Kind
  * @typedef {{ file: string, line: number, what: string, from: number, to: number, kind: Kind, instead?: string }} Mutant
  */
 
-/** These only forward their syncs, and make nothing durable themselves. */
+/** These wrappers only forward sync calls, so their syncs are not mutated. */
 const FORWARDING = ['compression/compressed-file.js', 'storage/bounded-file-system.js']
 const CHECKED = [
   'cursor/cursor.js',
@@ -84,7 +84,7 @@ function syncsOf(file, text) {
   return mutants
 }
 
-/** Each operand of each condition that leads to a refusal. @param {string} file @param {string} text @returns {Mutant[]} */
+/** One mutant for each operand of each condition that rejects its input. @param {string} file @param {string} text @returns {Mutant[]} */
 function checksOf(file, text) {
   /** @type {Mutant[]} */
   const mutants = []
@@ -108,7 +108,7 @@ function closing(text, from) {
   }
 }
 
-/** Parts between the outermost `||`. @param {string} text @param {number} from @param {number} to */
+/** Splits a condition at its top-level `||` operators. @param {string} text @param {number} from @param {number} to */
 function operands(text, from, to) {
   const parts = []
   let start = from
@@ -141,7 +141,7 @@ function otherChecksOf(file, text, stale) {
 }
 
 /**
- * Finds the code that rules quote. A quote that is not there exactly once is added to `stale`, or thrown if there is no such list.
+ * Finds the code that rules quote. A quote that does not match exactly once is reported in `stale`, or throws without that list.
  *
  * @param {string} folder @param {[string, string, string, string][]} rules @param {string[]} [stale] @returns {Mutant[]}
  */
@@ -164,7 +164,7 @@ export const rulesOf = (folder, rules, stale) =>
 /** @type {Map<string, string>} */
 const texts = new Map()
 
-/** A built file as it was at the first call, or '' if it is missing. @param {string} file */
+/** The cached text of a built file, or '' if it is missing. @param {string} file */
 function read(file) {
   const path = join(root, builtFile(file))
   const text = texts.get(file) ?? (existsSync(path) ? readFileSync(path, 'utf8') : '')
@@ -178,7 +178,7 @@ const filesOfCore = () =>
     .filter((file) => file.endsWith('.js') && !file.endsWith('.bundle.js') && !FORWARDING.includes(file))
     .sort()
 
-/** The engine's mutants. @param {string[]} stale collects what no longer matches the code @returns {Mutant[]} */
+/** The engine's mutants. @param {string[]} stale collects the entries that no longer match the code @returns {Mutant[]} */
 export function findMutants(stale) {
   for (const file of new Set([...FORWARDING, ...CHECKED]))
     if (read(file) === '') stale.push(`${file} is missing, which find-mutants.mjs lists`)
@@ -190,7 +190,7 @@ export function findMutants(stale) {
   ]
 }
 
-/** The code before and after a place. @type {Record<Kind, (number: number, instead?: string) => [string, string]>} */
+/** The code to insert before and after a mutated expression. @type {Record<Kind, (number: number, instead?: string) => [string, string]>} */
 const SWITCHES = {
   call: (number) => [`(mutantOf(${number}, true) ? void 0 : `, ')'],
   refusal: (number) => [`mutantOf(${number}, (`, '), false)'],
@@ -198,9 +198,9 @@ const SWITCHES = {
   rule: (number, instead) => [`(mutantOf(${number}, true) ? ${instead} : (`, '))'],
 }
 
-/** Goes before a file's text: the state that all files share. */
+/** Prepended to each mutated file: the state that all files share. */
 const HEAD = `const mutants = (globalThis.walrusMutants ??= { chosen: Number(process.env.WALRUS_MUTANT ?? 0), reached: [] });`
-/** Goes after it. Records that the mutant would have made a difference, and applies it if it is the chosen one. */
+/** Appended to each mutated file. Records that the mutant would have made a difference, and applies it if it is the chosen one. */
 const SWITCH = `
 function mutantOf(number, matters, without) {
   if (matters) mutants.reached[number] = true
@@ -213,7 +213,7 @@ function mutantOf(number, matters, without) {
  * The built files with a switch at each place. Places with the same number are switched together.
  *
  * @param {(Mutant & { number: number })[]} mutants
- * @returns {Map<string, string>} by name
+ * @returns {Map<string, string>} the new text, by file name
  */
 export function withSwitches(mutants) {
   const changed = new Map()
@@ -222,8 +222,8 @@ export function withSwitches(mutants) {
     const insertions = []
     for (const mutant of mutants) {
       if (mutant.file !== file) continue
-      const [before, behind] = SWITCHES[mutant.kind](mutant.number, mutant.instead)
-      insertions.push([mutant.from, before], [mutant.to, behind])
+      const [before, after] = SWITCHES[mutant.kind](mutant.number, mutant.instead)
+      insertions.push([mutant.from, before], [mutant.to, after])
     }
     let text = read(file)
     for (const [at, piece] of insertions.sort(([left], [right]) => right - left))

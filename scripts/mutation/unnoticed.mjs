@@ -1,61 +1,61 @@
-// Mutants that no test can notice, each with the reason. Remove an entry when you write a test for it.
+// Mutants that no test can detect, and why. Remove an entry when you write a test for it.
 
-/** The file, what is removed, which occurrence of it (from 1), and why no test can tell. @type {[string, string, number, string][]} */
+/** File, removed code, its occurrence in the file (from 1), reason. @type {[string, string, number, string][]} */
 export const REASONS = [
   [
     'backup/backup-log.js',
     'without fs.syncDirectory(target)',
     1,
-    'the directory that takes the place of the renamed one is made next, which syncs the one that both are in',
+    'the replacement directory is created next, which syncs the same parent directory',
   ],
   [
     'log/cut-partition.js',
     'without fs.syncDirectory(directory)',
     2,
-    'where the segments are sealed, the removal of the next index syncs the removal before it; where they are not, recovery cuts what ' +
-      'was never acknowledged behind a hole, and the callers sync once more at their end',
+    'for sealed segments, removing the next index also syncs this removal; for unsealed ones, recovery truncates the unacknowledged ' +
+      'records after a gap, and the callers sync again before they return',
   ],
   [
     'log/recovery/partition-recovery.js',
     'without fs.syncDirectory(directory)',
     2,
-    'a recovery syncs the directory before it returns, whichever way it goes on; one that ends before that has promised nothing, and ' +
-      'the damaged index that comes back is refused or removed again',
+    'recovery syncs the directory on every path before it returns; an interrupted recovery has promised nothing, and ' +
+      'a corrupt index that reappears is rejected or removed again',
   ],
   [
     'log/recovery/partition-recovery.js',
     'without fs.syncDirectory(directory)',
     3,
-    'as above: a file of gaps that comes back is of another segment, or tells of bytes that are cut, and the next open removes it again',
+    'recovery syncs the directory later; a gaps file that reappears describes another segment or truncated bytes, so the next open removes it',
   ],
   [
     'log/recovery/recovered-segment.js',
     'without fs.syncDirectory(directory)',
     1,
-    'a recovery that is interrupted begins again at the same damage, whichever of the segments behind it are still there',
+    'an interrupted recovery restarts at the same corruption, no matter which of the later segments still exist',
   ],
   [
     'segment/compress-segment.js',
     'without fs.syncDirectory(directory)',
     2,
-    'whoever writes a segment raw again, a recovery or a repair, syncs the directory once more before it has come to its end',
+    'only recovery and repair decompress a segment, and both sync the directory again before they finish',
   ],
   [
     'segment/replace-segment.js',
     'without fs.syncDirectory(directory)',
     2,
-    'the index lies ready under its other name then, and the next open takes it, as it does behind a crash',
+    'if the rename is lost, the index still exists under its temporary name, and the next open installs it, as after a crash',
   ],
   [
     'segment/replace-segment.js',
     'without fs.syncDirectory(directory)',
     3,
-    'an index for a segment that never came is taken away again by the next open, if the power brings it back',
+    'if the orphaned index reappears after a power failure, the next open removes it again',
   ],
   [
     'log/topics/topic-file.js',
     'without "parsed === null"',
     1,
-    'to take null apart throws, which is caught a few lines below and says the same',
+    'destructuring null throws, and the catch block below returns the same result',
   ],
 ]

@@ -1,4 +1,4 @@
-// The `rules` suite of `npm run mutants`: the rules of the lease model, the fixes of past bugs in nodes, and the folder `rules`.
+// The `rules` suite of `npm run mutants`: the rules of the lease model, fixes for past bugs in nodes, and the rules in `rules/`.
 
 import { BALANCING_RULES } from './rules/balancing.mjs'
 import { BANK_RULES } from './rules/bank.mjs'
@@ -57,93 +57,120 @@ const ofBank = (name, ...places) => ({ ...rule(`bank: ${name}`, ...places), stor
 /** @param {string} name @param {WorldRule} known */
 const inBankStory = (name, known) => inTest('applications/stories', name, known)
 
-/** Whoever asks for a lease takes it for granted. */
-const GRANTED = '((wish) => { services.propose(wish); queueMicrotask(() => this.#state.addLeases([wish])) })'
+/** Replaces `services.propose`: the proposer assumes that its lease is granted. */
+const GRANTED = '((lease) => { services.propose(lease); queueMicrotask(() => this.#state.addLeases([lease])) })'
 
 export const WORLD_RULES = [
-  rule('majority', 'a majority has what is committed'),
-  rule('durable fence', 'a fence holds behind a restart'),
-  rule('synced answer', [
+  rule('a commit needs a majority', 'a commit needs a majority'),
+  rule('a fence survives a restart', 'a fence survives a restart'),
+  rule('a follower acknowledges only synced records', [
     'replication/follower',
     'const { next, synced } = «log»',
     '({ next: log.next, synced: log.next })',
   ]),
-  inTest('world/leases', 'was fenced', rule('fence holds', 'a fenced copy takes nothing from an older writer')),
-  rule('highest end', 'the highest end counts'),
-  rule('count by epoch', 'a recovery counts what has the epoch of the log', 'a copy cuts off what is not in the log'),
-  rule('copied first', ['replication/failover', 'isEnough = «complete.length >= majorityOf(staying)»', 'true']),
-  rule('compare', [
+  inTest(
+    'world/leases',
+    'was fenced',
+    rule('a fenced replica rejects older epochs', 'a fenced replica rejects older epochs'),
+  ),
+  rule('the longest log wins a failover', 'the longest log wins a failover'),
+  rule(
+    'a failover does not count stale tails',
+    'a failover truncates its own stale tail',
+    'a follower truncates its stale tail',
+  ),
+  rule('a failover replicates to a majority before proposing', [
+    'replication/failover',
+    'isEnough = «complete.length >= majorityOf(staying)»',
+    'true',
+  ]),
+  rule('a lease is granted by compare-and-set', [
     'metadata/registers',
     '«this.versionOf(key) !== version»',
     "!key.startsWith('lease/') && this.versionOf(key) !== version",
   ]),
-  rule('committed end', 'a majority of the next copies has everything'),
-  rule('stop for good', 'a holder that closes its lease takes nothing more'),
-  rule('entry before acknowledging', ['replication/failover', '«services.propose»({', GRANTED]),
-  rule('entry before streaming', ['replication/partition-leader', '«services.propose»({', GRANTED]),
-  rule('complete holder', 'the next holder has everything', 'a holder has everything before its lease'),
-  rule('newer stays', 'a copy takes nothing in an older lease', 'a fenced copy takes nothing from an older writer'),
-  rule('reports by epoch', 'reports count for the attempt that they answer', [
+  rule('a majority of the next replicas has all records', 'a majority of the next replicas has all records'),
+  rule('a closed lease accepts no appends', 'a closed lease accepts no appends'),
+  rule('a failover waits until its lease is committed', ['replication/failover', '«services.propose»({', GRANTED]),
+  rule('a handover waits until the next lease is committed', [
+    'replication/partition-leader',
+    '«services.propose»({',
+    GRANTED,
+  ]),
+  rule(
+    'a new leader has all earlier records',
+    'the next leader has all records',
+    "a leader's log ends where its lease begins",
+  ),
+  rule(
+    'an older leader cannot overwrite newer records',
+    'a replica rejects batches of an older lease',
+    'a fenced replica rejects older epochs',
+  ),
+  rule('a reply counts only for its own session', 'a reply counts only for its own session', [
     'replication/follower',
     '«services.send(node, message)»',
     'this.#state.lease.copies.forEach((copy) => services.send(copy, message))',
   ]),
-  rule('new generation', 'a holder that restarts has lost its lease'),
-  rule('cut only the stale', 'nothing of the open lease is cut'),
-  rule('read by epoch', 'a copy shows what has the epoch of the log'),
+  rule('a leader loses its lease when it restarts', 'a leader loses its lease when it restarts'),
+  rule('records of the current lease are never truncated', 'records of the current lease are never truncated'),
+  rule(
+    'a replica exposes only records that match the lease chain',
+    'a replica exposes only records that match the lease chain',
+  ),
 
-  rule('a GET that is repeated moves the cursor once', ['groups/get-member', 'asked = «lead === 0» ?', 'false']),
+  rule('a retried GET moves the cursor once', ['groups/get-member', 'current = «lead === 0» ?', 'false']),
   inStory(
-    'waits long',
-    rule('a keeper of cursors waits for moves under way', [
+    'commit is very slow',
+    rule('a coordinator waits for cursor commits in flight', [
       'groups/coordinator-cursors',
       '«(await cursors.#status()).committed < next»',
       'false',
     ]),
   ),
-  rule('a node without its votes does not start', [
+  rule('a node that has lost its Raft votes does not start', [
     'controller/raft-store',
     "markFile = «path.join(path.dirname(directory), '.synced', path.basename(directory))»",
     'undefined',
   ]),
   inStory(
-    'put back',
+    'disk is rolled back',
     rule(
-      'acknowledged records that others have lost are kept',
-      'what was committed is never the tail of an old holder',
+      'the last replica with acknowledged records keeps them',
+      'committed records are never truncated as a stale tail',
     ),
   ),
   inStory(
     'a lease: restarted',
-    rule('a recovery has everything on its own disk', 'a recovery has everything on its own disk'),
+    rule('a failover syncs its own log before proposing', 'a failover syncs its own log before proposing'),
   ),
   inTest(
     'world/leases',
-    'keep their order',
-    rule('GETs of a connection keep their order', [
+    'stay in order',
+    rule("a connection's GETs stay in order", [
       'node/api/gets',
       '«this.#waiting.unshift(...gets)»',
       'this.#waiting.push(...gets)',
     ]),
   ),
-  rule('requests for entries have their turns', [
+  rule('the coordinator serves GETs one at a time', [
     'groups/get-member',
     '#inOrder = «inOrder()»',
     '((action) => action())',
   ]),
-  rule('the cursor is committed before an entry is given out', [
+  rule('the cursor is committed before an entry is delivered', [
     'groups/get-member',
     'await «committed»;',
     'void committed.catch(() => {})',
   ]),
-  rule('the next keeper knows for whom the cursor has moved', [
+  rule('a new coordinator knows which GET moved the cursor', [
     'groups/get-member',
     '«cursors.receiptOf(key, node)»',
     'undefined',
   ]),
   inStory(
-    'was shortened',
-    rule('a shorter log of cursors says for whom they have moved', [
+    'cursor log was trimmed',
+    rule('trimming the cursor log keeps the GET receipts', [
       'groups/coordinator-cursors',
       '«[...this.#receipts.values()]»',
       '[]',
@@ -159,83 +186,95 @@ export const WORLD_RULES = [
     ]),
   ),
   inStory(
-    'has hung up',
-    rule('an entry whose client has gone is not sent on', ['node/api/puts', '«signal.aborted» ||', 'false']),
+    'after its client has disconnected',
+    rule('an entry is not forwarded after its client disconnects', ['node/api/puts', '«signal.aborted» ||', 'false']),
   ),
   rule(
-    'no node is removed where the others are too few',
+    'a node is not removed if too few others remain',
     ['node/api/cluster-admin', 'if («silent.length === 0» ||', 'true'],
     ['node/api/cluster-admin', 'if («short.length === 0»)', 'true'],
   ),
-  rule('no node is removed where a topic needs it', ['node/api/cluster-admin', 'if («short.length === 0»)', 'true']),
+  rule('a node is not removed while a topic needs it', ['node/api/cluster-admin', 'if («short.length === 0»)', 'true']),
   inTest(
     'world/operators',
-    'came back without a topic',
-    rule('a removal asks the copies that stay', ['node/api/cluster-admin', '«lacking.push(copy)»', '0']),
+    'has refilled the topic',
+    rule('a removal checks the remaining replicas', ['node/api/cluster-admin', '«lacking.push(copy)»', '0']),
   ),
   inTest(
     'world/operators',
-    'of its journal',
-    rule('the journal claims no named producers', ['controller/raft-store', 'isNameless: «true»', 'false']),
+    'Raft segment was sealed',
+    rule('the Raft journal claims no named producers', ['controller/raft-store', 'isNameless: «true»', 'false']),
   ),
   inStory(
-    'both other copies',
+    'both followers have lost',
     rule(
-      'a holder goes on when all other copies are lost',
-      'a holder does not wait for copies that have lost everything',
-      ['replication/failover', 'lost = «isHolder» ?', 'false'],
+      'a leader continues when all other replicas are lost',
+      'a leader does not wait for replicas that have lost their files',
+      ['replication/failover', 'lost = «wasLeader» ?', 'false'],
     ),
   ),
-  rule('a lease that is lost while cursors are shortened ends no process', [
+  rule('losing the lease while trimming the cursor log does not crash the process', [
     'groups/coordinator-cursors',
     'shorten().catch(«() => { }»)',
     'undefined',
   ]),
-  rule('a node that forgot --join is told so', ['node/membership/joining', '«!isError(answer)» ||', 'true']),
-  rule('who hears nobody is not alive', [
+  rule('a node that first started without --join detects the wrong cluster', [
+    'node/membership/joining',
+    '«!isError(answer)» ||',
+    'true',
+  ]),
+  rule('a peer that cannot hear this node does not count as alive', [
     'node/membership/failure-detector',
     '(«this.#hears.get(id)?.includes(this.#options.node)» ?? true)',
     'true',
   ]),
   inStory(
-    'for minutes',
-    rule('a silent node is dialled anew', ['node/membership/failure-detector', '«links.renew(id)»', '0']),
+    'outage of minutes',
+    rule('a silent node is redialled', ['node/membership/failure-detector', '«links.renew(id)»', '0']),
   ),
-  rule('a node is not taken for the one that had its address', ['net/links', '(«hello.node === node» ?', 'true']),
+  rule('a node is not mistaken for the previous owner of its address', [
+    'net/links',
+    '(«hello.node === node» ?',
+    'true',
+  ]),
   inStory(
-    'full just then',
-    rule('a node that moves is dialled though the disk is full', [
+    'still finds a peer',
+    rule("a peer's new address is dialled even if the disk is full", [
       'node/membership/failure-detector',
       '«this.connect()»;',
-      '(this.#keep(), this.#isKept && this.connect())',
+      '(this.#save(), this.#isSaved && this.connect())',
     ]),
   ),
 
-  // Bounds on what a node holds and does.
+  // Resource limits.
   inTest(
     'world/limits',
-    'wait for a leader',
-    rule('one looks for a leader for all who wait', [
+    'share one poll',
+    rule('requests that wait for a Raft leader share one poll', [
       'controller/metadata',
-      'return «this.#leading»;',
+      'return «this.#leaderPoll»;',
       'pause(this.#machine, PAUSE_MS)',
     ]),
   ),
   inTest(
     'world/limits',
-    'wait for a leader',
-    rule('a wish that is repeated is proposed once', ['controller/metadata', '«this.#wishes.get(text)»', 'undefined']),
+    'share one poll',
+    rule('identical changes in flight are proposed once', [
+      'controller/metadata',
+      '«this.#inFlight.get(text)»',
+      'undefined',
+    ]),
   ),
   inTest(
     'world/limits',
-    'wait for a leader',
-    rule('a question without an answer waits for a leader', [
+    'share one poll',
+    rule('a failed metadata read waits for a Raft leader', [
       'controller/metadata',
-      'await «this.#led()»;',
+      'await «this.#waitForLeader()»;',
       'pause(this.#machine, PAUSE_MS)',
     ]),
   ),
-  rule('copies share a bound on open files', [
+  rule('replicas share a limit on open files', [
     'replication/storage/replica-storage',
     'BoundedFileSystem(machine.fs, «options.filesMax»)',
     'Infinity',
@@ -243,12 +282,12 @@ export const WORLD_RULES = [
   inTest(
     'world/limits',
     'slow network',
-    rule('heartbeats do not wait behind records', ['net/links', '«LOADS.has(message.to)»', 'false']),
+    rule('heartbeats do not wait behind records', ['net/links', '«BULK_KINDS.has(message.to)»', 'false']),
   ),
   inTest(
     'world/limits',
-    'last connection',
-    rule('a connection too many is told so', [
+    'over the connection limit',
+    rule('a connection over the limit gets an error reply', [
       'net/access/admission',
       "this.#refuse(connection, 'full', «fullFarewell»)",
       'undefined',
@@ -256,17 +295,13 @@ export const WORLD_RULES = [
   ),
   inTest(
     'world/limits',
-    'last connection',
-    rule('a client whose host has vanished loses its place', [
-      'net/open-port',
-      '...«KEEP_ALIVE»',
-      '{ keepAlive: true }',
-    ]),
+    'over the connection limit',
+    rule('keepalive frees the connections of a dead host', ['net/open-port', '...«KEEP_ALIVE»', '{ keepAlive: true }']),
   ),
   inTest(
     'world/limits',
     'all clients together',
-    rule('entries that wait have a bound for all clients', [
+    rule('pending entries are limited across all clients', [
       'text/connection',
       '«waiting.bytes + payload.length > waiting.bytesMax»',
       'false',
@@ -276,7 +311,7 @@ export const WORLD_RULES = [
     'world/limits',
     'all clients together',
     rule(
-      'entries of clients that have gone do not pile up',
+      'entries of disconnected clients are dropped',
       ['node/api/puts', '#waiting = «awaited(this.#waiting)»', 'this.#waiting'],
       ['node/api/puts', '«awaited(batch.puts, batch.sinceMs < tooOldMs)»', 'batch.puts'],
     ),
@@ -284,156 +319,156 @@ export const WORLD_RULES = [
   inTest(
     'world/limits',
     'first byte',
-    rule('a read finds its place in the open segment', ['segment/segment-reader', '«parts.length === 0»', 'true']),
+    rule('a read seeks within the open segment', ['segment/segment-reader', '«parts.length === 0»', 'true']),
   ),
 
-  // What a node says, and what it refuses.
-  rule('a node is up when it has caught up', ['node/api/cluster-admin', '«behind.has(id)»', 'false']),
+  // Status, errors and validation.
+  rule('a node is reported as up only after catching up', ['node/api/cluster-admin', '«behind.has(id)»', 'false']),
   inTest(
     'world/operators',
     'without a majority',
-    rule('a status without a majority names all members', [
+    rule('the status lists all members even without a majority', [
       'node/api/cluster-admin',
-      'strangers = «hasMajority»',
+      'unregistered = «hasMajority»',
       'true',
     ]),
   ),
   inTest(
     'world/operators',
     'is idle',
-    rule('a copy that is gone is not said to lack nothing', ['node/api/cluster-admin', '«records > 0» ||', 'true']),
+    rule("a dead node's replica is not reported as caught up", ['node/api/cluster-admin', '«records > 0» ||', 'true']),
   ),
   rule(
-    'the name of a topic is checked',
+    'topic names are validated',
     ['node/api/text', "«checkName('topic', topic)»;\n        await", '0'],
     ['node/topics', '«checkNewTopicName(topic, this.#catalog.topics.keys())»', '0'],
   ),
   inTest(
     'world/operators',
     'was trimmed',
-    rule('a node reads from others what its copy lacks', [
-      'node/api/text',
-      '«new Set([node, holder, ...copies])»',
-      '[node]',
-    ]),
+    rule('a read falls back to other replicas', ['node/api/reads', '«new Set([node, holder, ...copies])»', '[node]']),
   ),
   inTest(
     'world/operators',
-    'could not reach',
+    'advertises an unreachable address',
     rule(
-      'a node does not advertise what is no destination',
+      'a node does not advertise an unreachable address',
       ['node/membership/joining', '«requireReachable(own.host, join)»;', '0'],
       ['node/membership/joining', '«isWildcard(own) || isWildcard(host)»', 'false'],
     ),
   ),
   inTest(
     'world/operators',
-    'does not exist',
-    rule('a name that does not exist is named', ['net/connection', "«systemErrorCode(last) === 'ENOTFOUND'»", 'false']),
+    'cannot be resolved',
+    rule('an unresolvable host name is reported', [
+      'net/connection',
+      "«systemErrorCode(last) === 'ENOTFOUND'»",
+      'false',
+    ]),
   ),
   inTest(
     'world/operators',
     'several addresses',
-    rule('of a name with several addresses the last error counts', [
+    rule('the last error counts if a host has several addresses', [
       'net/connection',
       '«isError(error)» && errorsOf',
       'false',
     ]),
   ),
-  rule('a node whose own actor has ended ends too', [
-    'node/cluster-node',
-    'if («this.#closing === undefined»)\n                this.#standing.end',
+  rule('a node stops if one of its internal actors ends', [
+    'node/assemble',
+    "if («base.phase !== 'closing'»)\n            membership.end",
     'false',
   ]),
-  rule('a log that cannot be written ends no node', [
+  rule('a failed write of a log line does not stop the node', [
     '@command/output/line-log',
     '«this.#onFailed(error)»',
     '(() => { throw error })()',
   ]),
-  rule('lines that nobody reads are dropped', [
+  rule('log lines are dropped when their queue is full', [
     '@command/output/line-log',
     '«this.#waiting.length < this.#system.linesMax»',
     'true',
   ]),
 
-  // No simulated node has a process, a terminal or a command line.
+  // These need real processes: a simulated node has no terminal or command line.
   inTest(
     'nodes/hosts',
-    'terminal has gone',
-    rule('SIGHUP is as SIGTERM', ['@command/context', "process.on(«'SIGHUP'»", "'none'"]),
+    'terminal closes',
+    rule('SIGHUP is handled like SIGTERM', ['@command/context', "process.on(«'SIGHUP'»", "'none'"]),
   ),
   inTest(
     '../../command/test/node-log',
     'terminal is stopped',
-    rule('a terminal is written to without waiting', ['@command/output/line-log', '«!isFile(2)»', 'false']),
+    rule('writes to a terminal do not block', ['@command/output/line-log', '«!isFile(2)»', 'false']),
   ),
   inTest(
     'nodes/hosts',
     'IPv6',
-    rule('an address of IPv6 is printed in brackets', ['net/addresses', "«host.includes(':')»", 'false']),
+    rule('an IPv6 address is printed in brackets', ['net/addresses', "«host.includes(':')»", 'false']),
   ),
   inTest(
     'text/flow',
     'both addresses',
-    rule('a node listens at both addresses of localhost', ['net/open-port', "«host === 'localhost'»", 'false']),
+    rule('a node listens on both addresses of localhost', ['net/open-port', "«host === 'localhost'»", 'false']),
   ),
   inTest(
     '@command/ask',
-    'say that they wait',
-    rule('a command says what it waits for', ['@command/text-protocol/ask', '}, «PATIENCE_MS»)', '1e9']),
+    'print a notice while they wait',
+    rule('a command prints a notice while it waits', ['@command/text-protocol/ask', '}, «PATIENCE_MS»)', '1e9']),
   ),
   inTest(
     '../../command/test/text',
     'option values',
-    rule('seconds have a bound', ['@command/options/option-values', '«seconds > SECONDS_MAX»', 'false']),
+    rule('options in seconds have a maximum', ['@command/options/option-values', '«seconds > SECONDS_MAX»', 'false']),
   ),
 
-  // Faults that the simulation itself has found.
+  // Bugs that the simulation found.
   inStory(
     'between two of them',
-    rule('requests keep their order behind a new topic', [
+    rule('requests stay in order while their topic is created', [
       'node/topics',
       'before = «this.#required.get(topic)»',
       'undefined',
     ]),
   ),
   inStory(
-    'at the same moment',
+    'concurrent removals',
     rule(
-      'two removals at once see each other',
+      'concurrent removals detect each other',
       ['raft/members', '«change.after !== log.lastIndex»', 'false'],
-      ['node/api/cluster-admin', '«looked !== copiesOf(catalog)»', 'false'],
+      ['node/api/cluster-admin', '«checked !== assignmentOf(catalog)»', 'false'],
     ),
   ),
   inStory(
     'cannot write the metadata',
-    rule('who cannot write the metadata loses its leases', [
-      'node/cluster-node',
-      'this.isWell && «this.#peerObstacle === undefined»',
+    rule('a node that cannot write the metadata loses its leases', [
+      'node/membership/members',
+      'isWell() && «raft.obstacle === undefined»',
       'true',
     ]),
   ),
   inStory(
-    'is silent at first',
-    rule('a node that forgot --join is told so later', [
+    'unresponsive at first',
+    rule('a node that first started without --join detects the wrong cluster after startup', [
       'node/membership/joining',
-      '«astray !== undefined» && isDoubtful',
+      '«wrongCluster !== undefined» && isDoubtful',
       'false',
     ]),
   ),
   inTest(
     'controller/raft-store',
-    'a write has failed',
-    rule('a write of the journal that has failed is not synced', [
+    'write failed during a sync',
+    rule('a failed write of the Raft journal is not reported as synced', [
       'controller/raft-store',
-      'for written.\n            this.#hasFailed = «true»',
+      'this.#hasFailed = «true»;\n            throw error',
       'false',
     ]),
   ),
   inTest(
     'nodes/failure-detector',
-    'was removed',
-    rule('a removed node is not dialled any more', [
+    'removed node is not dialled',
+    rule('a removed node is no longer dialled', [
       'node/membership/failure-detector',
       '|| «catalog.isRemoved(Number(id))»',
       'false',
@@ -442,7 +477,7 @@ export const WORLD_RULES = [
   inTest(
     'replication/replica-log',
     'its disk fails',
-    rule('a copy closes though its disk fails', [
+    rule('a replica closes even if its disk fails', [
       'replication/storage/replica-log',
       '«this.#reader.close()»;\n        try',
       'this.#log.close()',
@@ -451,7 +486,7 @@ export const WORLD_RULES = [
   inTest(
     'metadata/catalog',
     'from a snapshot',
-    rule('a snapshot of the metadata begins no lease anew', [
+    rule('a metadata snapshot does not restart known leases', [
       'metadata/catalog',
       '«(chain.at(-1)?.number ?? 0) > newest»',
       'true',
@@ -459,40 +494,36 @@ export const WORLD_RULES = [
   ),
   inTest(
     'replication/replica-log',
-    'directory is gone',
-    rule('a copy knows that it had records, also after a loss of power', [
+    'directory is missing',
+    rule('a replica remembers across a power failure that it had records', [
       'replication/storage/synced-offset',
-      '«this.#isKept» || offset',
+      '«this.#isDurable» || offset',
       'true',
     ]),
   ),
   inStory(
     'a lease: drained',
-    rule('a holder that follows itself has everything on its own disk', [
+    rule('a leader syncs its own log before succeeding itself', [
       'replication/handover',
       'return «complete».includes(node) ?',
       'copies',
     ]),
   ),
   inStory(
-    'though it is drained',
-    rule('drained nodes take new topics where no other can', ['node/topics', '«fit.length > 0»', 'true']),
+    'only node accepts new topics',
+    rule('drained nodes accept new topics if no other node can', ['node/topics', '«fit.length > 0»', 'true']),
   ),
   inStory(
-    'as it is read',
-    rule('a copy tells its holder of damage', ['replication/replica', '«this.#role.damaged(node)»', '0']),
+    'corruption during a read',
+    rule('a damaged follower notifies its leader', ['replication/replica', '«this.#role.damaged(node)»', '0']),
   ),
   inStory(
     'first read',
-    rule('a read that fails loses no entry', [
-      'node/api/gets',
-      "«systemErrorCode(error) === 'SEGMENT_CORRUPT'»",
-      'true',
-    ]),
+    rule('a failed read skips no entry', ['node/api/gets', "«systemErrorCode(error) === 'SEGMENT_CORRUPT'»", 'true']),
   ),
   inStory(
     'before a restart',
-    rule('an answer to an earlier life acknowledges nothing', [
+    rule('a reply to a request from before a restart acknowledges nothing', [
       'node/api/puts',
       '«namelessProducer(options.machine)»',
       '2 ** 52',
@@ -500,26 +531,26 @@ export const WORLD_RULES = [
   ),
   inTest(
     'world/operators',
-    'that it is given later',
-    rule('a node that is alone says that --join is silent', [
+    'logs once if its join address',
+    rule('a lone node logs that its --join address does not answer', [
       'node/membership/joining',
-      '«isDoubtful && !isTold»',
+      '«isDoubtful && !isReported»',
       'false',
     ]),
   ),
   inTest(
     'nodes/peer-group',
-    'leaves no error behind',
-    rule('a leader may end while it gives the lead away', [
+    'no unhandled rejection',
+    rule('a Raft leader may stop during a leadership transfer', [
       'node/membership/raft-voters',
-      'void «this.giveLead().catch(() => { })»',
-      'this.giveLead()',
+      'void «this.transferLeadership().catch(() => { })»',
+      'this.transferLeadership()',
     ]),
   ),
   inTest(
     'world/limits',
     'a thousand readers',
-    rule('readers that wait keep no record out', [
+    rule('waiting readers do not block appends', [
       'replication/replica.actor',
       'overlapMax: «Number.MAX_SAFE_INTEGER»',
       '1000',
@@ -527,86 +558,106 @@ export const WORLD_RULES = [
   ),
   inTest(
     'world/limits',
-    'pauses that grow',
-    rule('pauses behind refusals grow', ['node/api/puts', 'backoffMs(«this.#rests++», REST_MS_MIN', '0']),
+    'increasing backoff',
+    rule('the backoff grows with each refusal', ['node/api/puts', 'backoffMs(«this.#backoffs++», BACKOFF_MS_MIN', '0']),
   ),
   inTest(
     'world/limits',
-    'last of the repeats',
-    rule('a holder remembers a repeat once', ['replication/partition-leader', 'if («earlier >= 0»)', 'false']),
+    'only the latest retry',
+    rule('a leader keeps only the latest retry of a batch', [
+      'replication/partition-leader',
+      'if («earlier >= 0»)',
+      'false',
+    ]),
   ),
   inTest(
     'world/limits',
-    'in large pieces',
-    rule('cursors are read in large pieces', ['groups/coordinator-cursors', 'this.#readTo, «PIECE_BYTES»)', '1']),
+    'in large chunks',
+    rule('the cursor log is read in large chunks', ['groups/coordinator-cursors', 'this.#readTo, «PIECE_BYTES»)', '1']),
   ),
   inTest(
     'world/operators',
-    'have all moved',
-    rule('a node tells each address where it is', [
+    'have all changed addresses',
+    rule('a node announces itself to both its join and peer addresses', [
       'node/cluster-node',
-      'of «[...this.#options.join, ...this.#options.peers]»',
-      'this.#options.join',
+      'of «[...settings.join, ...settings.peers]»',
+      'settings.join',
     ]),
   ),
-  ofPrograms('a consumer hears of its share', [
+  ofPrograms('a consumer is notified of its assignment', [
     'groups/coordinator/cluster-groups',
     '«this.#links.notify(member.thread, id)»',
     'undefined',
   ]),
-  ofPrograms('a release reaches the keeper', [
+  ofPrograms('a release reaches the coordinator', [
     'groups/coordinator/cluster-groups',
     'released: «[...earlier, ...releases]»',
     'earlier',
   ]),
-  ofPrograms('a member that leaves says so', [
+  ofPrograms('a leaving member notifies the coordinator', [
     'groups/coordinator/cluster-groups',
     'if («this.#members.delete(id)»)',
     '!this.#members.delete(id)',
   ]),
-  ofPrograms('an end is followed', ['forward/forwarding-loop', '«this.#attention.take(this.#follow)»', 'undefined']),
-  ofPrograms('an end never goes back', ['forward/forwarding-loop', 'if («offset <= shared.durableOffset»)', 'false']),
-  ofPrograms('a reader asks for the end', [
+  ofPrograms('a reader follows the end offset', [
+    'forward/forwarding-loop',
+    '«this.#attention.take(this.#follow)»',
+    'undefined',
+  ]),
+  ofPrograms('the end offset never decreases', [
+    'forward/forwarding-loop',
+    'if («offset <= shared.durableOffset»)',
+    'false',
+  ]),
+  ofPrograms('a reader can request the end offset', [
     'forward/forwarding-loop',
     '«this.#moveEnds(partition, ends)»',
     'undefined',
   ]),
-  ofPrograms('a fetch ends where the reader does', [
+  ofPrograms("a fetch stops at the reader's high watermark", [
     'forward/forwarding-loop',
     '«batchBaseOffset(region, at) < highWatermark»',
     'true',
   ]),
-  ofPrograms('a new thread follows again', [
+  ofPrograms('a restarted thread resumes following', [
     'forward/forwarding-loop',
     '«setBit(memory.words, writerAt(writer) + WRITER_ATTENTION_AT, place.slot)»',
     'undefined',
   ]),
-  ofPrograms('a new thread sends what is in the lanes', [
+  ofPrograms('a restarted thread sends the batches left in the lanes', [
     'forward/forwarding-loop',
     '«this.#ready.set(lane)»',
     'undefined',
   ]),
-  ofPrograms('a new thread doubts what is in the lanes', [
+  ofPrograms('a restarted thread treats leftover batches as possibly sent', [
     'forward/forwarding-loop',
     'isResumed: «this.#resumed.delete(id)»',
     'false',
   ]),
-  ofPrograms("a lane's next life is taken anew", ['forward/forwarding-loop', 'if («known?.lane.isAlive»)', 'known']),
+  ofPrograms('a reused lane starts with fresh state', [
+    'forward/forwarding-loop',
+    'if («known?.lane.isAlive»)',
+    'known',
+  ]),
   inTest(
     'programs/programs',
     'has not seen yet',
-    ofPrograms('a stop takes all lanes', ['forward/forwarding-loop', 'for («this.#poll()»; ', 'undefined']),
+    ofPrograms('a stop polls all lanes', ['forward/forwarding-loop', 'for («this.#poll()»; ', 'undefined']),
   ),
   inTest(
     'programs/programs',
-    'waits for its next attempt',
-    ofPrograms('a stop waits for the next attempt', [
+    'waiting for a retry',
+    ofPrograms('a stop waits for pending retries', [
       'forward/forwarded-lane',
       'return «this.#doubts.length === 0» &&',
       'this.#sent.length === 0',
     ]),
   ),
-  ofPrograms('a consumer gives a partition up', ['groups/consumer-session', 'if («releases.length > 0»)', 'false']),
+  ofPrograms('a consumer releases revoked partitions', [
+    'groups/consumer-session',
+    'if («releases.length > 0»)',
+    'false',
+  ]),
   ofPrograms('a reader learns of a trim', [
     'forward/forwarding-loop',
     'if («partition.shared.raiseFirstOffset(first)»)',
@@ -619,18 +670,18 @@ export const WORLD_RULES = [
   ),
   inTest(
     'programs/slow-lines',
-    'to upload',
-    rule('an upload is progress', ['net/calls/open-calls', '«bytes < open.endBytes»', 'false']),
+    'whose upload',
+    rule('an upload counts as progress', ['net/calls/open-calls', '«bytes < open.endBytes»', 'false']),
   ),
   inTest(
     'programs/slow-lines',
-    'to download',
-    rule('a download is progress', ['net/link', '«this.#events.onReceiving()»', 'undefined']),
+    'whose download',
+    rule('a download counts as progress', ['net/link', '«this.#events.onReceiving()»', 'undefined']),
   ),
   inTest(
     'programs/slow-lines',
-    'to replicate',
-    rule('replication is progress', ['net/link', '«this.#events.onReplicating(partition)»', 'undefined']),
+    'whose replication',
+    rule('replication counts as progress', ['net/link', '«this.#events.onReplicating(partition)»', 'undefined']),
   ),
   inTest(
     'programs/slow-lines',
@@ -671,15 +722,15 @@ export const WORLD_RULES = [
       "the coordinator does not hold a member's heartbeat",
       [
         'groups/coordinator',
-        'const attendance = «this.#look(state, member)»',
-        '(await member.group?.group.share(state.id), this.#look(state, member))',
+        'const attendance = «this.#attendanceOf(state, member)»',
+        '(await member.group?.group.share(state.id), this.#attendanceOf(state, member))',
       ],
       ['client/heartbeats', '.catch(«unlessDropped»)', 'undefined'],
     ),
   ),
   inBankStory(
     'trimmed by hand',
-    ofBank('only the metadata says where a partition begins', [
+    ofBank('only the metadata determines where a partition begins', [
       'replication/missing-prefix',
       'if («haveAnswered && this.fuller.length === 0»)',
       'true',
@@ -696,8 +747,12 @@ export const WORLD_RULES = [
   ),
   inTest(
     'world/hand-trimmed',
-    'begin late',
-    rule('a trimmed leader starts no replica late', ['replication/replicator', '(«log.base <= trimmed» ||', 'true']),
+    'new replica gets all records',
+    rule('a trimmed leader does not make a new replica skip records', [
+      'replication/replicator',
+      '(«log.base <= trimmed» ||',
+      'true',
+    ]),
   ),
   inTest(
     'world/malformed-batches',
@@ -711,7 +766,7 @@ export const WORLD_RULES = [
   inTest(
     'world/two-replicas',
     'second one',
-    rule('a lone replica takes a second one at once', [
+    rule('a partition with one replica adds a second one at once', [
       'replication/handover',
       'if («this.#former.length > 0» &&',
       'false',
@@ -726,9 +781,9 @@ export const WORLD_RULES = [
     ]),
   ),
   inBankStory(
-    'at one moment',
+    'consistent in every backup',
     ofBank(
-      'a backup is one cut',
+      'a backup is a consistent cut',
       ['backup/cluster-cut', 'if («agree(earlier, later)»)', 'true'],
       ['backup/cluster-cut', 'void «cluster.askEach((node) => node.holdWrites(id, ms))»', 'undefined'],
       [

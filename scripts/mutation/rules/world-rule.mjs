@@ -1,24 +1,24 @@
-// How to write a rule. A place is written as in lease-rules.mjs, with its path below a package's `dist`, or is the name of a rule there.
+// Helpers for defining rules. A place is either the name of a rule in lease-rules.mjs, or a `Place` with a path relative to a package's `dist`.
 
 import { LEASE_RULES } from '../lease-rules.mjs'
 
 /** The file, the quoted code, and what replaces the part between « and ». @typedef {[string, string, string]} Place */
 /**
- * `test`: the file (see `testFile`) and a part of the title of the test that finds it. Without a test, seeds of `story` are
- * run. The default story is a cluster with text-protocol clients.
+ * `test`: the file (see `testFile`) and a part of the title of the test that detects the mutant. Without a test, seeds of
+ * `story` are run. The default story is a cluster with text-protocol clients.
  *
  * @typedef {'world' | 'securing' | 'programs' | 'bank' | 'store' | 'kafka'} Story
  * @typedef {{ name: string, places: Place[], test?: [string, string], story?: Story }} WorldRule
  */
 
-/** The path of a rule's test from the root. `@command/ask` names another package than the cluster. @param {string} file */
+/** The path of a rule's test from the root. `@command/ask` is in the command package; the default is the cluster package. @param {string} file */
 export const testFile = (file) =>
   `${file.startsWith('@') ? file.replace(/^@(\w+)/, 'packages/$1/test') : `packages/cluster/test/${file}`}.test.ts`
 
 /** @param {string} name @returns {Place} */
 function leaseRule(name) {
   const found = LEASE_RULES.find(([rule]) => rule === name)
-  if (found === undefined) throw new Error(`scripts/mutation/lease-rules.mjs has no rule "${name}" any more`)
+  if (found === undefined) throw new Error(`scripts/mutation/lease-rules.mjs has no rule "${name}"`)
   return [`replication/${found[1]}`, found[2], found[3]]
 }
 
@@ -31,7 +31,7 @@ export const rule = (name, ...places) => ({
 /** @param {string} file @param {string} name @param {WorldRule} known @returns {WorldRule} */
 export const inTest = (file, name, known) => ({ ...known, test: [file, name] })
 
-/** Makes rules that the tests of one file find. @param {string} file @returns {(test: string, name: string, ...places: Place[]) => WorldRule} */
+/** Returns a factory for rules whose tests are all in one file. @param {string} file @returns {(test: string, name: string, ...places: Place[]) => WorldRule} */
 export const foundIn =
   (file, prefix = '') =>
   (test, name, ...places) =>
