@@ -34,13 +34,13 @@ await walrus.close()
 
 function numberOf(name: string, standard: number): number {
   const text = process.env[name] ?? String(standard)
-  if (!/^\d+$/.test(text)) throw new Error(`${name}: a whole number is wanted, not ${text}`)
+  if (!/^\d+$/.test(text)) throw new Error(`${name} must be an integer; got ${text}`)
   return Number(text)
 }
 
 /** Parses `name=url`. */
 function subscriberOf(text: string): Subscriber {
   const [, name, url] = /^([^=]+)=(https?:\/\/.+)$/.exec(text) ?? []
-  if (name === undefined || url === undefined) throw new Error(`SUBSCRIBERS: name=https://… is wanted, not ${text}`)
+  if (name === undefined || url === undefined) throw new Error(`SUBSCRIBERS must be name=https://…; got ${text}`)
   return { name, url }
 }

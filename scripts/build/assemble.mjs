@@ -95,7 +95,7 @@ function consoleEntry(root) {
     .replace(SOURCE_MAP, '')
     .replace(/^(\/\*\*[\s\S]*?\*\/|\/\/.*)\n/gm, '')
     .replaceAll("'./", "'./console/")
-    .replace("'@walrus-log/actors'", "'./actors/bundle/shared.js'")
+    .replace("'@walrus-log/core'", "'./core/index.bundle.js'")
 }
 
 /** Matches a member's comment and declaration. tsc indents continuation lines, so a declaration ends at the first `;` at its own level. */

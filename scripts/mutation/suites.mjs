@@ -23,6 +23,8 @@ process.on('exit', () => writeFileSync(HINTS_FILE, JSON.stringify(hints)))
 
 /** The tests for the engine's mutants, and the slow ones among them that find nothing more. */
 const ENGINE_TESTS = ['packages/core/test', 'packages/cluster/test/replication', 'packages/cluster/test/raft']
+/** Only the store's tests offload segments. */
+const OTHER_ENGINE_TESTS = ['packages/store/test/simulation/stubs.test.ts']
 const LEFT_OUT = /(directory-lock|torn-tail|replication\/partition|raft\/simulation\/.*)\.test\.ts$/
 /** Tests that can try more cases, and the settings that make them do so. They run for the mutants that all others miss. */
 const SCALABLE = /support\/stride|run-seeds|WALRUS_(EXHAUSTIVE|TORTURE)/
@@ -74,6 +76,7 @@ export async function engine(entries, { jobs, only, quick }) {
   const filesIn = (/** @type {string} */ folder) => readdirSync(join(tree, folder), { recursive: true })
   const all = ENGINE_TESTS.flatMap((folder) => filesIn(folder).map((name) => `${folder}/${name}`))
     .filter((file) => file.endsWith('.test.ts') && !LEFT_OUT.test(file))
+    .concat(OTHER_ENGINE_TESTS)
     .map((file) => ({ file, title: '', env: USUAL }))
   const baselineOf = await runBaselines(all, Array(jobs).fill(tree))
   const tests = all.filter((test) => failureOf(baselineOf(test)) === undefined)

@@ -34,7 +34,7 @@ describe('walrus verify', () => {
     const { dir, file } = await damagedLog()
     const intact = await walrus(['verify', 'two', '--dir', dir])
     expect(intact).toMatchObject({ code: 0, stderr: '' })
-    expect(intact.stdout).toMatch(/^intact {2}two: 5 records in 5 batches, 1 segments/)
+    expect(intact.stdout).toMatch(/^intact {2}two: 5 records in 5 batches, 1 segment,/)
     const damaged = await walrus(['verify', '--dir', dir])
     expect(damaged.code).toBe(1)
     expect(damaged.stdout).toContain(`damage  ${file}, bytes `)

@@ -195,9 +195,9 @@ function coreOf(base: NodeBase, { own, system, binding }: Surroundings, setup: R
   const queue = new MaintenanceQueue(machine)
   const maintenance = defineActor<MaintenanceUser>(
     () => ({
-      tidy: (partition, folder, request) => {
-        const tidied = queue.run(partition, 'tidy', folder, request)
-        return binding && request.rolled.length > 0 ? tidied.finally(() => events.emit('sealed', partition)) : tidied
+      cleanUp: (partition, folder, request) => {
+        const cleaned = queue.run(partition, 'cleanUp', folder, request)
+        return binding && request.rolled.length > 0 ? cleaned.finally(() => events.emit('sealed', partition)) : cleaned
       },
       rewrite: (partition, folder, request) => queue.rewrite(partition, folder, request),
       stop: (partition) => void queue.stop(partition),

@@ -24,7 +24,7 @@ export class Leases implements Part {
     if (number <= (catalog.chains.get(partition)?.at(-1)?.number ?? 0) || catalog.isDeleted(partition)) return
     // The first lease after a full cluster restart must follow the record of that start. A failover proposes again with each heartbeat.
     if (catalog.nodes.get(node)?.generation !== generation) return
-    // A removal that commits first has not seen this lease, whose holder may be the only replica.
+    // A removal that commits first has not seen this lease, whose leader may be the only replica.
     if (catalog.isRemoved(lease.holder)) return
     const holder = nodeKey(lease.holder)
     const expected: [string, number][] = [

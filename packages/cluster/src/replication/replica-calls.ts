@@ -113,7 +113,7 @@ export interface ReplicaUser {
 
 /** Runs the replicas' maintenance tasks. See `MaintenanceServices`. */
 export interface MaintenanceUser {
-  tidy(partition: string, directory: string, request: CleanupRequest): Promise<CleanupResult>
+  cleanUp(partition: string, directory: string, request: CleanupRequest): Promise<CleanupResult>
   rewrite(partition: string, directory: string, request: RewriteRequest): Promise<Rewritten | undefined>
   stop(partition: string): void
 }

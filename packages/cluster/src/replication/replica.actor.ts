@@ -112,7 +112,7 @@ function runReplica(
   const tasks = maintenanceUser.ask.with({ timeout: Number.POSITIVE_INFINITY })
   const maintenance = new ReplicaMaintenance(partition, config, {
     dateMs,
-    tidy: (request, done) => settle(tasks.tidy(key, partitionDirectory, request), done),
+    cleanUp: (request, done) => settle(tasks.cleanUp(key, partitionDirectory, request), done),
     rewrite: (request, done) => settle(tasks.rewrite(key, partitionDirectory, request), done),
     stop: () => void maintenanceUser.tell.stop(key),
     trim: forget,

@@ -23,7 +23,7 @@ test('a segment is not rewritten while its seal may be retried, because the retr
   const maintenance = new ReplicaMaintenance(partition as unknown as Replica, config, {
     dateMs: () => partition.nowMs,
     // A failed task may already have sealed the segment.
-    tidy: (request, done) =>
+    cleanUp: (request, done) =>
       isFailing
         ? done(undefined, { code: 'EIO' })
         : done({ sealed: request.rolled.length, plan: undefined, openAgeMs: 0 }),

@@ -28,7 +28,9 @@ test.skipIf(!existsSync(FILES))('many topics accept records with only a few hund
     })),
   )
   const none = (): Promise<never> => Promise.reject(new Error('no segment is full'))
-  const maintenanceUser = system.spawn(defineActor<MaintenanceUser>(() => ({ tidy: none, rewrite: none, stop() {} })))
+  const maintenanceUser = system.spawn(
+    defineActor<MaintenanceUser>(() => ({ cleanUp: none, rewrite: none, stop() {} })),
+  )
   const limits = {
     leaseEntriesMax: 1000,
     leaseCheckMs: 1000,

@@ -186,7 +186,7 @@ describe('a replica in the WAL', () => {
     const log = thread.openInWal()
     const replica = { log, nowMs: 0, committed: log.synced, isHolding: false }
     let tasks = 0
-    const services = { dateMs: () => 1, tidy: () => void tasks++, rewrite() {}, stop() {}, trim() {}, failed() {} }
+    const services = { dateMs: () => 1, cleanUp: () => void tasks++, rewrite() {}, stop() {}, trim() {}, failed() {} }
     const config = newTopicConfig('trips', {}, { durability: 'disk', createdMs: 1 })
     const maintenance = new ReplicaMaintenance(replica as Replica, config, services)
     log.roll()

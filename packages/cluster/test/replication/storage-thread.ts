@@ -58,7 +58,7 @@ export class StorageThread {
   logOf(topic: string): ReplicaLog {
     const { storage } = this
     const files = { directory: folderOf(topic), markFile: markFileOf(NODE_FOLDER, `${topic}/0`) }
-    const settings = { partition: 0, segmentBytes: 2 ** 20, hasUpkeep: true, now: () => 1 }
+    const settings = { partition: 0, segmentBytes: 2 ** 20, hasMaintenance: true, now: () => 1 }
     return new ReplicaLog({ fs: storage.fs, storage, ...files, ...settings })
   }
 

@@ -48,7 +48,7 @@ export function maintenanceOf({
   }
   return new ReplicaMaintenance(partition, newTopicConfig('trips', settings, { durability: 'disk', createdMs: 0 }), {
     dateMs: () => Math.floor(time.nowMs()),
-    tidy: (request, done) => run((tasks) => tasks.tidy(directory, request), done),
+    cleanUp: (request, done) => run((tasks) => tasks.cleanUp(directory, request), done),
     rewrite: (request, done) => run((tasks) => tasks.rewrite(directory, request), done),
     stop: () => {
       checksLeft = Math.floor(random() * 100)

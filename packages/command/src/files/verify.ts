@@ -22,7 +22,7 @@ import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { existingLogDirectory, isUrl } from '../log/log-directory.js'
 import { hasStore, refuseStore, withFiles } from '../log/mirrored-log.js'
 import { withLog } from '../log/open-log.js'
-import { count } from '../output/numbers.js'
+import { count, counted } from '../output/numbers.js'
 import { ProgressReporter, transferShown } from '../output/progress-reporter.js'
 import { type ReadProgress, withProgress } from './verify-progress.js'
 
@@ -177,7 +177,7 @@ function reportLines(report: TopicReport): string[] {
   for (const file of kept) lines.push(`kept    ${file}`)
   for (const finding of remaining) lines.push(`remains ${finding.file}: ${finding.what}; ${finding.advice}`)
   const verdict = findingsOf(report).length === 0 ? 'intact' : 'DAMAGE'
-  const extent = `${count(records)} records in ${count(batches)} batches, ${count(segments)} segments, ${count(bytes)} bytes`
+  const extent = `${count(records)} records in ${count(batches)} batches, ${counted(segments, 'segment')}, ${count(bytes)} bytes`
   return [...lines, `${verdict}  ${topic}: ${extent}`]
 }
 

@@ -36,7 +36,7 @@ export interface PartitionLogOptions {
   leaseEpochMin?: number
   knownGood?: KnownGood
   /** Whether this open has exclusive access to the directory. Default: true. Pass false when reopening a partition that is in use. */
-  tidy?: boolean
+  isExclusive?: boolean
   /** See `RecoveryOptions`. */
   hasSyncFailed?: boolean
   /** See `RecoveryOptions`. */
@@ -97,7 +97,7 @@ export class PartitionLog {
       segmentBytes: options.segmentBytes,
       nowMs: options.now(),
       knownGood: options.knownGood,
-      tidy: options.tidy ?? true,
+      isExclusive: options.isExclusive ?? true,
       hasSyncFailed: options.hasSyncFailed,
       acknowledged: options.acknowledged,
       acknowledgedFile: options.acknowledgedFile,
@@ -114,7 +114,7 @@ export class PartitionLog {
     this.cutBytes = recovered.cutBytes
     this.kept = recovered.kept
     try {
-      if (options.tidy ?? true) {
+      if (options.isExclusive ?? true) {
         ensureState(options.fs, options.directory, recovered.offsetFirst)
         notePartition(options.fs, options.directory)
       }
@@ -132,7 +132,7 @@ export class PartitionLog {
       })
       this.producers = table
       this.isProgressLost = isIncomplete
-      if (options.tidy ?? true) {
+      if (options.isExclusive ?? true) {
         const { fs, directory } = options
         const sinceNow = settleProducersSince(fs, directory, recovered, since, isIncomplete)
         // This comes last, because trimmed segments may have been the only source of the producers' state.

@@ -99,7 +99,7 @@ describe('data acknowledged without a sync', () => {
       expect(() => disk.open(`${DIRECTORY}/${segmentFileName(base)}`, 'write').sync()).toThrow(/EIO/)
     disk.rates.clear()
     cutPartition(disk, DIRECTORY, point, 0, true)
-    openPartition(DIRECTORY, { fs: disk, tidy: false, hasSyncFailed: true }).abandon()
+    openPartition(DIRECTORY, { fs: disk, isExclusive: false, hasSyncFailed: true }).abandon()
     disk.losePower(() => 0.9)
     expect(valuesAfter(disk)).toEqual(values)
   })

@@ -331,7 +331,7 @@ describe('a partition log', () => {
       const index = new DamagedFile(path.join(directory, indexFileName(0)))
       index.flipByte(20)
       const damaged = index.bytes
-      const again = openPartition(directory, { recovery, tidy: false })
+      const again = openPartition(directory, { recovery, isExclusive: false })
       expect([again.offsetNext, index.bytes.equals(damaged)]).toEqual([7, true])
       again.close()
     }

@@ -118,11 +118,11 @@ export class PartitionInUse {
 
   #open(
     recovery: RecoveryMode,
-    rest: { knownGood?: OpenPlace; tidy?: boolean; hasSyncFailed?: boolean } = {},
+    rest: { knownGood?: OpenPlace; isExclusive?: boolean; hasSyncFailed?: boolean } = {},
   ): PartitionLog {
     const { disk: fs, directory, partition, segmentBytes, segmentEntries, now, isPowerSafe } = this.options
     // The namespace's watermarks supply the acknowledged offset only on a process's first open of the partition.
-    const isKnown = isPowerSafe && rest.tidy !== false && rest.knownGood === undefined
+    const isKnown = isPowerSafe && rest.isExclusive !== false && rest.knownGood === undefined
     const log = PartitionLog.open({
       fs,
       directory,
@@ -296,7 +296,7 @@ export class PartitionInUse {
     try {
       cutPartition(disk, directory, this.point, now(), hasSyncFailed)
       this.model.cutAt(this.model.acknowledged)
-      this.log = this.#open(this.#modeNow, { tidy: false, hasSyncFailed })
+      this.log = this.#open(this.#modeNow, { isExclusive: false, hasSyncFailed })
     } catch (error) {
       // The cut also syncs, and that sync may be what failed.
       if (!isForLackOfRoom(error)) this.#hasSyncFailed = true
@@ -327,7 +327,7 @@ export class PartitionInUse {
     this.#forgetLog()
     this.#poisonUnless('sync', () => {
       try {
-        this.log = this.#open(this.#modeNow, { knownGood, tidy: false })
+        this.log = this.#open(this.#modeNow, { knownGood, isExclusive: false })
       } catch (error) {
         // Dropped pages may have lost unsynced data, which is then refused as after any other failure.
         if (!isCorrupt(error) || !this.options.disk.droppedIn.has(this.options.directory)) throw error

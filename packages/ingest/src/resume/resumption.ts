@@ -28,7 +28,7 @@ import { changed, recognise, skippedOf } from './recognition.js'
 export const streamName = (stream: number, partitions: number): string =>
   `walrus-ingest-${Math.floor(stream / partitions)}`
 
-/** A file's records are counted by stream. Adding partitions remaps keys, and any streams beyond the old partition count. */
+/** A file's records are counted by stream. Adding partitions changes where keys go, and where streams beyond the old count go. */
 function requireSameStreams({ path, offsets, reading, streams }: SourceFile, partitions: number): void {
   const before = offsets.length
   const followsChunks = reading.key === null && reading.format !== 'export'

@@ -59,7 +59,7 @@ export class SimulatedPartition {
     this.point = this.#written()
   }
 
-  #open(tidy: boolean): PartitionLog {
+  #open(isExclusive: boolean): PartitionLog {
     const [host, config, partition] = [this.#host, this.#config, this.#partition]
     return PartitionLog.open({
       fs: host.fs,
@@ -69,7 +69,7 @@ export class SimulatedPartition {
       segmentEntries: config.segmentEntries,
       recovery: host.recovery,
       now: host.now,
-      tidy,
+      isExclusive,
       mayBeUnsynced: config.durability === 'os',
       onRolled: (rolled) => this.#rolled.push(rolled),
       producersSince: loadRegistry(host.fs, path.dirname(this.directory))?.since[partition] ?? undefined,

@@ -59,7 +59,11 @@ const PREFIXES: Record<string, (world: OpeningWorld) => unknown> = {
   },
 }
 
-const [FOREIGN, OTHER, MISSING] = [/photos\/cat.jpg.*use an empty prefix/, /another log/, /there is no log at/]
+const [FOREIGN, OTHER, MISSING] = [
+  /photos\/cat.jpg.*use an empty prefix/,
+  /contains a different log/,
+  /there is no log at/,
+]
 /** The expected records after opening, or the expected error. */
 const CELLS: Record<string, Record<string, string[] | RegExp>> = {
   empty: { empty: [], 'this log': OLD, 'another log': ['other'], 'foreign objects': FOREIGN },

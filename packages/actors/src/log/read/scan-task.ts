@@ -60,7 +60,7 @@ export interface ScanRequest extends ScanSlice {
   skip: boolean
   topic: string
   codec: Codec
-  /** Set for an entities' event topic. */
+  /** Set for the event topic of an entity type. */
   hidesControlRecords: boolean
   /** URL of the user's module. */
   module: string

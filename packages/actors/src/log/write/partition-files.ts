@@ -62,7 +62,7 @@ export class PartitionFiles {
     return this.log
   }
 
-  #open(isResumed: boolean, tidy: boolean, onFound?: OnFound, hasSyncFailed = false): PartitionLog {
+  #open(isResumed: boolean, isExclusive: boolean, onFound?: OnFound, hasSyncFailed = false): PartitionLog {
     const { topic, directory, partition, segmentBytes, segmentEntries, recovery, producers, watermark } =
       this.#assignment
     const { durability } = this.#assignment
@@ -76,10 +76,10 @@ export class PartitionFiles {
       recovery,
       now: Date.now,
       knownGood: isResumed ? this.#shared.written : undefined,
-      tidy,
+      isExclusive,
       hasSyncFailed,
-      acknowledged: tidy ? watermark.synced : undefined,
-      mayBeUnsynced: tidy && durability !== 'disk' && durability !== 'store',
+      acknowledged: isExclusive ? watermark.synced : undefined,
+      mayBeUnsynced: isExclusive && durability !== 'disk' && durability !== 'store',
       leaseEpoch: leaseEpoch === 0 ? undefined : leaseEpoch + 1,
       leaseEpochMin: this.#assignment.leaseEpochMin,
       onRecovered: onFound,

@@ -30,7 +30,7 @@ import { type RemovalRequest, removeReplica } from '../storage/remove-replica.js
 /** Slow file operations, which run outside the replicas' threads. `directory` is a partition's directory. */
 export interface MaintenanceTasks {
   /** Seals full segments, removes trimmed ones, and computes what retention may delete. */
-  tidy(directory: string, request: CleanupRequest): CleanupResult
+  cleanUp(directory: string, request: CleanupRequest): CleanupResult
   /** Runs one compaction pass, or else compresses one segment. */
   rewrite(directory: string, request: RewriteRequest): Rewritten
   size(directory: string, open: OpenPlace): PartitionSize
@@ -75,7 +75,7 @@ export interface Rewritten extends Omit<CompactionPass, 'rewritten'> {
 /** `isStopped` ends a rewrite early. */
 export function maintenanceTasksOn(fs: FileSystem, isStopped: () => boolean): MaintenanceTasks {
   return {
-    tidy: (directory, request) => cleanUp(fs, directory, request),
+    cleanUp: (directory, request) => cleanUp(fs, directory, request),
     rewrite: (directory, request) => rewrite(fs, directory, request, isStopped),
     size: (directory, { baseOffset, position }) => partitionSize(fs, directory, baseOffset, position),
     offsetOfTime: (directory, end, timestampMs) => offsetOfTime(fs, directory, end, timestampMs),

@@ -15,7 +15,7 @@ import type { CleanupRequest, CleanupResult, RewriteRequest, Rewritten } from '.
 export interface MaintenanceServices {
   dateMs(): number
   /** Both tasks call `done` once, asynchronously. A rewrite has no result if other partitions' tasks kept it from running. */
-  tidy(request: CleanupRequest, done: (result?: CleanupResult, error?: unknown) => void): void
+  cleanUp(request: CleanupRequest, done: (result?: CleanupResult, error?: unknown) => void): void
   rewrite(request: RewriteRequest, done: (result?: Rewritten, error?: unknown) => void): void
   /** Asks the running rewrite to stop soon. */
   stop(): void
@@ -129,7 +129,7 @@ export class ReplicaMaintenance {
     this.#wasCleanupLast = true
     this.#cleanupAtMs = Number.POSITIVE_INFINITY
     log.lend()
-    this.#services.tidy({ rolled, open: log.openPlace(committed), retention, times }, (result, error) => {
+    this.#services.cleanUp({ rolled, open: log.openPlace(committed), retention, times }, (result, error) => {
       log.maintenanceLock.end()
       if (result?.sealed !== rolled.length) this.#sealAtMs = partition.nowMs + RETRY_MS
       if (result === undefined) {

@@ -100,25 +100,25 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
     fs.remove(path.join(directory, producersFileName(base) + TEMPORARY_SUFFIX))
   }
   // If the partition is in use, the reader pool may be writing these files right now.
-  for (const base of options.tidy ? basesWithSuffix(names, SEGMENT_SUFFIX + TEMPORARY_SUFFIX) : []) {
+  for (const base of options.isExclusive ? basesWithSuffix(names, SEGMENT_SUFFIX + TEMPORARY_SUFFIX) : []) {
     fs.remove(path.join(directory, segmentFileName(base) + TEMPORARY_SUFFIX))
   }
-  for (const base of options.tidy ? basesWithSuffix(names, NEXT_INDEX_SUFFIX) : [])
+  for (const base of options.isExclusive ? basesWithSuffix(names, NEXT_INDEX_SUFFIX) : [])
     finishReplacement(fs, directory, base)
-  for (const base of options.tidy ? basesWithSuffix(names, NEXT_INDEX_SUFFIX + TEMPORARY_SUFFIX) : []) {
+  for (const base of options.isExclusive ? basesWithSuffix(names, NEXT_INDEX_SUFFIX + TEMPORARY_SUFFIX) : []) {
     fs.remove(path.join(directory, nextIndexFileName(base) + TEMPORARY_SUFFIX))
   }
   const compaction = COMPACTION_STATE_FILE + TEMPORARY_SUFFIX
-  if (options.tidy && names.includes(compaction)) fs.remove(path.join(directory, compaction))
+  if (options.isExclusive && names.includes(compaction)) fs.remove(path.join(directory, compaction))
   const bases = segmentBases(names)
   const sealed = new Set(basesWithSuffix(names, INDEX_SUFFIX))
   const { offsetFirst, producersSince, trimmed } = excludeTrimmed(options, bases, sealed)
-  if (options.tidy !== false) requireFirst(options, trimmed[0] ?? bases[0], offsetFirst)
+  if (options.isExclusive !== false) requireFirst(options, trimmed[0] ?? bases[0], offsetFirst)
   const isSegment = new Set([...trimmed, ...bases])
   // Remove the files that an interrupted removal left without a segment.
   for (const base of basesWithSuffix(names, GAPS_SUFFIX)) {
     // Another thread may be removing the files below the first segment right now.
-    const mayRemove = options.tidy || base >= (bases[0] ?? 0)
+    const mayRemove = options.isExclusive || base >= (bases[0] ?? 0)
     if (!isSegment.has(base) && mayRemove) removeIfExists(fs, path.join(directory, gapsFileName(base)))
   }
   for (const base of basesWithSuffix(names, PRODUCERS_SUFFIX)) {
@@ -142,7 +142,7 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
     kept: [],
   }
   // If the partition is in use, its sealed segments were checked at the first open, and may be being rewritten now.
-  const mode = options.tidy === false ? 'strict' : options.mode
+  const mode = options.isExclusive === false ? 'strict' : options.mode
   for (let ordinal = firstToCheck({ ...options, mode }, bases, sealed); ordinal < bases.length; ordinal++) {
     const base = bases[ordinal]
     const name = path.join(directory, segmentFileName(base))
@@ -178,9 +178,9 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
   return result
 }
 
-function beginAt({ fs, directory, tidy }: RecoveryOptions, result: RecoveredPartition): void {
+function beginAt({ fs, directory, isExclusive }: RecoveryOptions, result: RecoveredPartition): void {
   result.offsetFirst = result.offsetNext
-  if (tidy !== false) writeState(fs, directory, { offsetFirst: result.offsetFirst })
+  if (isExclusive !== false) writeState(fs, directory, { offsetFirst: result.offsetFirst })
 }
 
 const COMPANION_BEING_WRITTEN = new RegExp(`^\\d{20}(\\${INDEX_SUFFIX}|\\${GAPS_SUFFIX})\\${TEMPORARY_SUFFIX}$`)

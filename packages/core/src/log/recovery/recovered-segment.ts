@@ -33,7 +33,7 @@ export interface RecoveryOptions {
   nowMs: number
   knownGood?: KnownGood
   /** Whether recovery has exclusive access to the directory. If so, it also removes the leftovers of an interrupted trim, except segments. */
-  tidy?: boolean
+  isExclusive?: boolean
   /** Whether a sync has failed in this process. Records stamped as acknowledged may then exist only in the page cache. */
   hasSyncFailed?: boolean
   /** Records below this offset are known to be acknowledged and synced, so their absence is corruption. */

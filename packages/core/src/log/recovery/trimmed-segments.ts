@@ -15,7 +15,7 @@ interface Context {
   fs: FileSystem
   directory: string
   mode: 'strict' | 'tail' | 'skip'
-  tidy?: boolean
+  isExclusive?: boolean
   suspects?: ReadonlySet<number>
 }
 
@@ -35,7 +35,7 @@ export function excludeTrimmed(
   const trimmed = bases.splice(0, count)
   // An index below the first segment is being removed, perhaps by another thread right now.
   for (const base of sealed)
-    if (trimmed.includes(base) || (!context.tidy && base < (bases[0] ?? 0))) sealed.delete(base)
+    if (trimmed.includes(base) || (!context.isExclusive && base < (bases[0] ?? 0))) sealed.delete(base)
   return { offsetFirst, producersSince, trimmed }
 }
 
@@ -63,7 +63,7 @@ export function settleFirst(context: Context, result: PartitionBegin & { offsetN
   if (result.offsetFirst <= result.offsetNext) return
   result.offsetFirst = result.offsetNext
   result.producersSince = Math.min(result.producersSince, result.offsetFirst)
-  if (!context.tidy) return
+  if (!context.isExclusive) return
   writeState(context.fs, context.directory, { offsetFirst: result.offsetFirst })
 }
 
@@ -79,12 +79,12 @@ export function finishTrim(
   removeOldest(fs, directory, trimmed.slice(0, count))
 }
 
-function loadOrResetState({ fs, directory, mode, tidy }: Context): PartitionBegin {
+function loadOrResetState({ fs, directory, mode, isExclusive }: Context): PartitionBegin {
   try {
     return loadState(fs, directory)
   } catch (error) {
     if (mode === 'strict' || !(error instanceof WalrusError && error.code === 'SEGMENT_CORRUPT')) throw error
-    if (tidy) fs.remove(path.join(directory, STATE_FILE))
+    if (isExclusive) fs.remove(path.join(directory, STATE_FILE))
     return STATE_NONE
   }
 }

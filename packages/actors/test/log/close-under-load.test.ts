@@ -16,7 +16,7 @@ test('close during concurrent appends, reads, trims and deletions on several thr
   for (let round = 0; round < timesOf(1, 8); round++) {
     const directory = temporaryDirectory()
     const seed = Math.floor(random() * 2 ** 31)
-    const { messages, code } = await runProcess<Report>('close-amid', { directory, seed })
+    const { messages, code } = await runProcess<Report>('close-under-load', { directory, seed })
     expect([seed, code]).toEqual([seed, 0])
     const [{ acknowledged, told }] = messages
     expect([seed, told.filter((code) => !CODES.includes(code))]).toEqual([seed, []])
