@@ -99,11 +99,11 @@ function consoleEntry(root) {
 }
 
 /** Matches a member's comment and declaration. tsc indents continuation lines, so a declaration ends at the first `;` at its own level. */
-const INTERNAL_MEMBER = /^( +)\/\*\*(?:(?!\*\/)[\s\S])*@internal\b[\s\S]*?\*\/\n((?:.*\n)*?\1\S.*;\n)/gm
+const INTERNAL_MEMBER = /^( +)\/\*\*(?:(?!\*\/)[\s\S])*@internal\b(?! @released)[\s\S]*?\*\/\n((?:.*\n)*?\1\S.*;\n)/gm
 
 /**
- * Removes the `@internal` members, which the packages need only to compile against each other. Internal types that were already released
- * must stay, and are marked deprecated. An internal constructor becomes protected, or the class would get a public default one.
+ * Removes the `@internal` members, which the packages need only to compile against each other. Internal types, and members that are also
+ * tagged `@released`, must stay, and are marked deprecated. An internal constructor becomes protected, or the class would get a public default one.
  *
  * @param {string} declarations
  */
@@ -112,7 +112,7 @@ export function publicTypes(declarations) {
     .replace(INTERNAL_MEMBER, (_, indent, member) =>
       /^ +constructor\(/.test(member) ? `${indent}protected constructor();\n` : '',
     )
-    .replaceAll('@internal', '@deprecated Internal to walrus-log, and may change in any release.')
+    .replace(/@internal( @released)?/g, '@deprecated Internal to walrus-log, and may change in any release.')
 }
 
 /** @param {string} packages */

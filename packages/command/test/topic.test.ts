@@ -53,9 +53,9 @@ test('a change to a log that an application has locked fails with advice for com
 test('--replicas and --copies set the same setting, and must not differ', async () => {
   const dir = temporaryDirectory()
   const run = (words: string) => walrus(['topic', ...words.split(' '), '--dir', dir])
-  const configOf = async (words: string) => JSON.parse((await run(`${words} --json`)).stdout).config
-  expect(await configOf('create trips --replicas 2')).toMatchObject({ replicas: 2, copies: 2 })
-  expect(await configOf('alter trips --copies 1')).toMatchObject({ replicas: 1, copies: 1 })
+  const jsonOf = async (words: string) => JSON.parse((await run(`${words} --json`)).stdout)
+  expect(await jsonOf('create trips --replicas 2')).toMatchObject({ replicas: 2, config: { copies: 2 } })
+  expect(await jsonOf('alter trips --copies 1')).toMatchObject({ replicas: 1, config: { copies: 1 } })
   expect(await run('alter trips --replicas 2 --copies 3')).toMatchObject({
     code: 2,
     stderr: expect.stringContaining('INVALID_ARGUMENT'),

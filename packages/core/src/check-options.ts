@@ -41,6 +41,9 @@ interface Wording {
   confidential?: readonly string[]
 }
 
+/** Options that work, but are deprecated or internal. */
+const UNLISTED = ['copies', 'destination']
+
 /** Returns the options with their defaults. Throws `INVALID_ARGUMENT`, whose `field` names the wrong option. */
 export function checkOptions<Filled>(schema: Parser<Filled>, options: unknown, wording: Wording = {}): Filled {
   let error: WalrusError
@@ -91,10 +94,14 @@ function errorOf(issue: Issue, root: Schema, options: unknown, { name, confident
   if (issue.code === 'unrecognized_keys' && issue.path.length === path.length) {
     const unknown = [...path, issue.keys![0]].join('.')
     const field = (schema.description === undefined && path.join('.')) || unknown
-    return unknownOption(unknown, Object.keys(shapeOf(schema) ?? {}), undefined, field)
+    const known = Object.keys(shapeOf(schema) ?? {}).filter((option) => !UNLISTED.includes(option))
+    return unknownOption(unknown, known, undefined, field)
   }
   const field = path.join('.') || (name ?? 'options')
   if (confidential?.includes(path[0])) return invalid(field, `${field} must be ${wantedBy(schema)}`)
+  // A string in place of the options may be a URL or a file's text, with credentials.
+  if (field === 'options' && typeof options === 'string')
+    return invalid(field, 'options must be an object; got a string')
   const value = issue.path.reduce((outer, key) => (outer as Record<PropertyKey, unknown>)[key], options)
   return invalidOption(field, wantedBy(schema), value)
 }

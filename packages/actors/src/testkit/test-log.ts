@@ -59,7 +59,7 @@ export class TestLog {
 
 /** A topic of a `TestLog`. */
 export class TestTopic {
-  /** @internal */
+  /** @internal @released */
   readonly config = {}
   /** All records that were completed and not trimmed. */
   readonly records: TestRecord[] = []
@@ -72,12 +72,12 @@ export class TestTopic {
   /**
    * The only producer that may append.
    *
-   * @internal
+   * @internal @released
    */
   owner: TestProducer | undefined
   /** The topic's name. */
   readonly name: string
-  /** @internal */
+  /** @internal @released */
   readonly log: TestLog
 
   constructor(name: string, log: TestLog) {
@@ -85,12 +85,12 @@ export class TestTopic {
     this.log = log
   }
 
-  /** @internal */
+  /** @internal @released */
   producer(): TestProducer {
     return new TestProducer(this)
   }
 
-  /** @internal */
+  /** @internal @released */
   offsets(): object[] {
     return [{ partition: 0, first: this.first, next: this.next }]
   }
@@ -102,7 +102,7 @@ export class TestTopic {
     while (this.records.length > 0 && this.records[0].offset < before) this.records.shift()
   }
 
-  /** @internal */
+  /** @internal @released */
   async *read({ from }: { from: number }) {
     for (const record of this.records.filter(({ offset }) => offset >= from)) {
       yield Object.assign([record], { producerId: 7, baseOffset: record.offset })

@@ -109,7 +109,7 @@ export class TestSystem {
     return this.#nowMs
   }
 
-  /** @internal */
+  /** @internal @released */
   kernel(thread = 0): Kernel {
     const found = this.#threads.get(thread)
     if (found !== undefined) return found.kernel
@@ -184,7 +184,7 @@ export class TestSystem {
   /**
    * Runs everything that is due at `nowMs`. For tests that use `dueMs` to move the clocks of several systems together.
    *
-   * @internal
+   * @internal @released
    */
   async runAt(nowMs: number): Promise<void> {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
@@ -194,7 +194,7 @@ export class TestSystem {
   /**
    * When the system next has work to do, if there is no outside input.
    *
-   * @internal
+   * @internal @released
    */
   get dueMs(): number {
     return this.#nextDueMs()
@@ -261,14 +261,14 @@ export class TestSystem {
   /**
    * Makes a thread hang, or lets it continue.
    *
-   * @internal
+   * @internal @released
    */
   pauseThread(thread: number, isPaused: boolean): void {
     const found = this.#threads.get(thread)
     if (found !== undefined) found.isPaused = isPaused
   }
 
-  /** @internal */
+  /** @internal @released */
   hasThread(thread: number): boolean {
     return this.#threads.has(thread)
   }
@@ -281,7 +281,7 @@ export class TestSystem {
   /**
    * Like `close`, but the caller advances the clock.
    *
-   * @internal
+   * @internal @released
    */
   async stopAll(): Promise<void> {
     for (const thread of [...this.#threads.values()].reverse()) await thread.kernel.stopAll()

@@ -31,6 +31,12 @@ describe('the error for an invalid option', () => {
     )
   })
 
+  it('does not quote a string that was given in place of the options', () => {
+    expect(() => checkTopicOptions('s3://key:secret@bucket' as never)).toThrow(
+      /options must be an object; got a string$/,
+    )
+  })
+
   it('covers flags', () => {
     expect(() => checkReadOptions({ follow: 1 as never })).toThrow('follow must be true or false; got 1')
   })

@@ -9,10 +9,10 @@ const PLUMBING =
   ProducedBatch LinkPlace LogLink LogNotice OpenLink OpenStore ScratchDirectory StoreModule StoreRequest`.split(/\s+/)
 
 const file = path.join(path.dirname(entry), 'program.ts')
-const program = `import { ActorSystem, defineActor, type Walrus, wrapRemote } from './index.js'
+const program = `import { ActorSystem, defineActor, type TestSystem, type Walrus, wrapRemote } from './index.js'
 import type { ${PLUMBING.join(', ')} } from './index.js'
 
-export async function use(walrus: Walrus) {
+export async function use(walrus: Walrus, system: TestSystem) {
   const topic = await walrus.topic('trips', { replicas: 3 })
   const [{ partitions: [partition], ...state }] = (await walrus.clusterState())!.topics
   console.log(topic.config.replicas, state.replicasWanted, partition.replicas, partition.leader)
@@ -20,6 +20,7 @@ export async function use(walrus: Walrus) {
   topic.trimAsOwner
   topic.producer().endBatch
   walrus.handle().buffers
+  system.kernel
   new ActorSystem()
   wrapRemote(await walrus.actors(), await walrus.spawn(defineActor<{ ping(): void }>(() => ({ ping() {} }))))
 }
@@ -51,13 +52,14 @@ test('a program cannot use internal members, and removing them has not loosened 
   expect(editor.getSemanticDiagnostics(file).map(textOf)).toEqual([
     'trimAsOwner',
     'endBatch',
-    'buffers',
     'new ActorSystem()',
     expect.stringMatching(/^await walrus.spawn/),
   ])
 })
 
-test('an editor shows the plumbing types and the former names as deprecated', () => {
+test('an editor shows the plumbing types, released internal members and the former names as deprecated', () => {
   const deprecated = editor.getSuggestionDiagnostics(file).filter(({ reportsDeprecated }) => reportsDeprecated)
-  expect(new Set(deprecated.map(textOf))).toEqual(new Set([...PLUMBING, 'copies', 'copiesWanted', 'holder']))
+  expect(new Set(deprecated.map(textOf))).toEqual(
+    new Set([...PLUMBING, 'copies', 'copiesWanted', 'holder', 'buffers', 'kernel']),
+  )
 })

@@ -49,7 +49,7 @@ export function requireReplicated(request: TopicRequest): void {
   if (request.durability === 'none' || request.durability === 'store')
     throw new WalrusError(
       'INVALID_ARGUMENT',
-      "a cluster acknowledges records once a majority has them; use 'disk' or 'os'",
+      "durability must be 'disk' or 'os': a cluster acknowledges records once a majority has them",
       {
         field: 'durability',
       },

@@ -66,7 +66,8 @@ async function createTopic(name: string, options: CreateOptions, { stdout, stder
         dir: locationOf(options),
         topic: name,
         created,
-        config: { ...config, replicas: config.copies },
+        replicas: config.copies,
+        config,
       }),
     )
   else if (created) stdout.line(`Created topic ${name} with ${counted(config.partitions, 'partition')}`)
@@ -80,8 +81,7 @@ async function describeTopic(
   { stdout, stderr }: CommandContext,
 ): Promise<number> {
   const { config, stats } = await perform('topic', { topic: name }, options, { stderr })
-  if (options.json)
-    stdout.line(JSON.stringify({ dir: locationOf(options), ...stats, config: { ...config, replicas: config.copies } }))
+  if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), ...stats, replicas: config.copies, config }))
   else {
     stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))
     showContents(stats, stdout)
@@ -111,9 +111,7 @@ async function alterTopic(
     stderr,
   })
   if (options.json) {
-    stdout.line(
-      JSON.stringify({ dir: locationOf(options), topic: name, config: { ...config, replicas: config.copies } }),
-    )
+    stdout.line(JSON.stringify({ dir: locationOf(options), topic: name, replicas: config.copies, config }))
     return EXIT_OK
   }
   stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))

@@ -17,13 +17,13 @@ export interface LogHandle {
   /**
    * The memory that all threads of the log share.
    *
-   * @internal
+   * @internal @released
    */
   buffers: SharedBuffers
   /**
    * The thread that opened the log.
    *
-   * @internal
+   * @internal @released
    */
   host: HostPlace
 }

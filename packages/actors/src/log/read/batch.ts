@@ -308,7 +308,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   /**
    * Decodes the records' values.
    *
-   * @internal
+   * @internal @released
    */
   readonly codec: ValueCodec
   readonly #region: Region
@@ -381,7 +381,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   /**
    * The memory that holds the records. Throws `RECORD_OVERWRITTEN` once it has been reused.
    *
-   * @internal
+   * @internal @released
    */
   get region(): Region {
     if (this.#content.isOverwritten) throw overwritten(this)

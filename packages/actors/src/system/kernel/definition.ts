@@ -85,7 +85,7 @@ export interface ActorDefinition<P, Args> {
   /**
    * The function that was passed to `defineActor`.
    *
-   * @internal
+   * @internal @released
    */
   readonly setUp: (context: never) => Partial<Hooks> & Handlers<P>
   /** Whether async handlers may overlap. If not, one message is handled at a time. */

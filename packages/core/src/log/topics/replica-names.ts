@@ -11,15 +11,22 @@ export function replicasAsCopies<Options extends { replicas?: number; copies?: n
   if (replicas === undefined) return others
   const { copies = replicas } = others
   if (copies === replicas) return { ...others, copies }
-  const message = `replicas is ${replicas}, but its deprecated alias copies is ${copies}; give only replicas`
+  const message = `replicas is ${replicas}, but its deprecated alias copies is ${copies}; remove copies, which a spread config also has`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'replicas' })
 }
 
-/** `replicas` is not enumerable, so that an application can still spread a config into options and override `copies`. */
-export const configWithReplicas = (config: TopicConfig): TopicConfig =>
-  config.copies === undefined
-    ? config
-    : Object.defineProperty({ ...config }, 'replicas', { value: config.copies, enumerable: false })
+const withReplicas = new WeakMap<TopicConfig, TopicConfig>()
+
+/** `replicas` is not enumerable, so that a program can still spread a config into options and override `copies`. */
+export function configWithReplicas(config: TopicConfig): TopicConfig {
+  if (config.copies === undefined) return config
+  if (!withReplicas.has(config))
+    withReplicas.set(
+      config,
+      Object.defineProperty({ ...config }, 'replicas', { value: config.copies, enumerable: false }),
+    )
+  return withReplicas.get(config)!
+}
 
 interface Placement {
   holder: number
