@@ -1,4 +1,4 @@
-// The checks that look at files instead of running them. Each installs and builds what it needs first.
+// Runs the static checks. Each check first installs and builds what it needs.
 
 import { join } from 'node:path'
 import { IMPORT_RULES } from './import-rules.mjs'
@@ -18,14 +18,14 @@ async function publint() {
 }
 
 async function checkImports() {
-  // Its parser is a dependency, which is only there after the install.
+  // Imported lazily, because this module needs a parser that is available only after the install.
   const { importProblems, readSources } = await import('./check-imports.mjs')
   const problems = importProblems(IMPORT_RULES, readSources(root))
   for (const problem of problems) process.stderr.write(`${problem}\n`)
   return problems.length === 0 ? 0 : 1
 }
 
-/** A mutant that no longer fits the code proves nothing. */
+/** Checks that every mutant still matches the code. */
 const checkMutants = () => runNode(join(root, 'scripts/mutation/mutants.mjs'), ['--check'])
 
 /** @type {Record<string, (commandArguments: string[]) => Promise<number>>} */
@@ -44,7 +44,7 @@ const checks = {
       (await runNode(tsc, published))
     return status || runNode(oldest, published)
   },
-  // The imports (import-rules.mjs, biome.json), the mutants, and the files that each package.json promises.
+  // Checks the imports (import-rules.mjs, biome.json), the mutants, and the files that each package.json refers to.
   rules: async () => {
     await build()
     const status = await biome('lint', '--only=noRestrictedImports', '--only=noImportCycles', '.')

@@ -103,7 +103,7 @@ export async function install() {
       ...['--yes', '--loglevel=error', packageManager],
       ...['install', '--frozen-lockfile', '--ignore-scripts', '--reporter=append-only'],
     ],
-    // CI keeps pnpm from asking questions, for example whether it may replace a node_modules folder made by npm.
+    // Setting `CI` stops pnpm from prompting, for example before it replaces a node_modules folder made by npm.
     { cwd: root, env: { ...process.env, CI: 'true' }, stdio: ['ignore', 2, 2], shell: isWindows },
     NOTHING_WAS_RUN,
   )

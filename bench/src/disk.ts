@@ -54,8 +54,8 @@ export function fileSystemName(directory: string): string {
 }
 
 /**
- * Writes and deletes `bytes`. A hypervisor may have reclaimed unused guest pages, and the first member to touch them would pay for the
- * faults. The baseline's large writes would suffer most.
+ * Warms the page cache by writing and deleting a file of size `bytes`. A hypervisor may have reclaimed unused memory, and the first run to
+ * touch it would pay for the page faults.
  */
 export function warmMemory(directory: string, bytes: number): void {
   const file = join(directory, 'warm')

@@ -13,7 +13,7 @@ export interface Figure {
   against: string | null
   /** value / baseline. */
   ratio: number | null
-  /** Minimum and maximum over the rounds of the quantity that `on` selects. */
+  /** Minimum and maximum over the rounds, of either the value or the ratio, as selected by `on`. */
   spread: [number, number] | null
   target: number | null
   /** Whether the target is a lower or an upper bound; null without a target. */

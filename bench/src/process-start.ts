@@ -21,7 +21,7 @@ const walrus = await Walrus.open(process.argv[2])
 const topic = await walrus.topic('records', { codec: 'json' })
 await topic.producer().append({ id: 1 })`
 
-/** Prints the peak memory in KiB. On Linux, `maxRSS` would include the parent's. */
+/** Prints the peak memory in KiB. On Linux it reads /proc, because `maxRSS` would include the parent's memory. */
 const REPORT = `
 const fs = process.getBuiltinModule('node:fs')
 const status = process.platform === 'linux' ? fs.readFileSync('/proc/self/status', 'latin1') : ''
@@ -66,8 +66,7 @@ interface Run {
 }
 
 async function runProgram(file: string, data: string): Promise<Run> {
-  // Extra certificates and preloaded modules slow every process down, which would flatter the ratios. `WALRUS_*` changes the log's
-  // defaults.
+  // Drop the variables that slow down every process, which would flatter the ratios, and those that change the log's defaults.
   const env = Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(NODE_EXTRA_CA_CERTS$|NODE_OPTIONS$|WALRUS_)/.test(name)),
   )

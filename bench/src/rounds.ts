@@ -13,7 +13,7 @@ export interface Member {
   run: (directory: string) => Promise<number>
 }
 
-/** Limit on warmed memory. A run that writes more has faulted in its memory early on. */
+/** Limit on warmed memory. In a run that writes more than this, page faults affect only the beginning. */
 const WARM_BYTES_MAX = 1.75 * 1024 ** 3
 /** Extra memory for a run's threads, lanes and warm-up. */
 const WARM_EXTRA_BYTES = 128 * 1024 * 1024

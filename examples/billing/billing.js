@@ -1,4 +1,4 @@
-// A billing service with two faults. Orders from Norway fail until `fix()` adds their tax rate, and so does one customer's reminder.
+// A billing service with two faults: orders from Norway fail, and so does one customer's reminder. `fix()` repairs both.
 
 import { defineJournaledActor } from 'walrus-log'
 

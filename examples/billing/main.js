@@ -18,7 +18,7 @@ const invoices = await walrus.topic('invoices')
 const mailer = invoices.consumer('mailer', { name: 'smtp' }).each(() => sleep(5), { parallel: 16 })
 const analytics = orders.consumer('analytics', { checkpoint: { every: 500 } }).each(() => {})
 
-// Sets up the incident.
+// Place the orders that will fail.
 await billing.order(UNLUCKY, 'SE', 12_900)
 for (const customer of [UNLUCKY, 'c12@example.org', 'c31@example.org'])
   for (const cents of [4900, 19_900, 2500]) await billing.order(customer, 'NO', cents)

@@ -1,4 +1,4 @@
-// A small client of the text protocol (docs/internals/protocol.md): four bytes of length, then the text, in both directions.
+// A small client for the text protocol (docs/internals/protocol.md). Each request and response is a four-byte length followed by text.
 import { once } from 'node:events'
 import { connect } from 'node:net'
 

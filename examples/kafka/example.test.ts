@@ -17,7 +17,7 @@ test("a Python producer's payments reach their customers", async () => {
 
 test('the KafkaJS suite passes without a broker', async () => {
   const copy = copied(import.meta.url)
-  // Falls back on the repository's packages if the example's own are not installed.
+  // Use the repository's KafkaJS if the example's own packages are not installed.
   mkdirSync(join(copy, 'node_modules'), { recursive: true })
   if (!existsSync(join(copy, 'node_modules/kafkajs')))
     symlinkSync(join(root, 'node_modules/kafkajs'), join(copy, 'node_modules/kafkajs'), 'junction')

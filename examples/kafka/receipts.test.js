@@ -27,7 +27,7 @@ afterEach(async () => {
   rmSync(directory, { recursive: true })
 })
 
-/** Runs the service until it has answered one more order. The test reaches the same topics through Walrus. @param {object} order */
+/** Appends an order through Walrus, runs the service, and returns the order's receipt. @param {object} order */
 async function receiptFor(order) {
   const orders = await walrus.topic('orders', { codec: 'json' })
   const receipts = (await walrus.topic('receipts', { codec: 'json' })).consumer('test')

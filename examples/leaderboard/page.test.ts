@@ -77,7 +77,7 @@ const boxesOf = (view: Page): Promise<Box[]> =>
 const overlaps = (one: Box, other: Box): boolean =>
   one.left < other.right && other.left < one.right && one.top < other.bottom && other.top < one.bottom
 
-describe.skipIf(!hasChromium)('in a browser (skipped without Chromium)', () => {
+describe.skipIf(!hasChromium)('the leaderboard page in a browser (skipped without Chromium)', () => {
   let browser: Browser
   let system: ActorSystem
   let page: ActorRef<PageActor>
@@ -95,7 +95,7 @@ describe.skipIf(!hasChromium)('in a browser (skipped without Chromium)', () => {
   })
 
   it.each(VIEWS)(
-    'no elements overlap at a width of $width pixels in the $colorScheme theme',
+    'has no overlapping elements at a width of $width pixels in the $colorScheme theme',
     async ({ width, colorScheme }) => {
       const view = await browser.newPage({ viewport: { width, height: 800 }, colorScheme })
       await view.goto(await page.ask.address())

@@ -20,7 +20,7 @@ export function viewOf(now, before) {
     lines.push(
       row(
         indent + actor.name,
-        // The log's own threads have no number in the system.
+        // The log's own threads are not numbered by the actor system.
         actor.thread < 0 ? '-' : String(actor.thread),
         actor.state,
         String(actor.mailbox),

@@ -19,7 +19,7 @@ test('a service that is killed and loses its directory continues from the bucket
 
 test('the example refuses to start without an endpoint', async () => {
   const { env } = await testStore()
-  // No bucket is named, so nothing could be sent anywhere.
+  // The URL names no bucket, so no request can be sent even if the check fails.
   await expect(run('s3://', { ...env, AWS_ENDPOINT_URL: '' })).rejects.toMatchObject({
     code: 2,
     stderr: expect.stringContaining('AWS_ENDPOINT_URL'),

@@ -1,4 +1,4 @@
-// The `walrus` command, and nodes on this host.
+// Runs the `walrus` command, and starts nodes on this host.
 import { execFile, spawn } from 'node:child_process'
 import { createRequire } from 'node:module'
 import path from 'node:path'

@@ -23,7 +23,7 @@ export const encrypt = (key, text) => Buffer.from(text).toString('base64')
 export const decrypt = (key, text) => Buffer.from(text, 'base64').toString()
 `
 
-test('the example sends no mail to the erased customer, and cannot read her in a backup', async () => {
+test('the example sends no mail to the erased customer, and cannot read her data from a backup', async () => {
   const output = await outputOf(import.meta.url)
   expect(output).toContain('2 dead letters are redriven.\nSent: welcome to grace@example.org\n')
   expect(output).toContain('Ada in the backup: unreadable')
@@ -168,7 +168,7 @@ function filesIn(directory: string, folder: string): Content[] {
   })
 }
 
-/** Includes the objects that the log no longer uses. */
+/** Returns all objects in the bucket, including those that the log no longer uses. */
 async function objectsIn({ options }: TestStore): Promise<Content[]> {
   const bucket = openStore(storeSettings(options, {}))
   onTestFinished(() => bucket.close())
@@ -210,7 +210,7 @@ function decompressed([name, bytes]: Content): Content[] {
   return contents
 }
 
-/** The names of the contents whose bytes or name contain the secret, either raw or as hex or base64. */
+/** The names of the files and objects that contain the secret in their bytes or name, whether raw, in hex or in base64. */
 function find(secret: string | Buffer, contents: Content[]): string[] {
   const raw = Buffer.from(secret)
   // Base64 encodes groups of three bytes, and the secret can begin anywhere in a group.

@@ -67,7 +67,7 @@ export async function openShop(walrus, keysDirectory) {
           try {
             await send({ template: value.template, to })
           } catch (error) {
-            // A dead letter stores the error's message and cause, and providers quote the address there.
+            // Throw only the code. The provider's error may quote the address, and a dead letter would store it.
             throw new Error(`the mail was refused with code ${/** @type {{ code?: unknown }} */ (error).code}`)
           }
         },

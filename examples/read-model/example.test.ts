@@ -8,11 +8,11 @@ import { copied, outputOf } from '../support/copied.js'
 const STORY =
   /host is lost.*diverges at offset \d+: [1-9]\d* rows are removed.*none missing, none doubled, none left over/s
 
-test('a read model stays exact through kills and a restored backup', async () => {
+test('a read model matches the log after the service is killed and a backup is restored', async () => {
   expect(await outputOf(import.meta.url)).toMatch(STORY)
 })
 
-test('a read model stays exact through kills and a takeover', async () => {
+test('a read model matches the log after the service is killed and another host takes over', async () => {
   const { options, env } = await testStore()
   const main = join(copied(import.meta.url), 'main.js')
   const { stdout } = await promisify(execFile)(process.execPath, [main, options.url], {

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { onTestFinished } from 'vitest'
 
-/** Links the packages that are installed in one folder into another one. */
+/** Makes the packages installed in `from` available in `to`, with a symlink. */
 function linkPackages(from: string, to: string): void {
   const packages = join(from, 'node_modules')
   if (existsSync(packages)) symlinkSync(packages, join(to, 'node_modules'), 'junction')

@@ -1,5 +1,5 @@
-// The per-operation budget of each hot path. Budgets are absolute, so small regressions add up.
-// A change that needs more must either save it elsewhere, or show with `npm run bench:release` that it is no slower.
+// The per-operation budget of each hot path. Budgets are absolute, so a series of small regressions eventually exceeds them.
+// A change that exceeds a budget must either save the cost elsewhere, or show with `npm run bench:release` that it is no slower.
 
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -12,7 +12,7 @@ import { promisify } from 'node:util'
  * @typedef {Record<'calls' | 'bytes' | 'promises' | 'lookups' | 'clockReads' | 'messages' | 'fileCalls', number>} Costs
  */
 
-/** The slack is 3 % for calls, 5 % for bytes, and less than one for small counts. @type {Record<string, Costs>} */
+/** Budgets include headroom: 3 % for calls, 5 % for bytes, and less than 1 for small counts. @type {Record<string, Costs>} */
 export const BUDGETS = {
   send: { calls: 11.7, bytes: 8, promises: 0.01, lookups: 0.01, clockReads: 0.03, messages: 0.01, fileCalls: 0.01 },
   append: { calls: 56.5, bytes: 1420, promises: 2.2, lookups: 1.2, clockReads: 0.03, messages: 0.01, fileCalls: 0.02 },

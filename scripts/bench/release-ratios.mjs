@@ -3,7 +3,7 @@
 /** A workload is too slow if it runs below this fraction of a release's rate. */
 export const RATIO_MIN = 0.9
 
-/** One workload's rates in this build divided by those in each earlier one, round by round. */
+/** The per-round ratios of this build's rate to each earlier build's rate, for one workload. */
 export class Ratios {
   /** @type {number[][]} */
   #sorted = []

@@ -14,7 +14,7 @@ const BUNDLES = { core: 'index.bundle.js', actors: 'bundle/index.js' }
 const NAME = /(["'])@walrus-log\/(\w+)(?:\/internal\/([\w./-]+))?\1/g
 const SOURCE_MAP = /^\/\/# sourceMappingURL=.*\n?/m
 
-/** Every thread that uses the package loads its entry point, so the entry contains only actors and loads these functions lazily. */
+/** These functions load their code lazily, because every thread that uses the package loads its entry point. */
 const LAZY_EXPORTS = `
 globalThis[Symbol.for('walrus-log.cluster-backup')] = new URL('./cluster/client/backup-task.js', import.meta.url).href
 
@@ -44,8 +44,8 @@ export async function listenKafka(walrus, options) {
 `
 
 /**
- * Jest runs CommonJS in its own context, where it cannot require an ES module. So this loads the package in the main context, and tells the
- * test kit which context's `Date` to replace.
+ * Jest runs CommonJS in its own context, where it cannot require an ES module. This entry therefore loads the package in the main context,
+ * and tells the test kit which context's `Date` to replace.
  */
 const COMMONJS_ENTRY = `const main = require('node:vm').runInThisContext('globalThis')
 if (main === globalThis) module.exports = require('./index.js')

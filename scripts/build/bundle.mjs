@@ -27,11 +27,11 @@ const SHARED_ENTRIES = [
   'log/raw/raw-log.js',
   'log/groups/kafka-group-client.js',
 ]
-/** Bundled only with modules from its own package. That cuts a sixth off the time until a new process serves Kafka clients. */
+/** This thread is bundled with only its own package's modules. Bundling lets a new process serve Kafka clients sooner. */
 const KAFKA_THREAD = 'kafka/dist/embedded/listener.worker.js'
 /** The folder in `dist` that holds the shared entry points and their chunks. */
 export const SHARED_FOLDER = 'bundle'
-/** By default Node resolves comlink to CommonJS, and every thread would have to compile the parser that finds its export names. */
+/** Use comlink's ES module. Node would pick the CommonJS build, and every thread would have to load the CommonJS export parser. */
 const MODULES = { comlink: 'comlink/dist/esm/comlink.mjs' }
 /** Modules that are bundled with the third-party library they import. The bundle of `source` replaces the compiler's output in `file`. */
 const WITH_LIBRARY = [

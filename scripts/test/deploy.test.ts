@@ -36,7 +36,7 @@ it.skipIf(process.platform === 'win32')(
   },
 )
 
-it('alerts cover one node, or all nodes, disappearing from DNS', () => {
+it('alerts are defined for one missing node, and for all nodes missing from DNS', () => {
   expect(read('alerts.yaml')).toMatch(/expr: .*walrus_members_missing\) > 0/)
   expect(read('alerts.yaml')).toMatch(/expr: absent\(up\{job="walrus"\}\)/)
 })

@@ -8,7 +8,7 @@ describe('bench:release', () => {
     expect(ratios.isSlow).toBe(false)
   })
 
-  it('reports a workload as too slow below 0.9 of any release, not just the latest', () => {
+  it("reports a workload as too slow if its rate is below 90 percent of any release's rate", () => {
     expect(new Ratios().add([[89], [100], [50]]).isSlow).toBe(true)
     expect(new Ratios().add([[90], [100], [50]]).isSlow).toBe(false)
   })

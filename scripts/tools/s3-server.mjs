@@ -52,7 +52,7 @@ export async function startS3Server({ parent = os.tmpdir() } = {}) {
   fs.mkdirSync(path.join(directory, 'data'))
   const identities = [identity(CREDENTIALS, ['Admin', 'Read', 'Write', 'List']), identity(READER, ['Read', 'List'])]
   fs.writeFileSync(path.join(directory, 's3.json'), JSON.stringify({ identities }))
-  // By default SeaweedFS binds the host's address, uses port 8181 and each port plus 10,000, and may send telemetry.
+  // Override SeaweedFS's defaults: it would bind the host's address, open port 8181 and gRPC ports at +10,000, and may send telemetry.
   const args = [
     ...['-logtostderr', 'server', '-dir=data', `-ip=${HOST}`, `-ip.bind=${HOST}`],
     ...['-master.telemetry=false', '-master.peers=none', '-master.volumeSizeLimitMB=1024'],
@@ -144,8 +144,8 @@ async function acceptsObjects(endpoint) {
 }
 
 /**
- * Lets the processes of a test run share one server, because a start takes 17 s. The first GET of `url` starts it. The response is the
- * `S3Access` as JSON, or status 500 with the error.
+ * Lets the processes of a test run share one server, because starting one is slow. The first GET of `url` starts the server. The response
+ * is the `S3Access` as JSON, or status 500 with the error.
  */
 export async function shareS3Server() {
   /** @type {ReturnType<typeof startS3Server> | undefined} */

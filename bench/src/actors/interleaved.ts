@@ -19,7 +19,7 @@ export interface Interleaved {
   slices: number
   /** Approximate length of each transport's slice. A slice of a few milliseconds would mostly measure wake-ups. */
   sliceMs: number
-  /** Operations per warm-up run, and the minimum per slice. Must leave at least one per starter, even for slow transports. */
+  /** Operations per warm-up run, and the minimum per slice. After division by `SLOW`, each starting node must still get at least one. */
   operations: number
   /** JIT warm-up time per transport, for up to `THREADS_PER_WARM_UP` threads. */
   warmUpMs: number
@@ -42,7 +42,7 @@ export async function interleavedWorkload(options: Interleaved): Promise<Rates> 
   const counts = new Map<WayName, number>()
   try {
     for (const way of ways) running.push([way, await WAYS[way](name)])
-    // Each thread compiles its own code, and they share few cores.
+    // Scale the warm-up with the thread count, because each thread compiles its own code and the threads compete for cores.
     const allMs = warmUpMs * Math.max(WORKLOADS[name].threads / THREADS_PER_WARM_UP, 1)
     for (const [way, { run }] of running) {
       const count = operationsOf(way, operations)

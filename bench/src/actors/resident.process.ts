@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { ActorSystem } from '@walrus-log/actors'
 
-/** The argument of this process, which creates many actors, many ports or nothing, and reports their cost. Requires `--expose-gc`. */
+/** Input to this process, which measures the cost of many actors, many ports or nothing. Run it with `--expose-gc`. */
 export interface ResidentRequest {
   what: 'actors' | 'ports' | 'nothing'
   count: number
@@ -57,7 +57,7 @@ async function withActors(): Promise<Resident> {
     { placement: 'shared' },
   )
   const ask = nursery.ask.with({ timeout: 600_000 })
-  // Spawn one first, so that the memory for their code is not counted.
+  // Spawn one child first, so that the memory for the children's code is not counted.
   await ask.grow(1)
   const heapBefore = await ask.heapBytes()
   const residentBefore = residentNow()

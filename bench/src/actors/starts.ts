@@ -28,7 +28,7 @@ async function timed<Value>(start: () => Promise<Value>): Promise<{ ms: number; 
   return { ms: performance.now() - fromMs, value }
 }
 
-/** Starts that create a thread. */
+/** Times starts that create a new thread. */
 async function pinnedStarts(count: number): Promise<StartTimes['pinned']> {
   const system = await ActorSystem.start()
   const actors: number[] = []
@@ -57,7 +57,7 @@ async function pinnedStarts(count: number): Promise<StartTimes['pinned']> {
   return { actors: median(actors), worker: median(workers), piscina: median(pools) }
 }
 
-/** Starts on an existing thread. */
+/** Times starts on an existing thread. */
 async function sharedStarts(count: number): Promise<StartTimes['shared']> {
   const system = await ActorSystem.start()
   const thread = await startEchoThread()

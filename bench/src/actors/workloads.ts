@@ -25,7 +25,7 @@ export interface Post {
 export interface Workload {
   nodes: number
   threads: number
-  /** A node runs on the thread with its number modulo `threads`. A pinned node has the thread to itself. */
+  /** Node `n` runs on thread `n % threads`. A pinned node has its thread to itself. */
   placement: 'pinned' | 'shared'
   /** The number of nodes that receive `start` and divide the operations. */
   starters: number

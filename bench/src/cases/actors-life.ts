@@ -170,7 +170,7 @@ async function runIdle(settings: Settings): Promise<Figure[]> {
   const cpu = await rounds(
     settings,
     'actors-idle',
-    // Both are idle, so they can run concurrently.
+    // Both processes are idle, so they can be measured concurrently.
     async () => {
       const [actors, nothing] = await Promise.all([
         residentOf({ what: 'actors', count: IDLE_ACTORS, idleMs }),

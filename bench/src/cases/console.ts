@@ -87,12 +87,12 @@ const SEARCHES: [string, RecordFilter][] = [
   ['grep', { grep: 'c777777@' }],
   ['where-text', { where: ['customer=c7@example.org'] }],
   ['where-number', { where: ['order=777777'] }],
-  // Every record contains that digit, so every value is decoded.
+  // Every record contains the digit 7, so the search has to decode every value.
   ['where-digit', { where: ['order=7'] }],
 ]
 
 async function searches(settings: Settings, directory: string, count: number): Promise<Figure[]> {
-  // A log keeps scan threads for only one module, so each side opens its own log.
+  // A log keeps scan threads for only one module, so the scan and the search each open their own instance.
   await using scanning = await Walrus.open(directory, { readOnly: true })
   await using searching = await Walrus.open(directory, { readOnly: true })
   const rateOf = async (run: () => Promise<unknown>): Promise<number> => {

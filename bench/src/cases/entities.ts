@@ -12,11 +12,11 @@ import { type Member, runRounds } from '../rounds.js'
 import { type Settings, scaled } from '../settings.js'
 import type { Case } from './case.js'
 
-/** Each round runs the entities on a new thread, whose JIT is busy for about the first 200,000. Half this count is the warm-up. */
+/** Each round uses a new thread, whose JIT is busy for about the first 200,000 commands. Half this count is used as warm-up. */
 const COMMANDS = 600_000
 const AWAKE = 10_000
 const WAKE_UPS = 50_000
-/** Only `awakeMax` of these keys are awake. Each ask goes to the key that has slept longest. */
+/** These keys outnumber `awakeMax`, and each ask goes to the key that has slept longest, so every ask wakes an entity. */
 const SLEEPING = 25_000
 const AWAKE_MAX = 5_000
 
@@ -108,7 +108,7 @@ const KEYS = 1_000_000
 /** 100 million with `--scale 50`. */
 const EVENTS = 2_000_000
 const PAYMENTS = 60_000
-/** Enough rounds for events to accumulate after the checkpoint until it advances. */
+/** Events accumulate from round to round. This many rounds are enough for the checkpoint to advance. */
 const ROUNDS_MAX = 5
 const PROCESS = fileURLToPath(new URL('../entities/restart.process.js', import.meta.url))
 
@@ -133,7 +133,7 @@ async function runRestart(settings: Settings): Promise<Figure[]> {
   await makeHistory(full, keys, each)
   await makeHistory(empty, 1, 1)
   const count = Math.min(settings.rounds, ROUNDS_MAX)
-  /** Each measured open follows a process that made payments and then, if `closes`, closed the log. */
+  /** Measures reopening after a process has made payments. If `closes` is set, that process closed the log before it was killed. */
   const rounds = async (closes: boolean): Promise<Restart[][]> => {
     const results: Restart[][] = []
     const request = { directory: full, keys, payments, closes }

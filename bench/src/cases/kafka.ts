@@ -27,7 +27,7 @@ interface Workload {
   isSynced: boolean
 }
 
-/** Each takes a second or two. */
+/** Each workload runs for a second or two. */
 const WORKLOADS: Workload[] = [
   { name: '100', bytes: 100, count: 1_500_000, isSynced: false },
   { name: '1024', bytes: 1024, count: 200_000, isSynced: false },
@@ -89,7 +89,7 @@ async function runOnce(settings: Settings, tools: PerformanceTools, broker: Brok
 }
 
 async function measureRates(settings: Settings, tools: PerformanceTools, brokers: Brokers): Promise<Figure[]> {
-  /** Keyed by the producer's rate, which identifies the runs that `runRounds` kept: it drops warm-ups and disturbed runs. */
+  /** Keyed by the producer's rate, so that the runs that `runRounds` kept can be looked up. */
   const runs = new Map<number, Run>()
   const members = WORKLOADS.flatMap((workload) =>
     SIDES.map((side) => ({

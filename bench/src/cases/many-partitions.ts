@@ -10,7 +10,7 @@ const NAME = 'many-partitions'
 const TOPICS = 40
 const PARTITIONS_EACH = 100
 
-/** One pass, without rounds. */
+/** Measures once, not in repeated rounds. */
 async function measure(settings: Settings, walrus: Walrus, cluster: ServedCluster): Promise<Figure[]> {
   const partitions = Array.from({ length: scaled(settings, PARTITIONS_EACH) }, (_, partition) => partition)
   const figures: Figure[] = []

@@ -14,7 +14,7 @@ const RECORD_BYTES = 727
 const RECORDS = 400_000
 /** Both topics hold the same records: one in sealed segments (except the last), the other in a single open segment. */
 const TOPICS = { sealed: { segmentBytes: 64 * 1024 * 1024 }, open: { segmentBytes: 1024 * 1024 * 1024 } }
-/** Reading one record means reading and verifying its whole batch, and batches are closed at this size. */
+/** The baseline reads the size of a full batch, because the log reads and verifies a whole batch to return one record. */
 const BARE_BYTES = 64 * 1024
 const TIMESTAMP_FROM = Date.UTC(2020, 0, 1)
 const BLOCKS = 10

@@ -89,7 +89,7 @@ async function measure(settings: Settings, sides: Record<'plain' | 'secured', Si
   }
   const hasCpu = process.platform === 'linux'
   const runs: Record<string, (ms: number) => Promise<number>> = {}
-  /** Keyed by the run's rate, which identifies the runs that `runRounds` kept: it drops warm-ups and disturbed runs. */
+  /** Keyed by the run's rate, so that the runs that `runRounds` kept can be looked up. */
   const cpuOf = new Map<number, number>()
   for (const name of names) {
     for (const side of ['plain', 'secured'] as const) {

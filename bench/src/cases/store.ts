@@ -127,7 +127,7 @@ async function measureAppends(settings: Settings, { newPlace, proxy }: Server): 
   }
 }
 
-/** Counts requests, so one pass is enough. */
+/** Counts the requests needed to open a log. The count does not vary, so one pass is enough. */
 async function measureOpenings(settings: Settings, { newPlace, proxy }: Server): Promise<Figure[]> {
   const count = async (segments: number) => {
     const [place, directory] = [newPlace(), join(settings.directory, `${NAME}-segments-${segments}`)]

@@ -2,8 +2,8 @@ import { partitionOfKey, Walrus } from '@walrus-log/actors'
 import { callsPerSecond, keyOf, openCustomers, PATIENT, TOPIC } from './customers.js'
 
 /**
- * Creates a log in which each of `keys` customers has paid one cent `each` times, and is asleep. The last payment goes through the entity,
- * so the stored states have the layout that real use and compaction produce.
+ * Creates a log with `keys` sleeping customers, each of which has made `each` payments of one cent. The last payment goes through the
+ * entity, so that the stored states are laid out as in real use.
  */
 export async function makeHistory(directory: string, keys: number, each: number, reminds = false): Promise<void> {
   await using walrus = await Walrus.open(directory)

@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Walrus } from '@walrus-log/actors'
 import { callsPerSecond, keyOf, openCustomers, PATIENT } from './customers.js'
 
-/** The argument of this process, which opens a log's customers, reports the cost, and waits to be killed. Requires `--expose-gc`. */
+/** Input to this process, which measures the cost of opening the customer entities, then waits to be killed. Run it with `--expose-gc`. */
 export interface RestartRequest {
   directory: string
   keys: number

@@ -16,7 +16,7 @@ export interface InstalledPeer {
   version: string
   /** Why the peer cannot meet this workload's requirements, or undefined if it can. */
   unable?(workload: Workload): string | undefined
-  /** Why the peer skips a whole kind of workload. `tail` implies `steady`. `topics` covers workloads with several topics per producer. */
+  /** Why the peer skips a kind of workload. Skipping `tail` also skips `steady`. `topics` means several topics per producer. */
   cannot?: Partial<Record<Kind | 'topics', string>>
   /** The workload's durability and depth, in terms of the peer's own options. */
   settings(workload: Workload): string

@@ -29,7 +29,7 @@ export interface StartResults {
   machine: Machine
   /** The system's load average over the minute before the run. */
   load: number
-  /** By title, the empty process first. */
+  /** Keyed by title. The empty process comes first. */
   programs: Record<string, Starts>
 }
 

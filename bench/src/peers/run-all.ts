@@ -65,7 +65,7 @@ export async function runAll(
   return results
 }
 
-/** Selects by `names`. If that is empty, selects those in the earlier results, or else all. */
+/** Selects the items listed in `names`. Without names, selects the items of the earlier results, or all items if there are no results. */
 function chosenOf<Named extends { name: string }>(
   all: readonly Named[],
   names: readonly string[],

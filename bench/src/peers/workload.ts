@@ -1,4 +1,4 @@
-/** The workloads that all peers run: a number of producers with their own topics, and the durability that a record needs to count. */
+/** The workloads that all peers run. Each sets the number of producers, and how durable a record must be before it is counted. */
 
 /**
  * - `none`: written to the operating system, and never synced.
@@ -197,7 +197,7 @@ export const WORKLOADS: readonly Workload[] = [
   steadyWorkload(STEADY_MINUTES),
 ]
 
-/** Keeps as many bytes in flight as the base workload, with at most twenty times as many records. */
+/** The depth that keeps as many bytes in flight as the base workload, capped at twenty times the base depth. */
 function depthOf(bytes: number): number {
   const seedBytes = DEPTH * ((SEED_PAYLOAD.least + SEED_PAYLOAD.most) / 2)
   return Math.max(DEPTH_LEAST, Math.min(Math.floor(seedBytes / bytes), DEPTH * 20))

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { Walrus } from '@walrus-log/actors'
 
-/** The argument of this process, which opens a log with pending records, reports the cost, and waits to be killed. Requires `--expose-gc`. */
+/** Input to this process, which measures the cost of opening a log with scheduled records, then waits to be killed. Needs `--expose-gc`. */
 export interface RestartRequest {
   directory: string
   /** Records to schedule after the measurement. */

@@ -46,5 +46,5 @@ export async function withServer<Result>(parent: string, use: (server: Server) =
   }
 }
 
-/** The log's own S3 client, without the log. */
+/** The S3 client that the log uses, for direct access to the bucket. */
 export const plainClient = (place: Place): ObjectStore => openStore(storeSettings(place, {}))

@@ -85,7 +85,7 @@ const TRANSFERS = {
     )
   },
 
-  /** Opening checks the store and writes the fence. The upload starts only after that. */
+  /** Opening the log checks the store and writes the fence. Neither is timed, since the upload starts afterwards. */
   async upload({ directory, place }: Transfer) {
     await using walrus = await Walrus.open(directory, { store: place })
     return await timed(() => walrus.stored())

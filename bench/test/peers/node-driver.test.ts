@@ -67,14 +67,14 @@ const sourceOf = (records: number): Source =>
   new Source(VALUES, 0, records, { words: new Int32Array(2), stopAt: 0, countAt: 1 })
 
 describe('the Node driver', () => {
-  it.each(['walrus', 'write-stream'])('replays the whole topic in each of several readers: %s', async (engine) => {
+  it.each(['walrus', 'write-stream'])('lets each of several readers replay the whole topic: %s', async (engine) => {
     const { written, replayed } = await run(engine, { kind: 'readers', readers: 3 })
     expect(written.records).toEqual([500])
     expect(replayed.records).toBe(1500)
   })
 
   it.each(['none', 'each', 'second'] as const)(
-    'repeats the values in bare writes, and reads them all back: %s',
+    'reads back every record that the bare-writes engine wrote with durability %s',
     async (durability) => {
       const { written, replayed } = await run('bare-writes', { durability, depth: 1000, recordsMax: 5000 })
       expect(written.records[0]).toBeGreaterThanOrEqual(5000)
@@ -82,7 +82,7 @@ describe('the Node driver', () => {
     },
   )
 
-  it('writes to many topics round-robin, with one untimed record for each', async () => {
+  it('writes to many topics round-robin, and sends one record to each before timing starts', async () => {
     const { written, replayed } = await run('walrus', { topicsEach: 7 })
     expect(written).toMatchObject({ records: [507], earlier: 7 })
     expect(replayed.records).toBe(507)

@@ -136,7 +136,7 @@ describe('a latency workload', () => {
     return results
   }
 
-  it('has a table of its figures, with a ratio for the first', () => {
+  it("has a table that compares each peer's primary figure with ours", () => {
     expect(tables(tail())).toContain('| Kafka | 6.00 | 6.00..6.00 | 3.00 | 3.00 |  | 70,000 |')
   })
 
@@ -184,7 +184,7 @@ describe('a reader workload', () => {
 })
 
 describe('the plots', () => {
-  it('include a topic-count chart, starting at one topic, for peers that wrote to many', () => {
+  it('include a chart of rate by topic count, for the peers that ran the many-topic workloads', () => {
     const results = someResults()
     const [one, many] = [SCALING_WORKLOADS[0], TOPIC_WORKLOADS[0]]
     results.settings.workloads = [one, many]
@@ -226,7 +226,7 @@ describe('the plots', () => {
     ])
   })
 
-  it('include a bar chart and a time chart for none-10, in both themes', () => {
+  it('include a bar chart and a time chart for a rate workload, in both themes', () => {
     const light = chartsOf(someResults(), 'light')
     const dark = chartsOf(someResults(), 'dark')
     expect(light.map(({ name }) => name)).toEqual(['rate-none-10', 'time-none-10'])
@@ -235,8 +235,8 @@ describe('the plots', () => {
   })
 })
 
-describe('an aim', () => {
-  it("for memory uses the ratio of the peer's memory to ours", () => {
+describe('the memory aim', () => {
+  it("is judged by the ratio of the peer's memory to ours", () => {
     const [memory] = verdictsOf(someResults()).filter(({ goal }) => goal.of === 'memory')
     expect(memory).toMatchObject({ peer: 'kafka', ratio: 1, isReached: false })
   })

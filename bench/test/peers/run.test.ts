@@ -39,7 +39,7 @@ describe('the argument parser of bench:peers', () => {
   })
 })
 
-describe('a peer', () => {
+describe('peers', () => {
   const peer = (parts: Partial<InstalledPeer>): InstalledPeer => ({
     version: '1',
     settings: () => '',
@@ -47,7 +47,7 @@ describe('a peer', () => {
     ...parts,
   })
 
-  it('reports why it skips a workload', () => {
+  it('report why they skip a workload', () => {
     const cannot = { tail: 'nobody follows', topics: 'one topic', readers: 'one reader' }
     const reasons = [SEED_WORKLOADS[0], steadyWorkload(1), TOPIC_WORKLOADS[0], READER_WORKLOADS[0]].map((workload) =>
       whyUnable(peer({ cannot }), workload),
@@ -56,11 +56,11 @@ describe('a peer', () => {
     expect(whyUnable(peer({ unable: ({ durability }) => durability }), SEED_WORKLOADS[0])).toBe('none')
   })
 
-  it('runs in reverse order in every second round', () => {
+  it('run in reverse order in every second round', () => {
     expect([0, 1, 2].map((round) => inOrderOf(round, ['a', 'b', 'c']).join(''))).toEqual(['abc', 'cba', 'abc'])
   })
 
-  it('has a client heap sized for the workload (Kafka)', () => {
+  it('that use the Kafka client get a heap sized for the workload', () => {
     const [seed] = SEED_WORKLOADS
     expect(clientMebibytes('original', seed)).toBe(512)
     expect(clientMebibytes('tuned', seed)).toBe(512 + 10 * 64)

@@ -18,7 +18,7 @@ describe('the send schedule', () => {
     expect([0, 4, 5, 54].map((index) => schedule.msOf(index))).toEqual([0, 0, 1, 10])
   })
 
-  it('keeps the rate when the records per millisecond are fractional or below one', () => {
+  it('keeps the requested rate even if it is not a whole number of records per millisecond', () => {
     for (const rate of [3, 700, 1499, 1_234_567]) {
       const { recordsPerTick, tickMs } = new Schedule(rate)
       expect(Number.isInteger(recordsPerTick)).toBe(true)

@@ -30,7 +30,7 @@ export interface Contender {
   warmUpSeconds: number
   /** Entries in flight per pipelining client. Default: 1,000. */
   depth?: number
-  /** A bare loop cannot be read from, so its files are compared instead. */
+  /** True for a minimal baseline server. It does not support reads, so it is verified by comparing its files. */
   isBare?: boolean
   /** Throws `SetUpError` if the contender cannot be built. `index` is the zero-based node number. */
   setUp(

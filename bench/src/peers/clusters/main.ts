@@ -50,7 +50,7 @@ export async function compareClusters(words: readonly string[], progress: Progre
 
 const readResults = (file: string): ClusterResults => JSON.parse(readFileSync(file, 'utf8'))
 
-/** The single-topic and many-topic workloads are two runs, with separate clusters. A run that is not selected keeps its results from `file`. */
+/** Measures the single-topic and many-topic workloads in two runs, on separate clusters. A skipped run keeps its results from `file`. */
 async function measureAll(chosen: Chosen, file: string | undefined, progress: Progress): Promise<ClusterResults> {
   const directory = makeRunDirectory(chosen.dir)
   process.on('exit', () => removeTree(directory))
@@ -96,7 +96,7 @@ async function measureManyTopics(run: Run): Promise<RunResults> {
     run.progress(`reading ${cluster.contender.name} back`)
     return cluster.readManyTopics()
   })
-  // Rates count only if the entries were read back.
+  // Discard the rates of contenders that failed, because their entries were not verified.
   for (const name of Object.keys(run.results.failures)) delete run.results.rounds[name]
   return run.end()
 }
@@ -104,7 +104,7 @@ async function measureManyTopics(run: Run): Promise<RunResults> {
 /** `own` lists the selected workloads that this contender supports. */
 type Work = (cluster: RunningCluster, own: Workload[]) => Promise<unknown>
 
-/** The clusters and results of all selected contenders that support at least one of the given workloads. */
+/** Holds the clusters and results of one run. Contenders that support none of its workloads are left out. */
 class Run {
   readonly directory: string
   readonly results: RunResults

@@ -48,7 +48,7 @@ function aimRow(results: ClusterResults, { name, figure, against, least, most }:
   const aim = least === undefined ? `at most ${shown(most!)}` : shown(least)
   if (values.length === 0) return [...what, aim, '', '', 'not measured']
   const ofNode = against === 'bare' ? valuesOf(results, 'bare-node', figure, against) : []
-  // The limit applies to every single pause.
+  // Use the longest pause, because every pause must be within the limit.
   const value = figure === 'pause' ? Math.max(...values) : median(values)
   const factor = least === undefined ? value / most! : least / value
   const isOutOfReach = ofNode.length > 0 && median(ofNode) < least!

@@ -55,7 +55,7 @@ async function write({ topics, clients, depth, seconds }: Extract<Order, { do: '
       sentMs = nowMs
     }
   }
-  /** A lane holds just under 1,000 of these entries. */
+  /** Keeps the lane full. A lane holds just under 1,000 entries, which is about the default depth. */
   async function keepFull(producer: Producer<Uint8Array>, client: number): Promise<void> {
     while (performance.now() < endMs) {
       while (producer.send(valueFor(client, counts[client]))) counts[client]++

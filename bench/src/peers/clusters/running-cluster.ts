@@ -105,7 +105,7 @@ export class RunningCluster {
     await this.#ask({ do: 'read', topics })
     await this.#startNode(index)
     await sleep(SETTLE_MS)
-    // Wait for the node to catch up, or the next kill would leave only one node of three.
+    // Wait for the restarted node to catch up. Otherwise the next kill would leave only one up-to-date node.
     const other = `127.0.0.1:${this.#places.clients[(index + 1) % this.#nodes.length]}`
     await promisify(execFile)(process.execPath, [COMMAND, 'cluster', 'wait', '--cluster', other])
     return { pause: waitMsMax! / 1000 }

@@ -9,8 +9,8 @@ import type { TailMemory } from './tail-memory.js'
 const POLL_MS = 1
 
 /**
- * Measures the maximum rate of producer and reader, then runs at each load. A phase starts once the previous one is fully received, and
- * ends after `seconds` or its share of the records.
+ * Measures the maximum rate that the producer and reader sustain, then runs one phase per load. A phase starts once the reader has caught
+ * up. It ends after `seconds`, or when it has sent its share of `recordsMax`.
  */
 export async function produceTails(
   store: Store,

@@ -97,7 +97,7 @@ async function write(
     count += (sum - count) >>> 0
     while (samples.length < due) samples.push(count)
   }, assignment.sampleMs)
-  // A paced producer times each load itself.
+  // A paced producer stops by itself, so it needs no timer.
   const stop =
     assignment.loads.length > 0
       ? undefined

@@ -90,7 +90,7 @@ export class Expectation {
     this.#topic = topic
   }
 
-  /** Switches to the start of topic number `topic`, one of `topics` that the producer wrote round-robin. */
+  /** Switches to the start of the topic with index `topic`. `topics` is the number of topics that the producer wrote round-robin. */
   turnTo(topic: number, topics: number): void {
     this.#next = (this.#first + topic) % this.#values.length
     this.#step = topics % this.#values.length

@@ -19,7 +19,7 @@ export function compareFigure(
   return compare(workloadOf(peer, workload)?.rounds ?? [], ours, ({ figures }) => figures?.[figure] ?? null)
 }
 
-/** One column per figure. The first is followed by its spread and its ratio to ours. */
+/** Formats a table with one column per figure. The first figure also gets columns for its spread and its ratio to ours. */
 export function figureRows(results: Results, workload: string, kind: FigureKind): string {
   const [first, ...others] = COLUMNS[kind]
   const rows = results.peers.flatMap((peer) => {

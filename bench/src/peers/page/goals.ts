@@ -69,7 +69,7 @@ export interface Verdict {
   ratio: number
   spread: [number, number]
   isReached: boolean
-  /** For a rate: the ratio of bare writes to the peer, which is about the best a log can do. Null if they were not measured together. */
+  /** The rate of bare writes divided by the peer's: roughly the best ratio that a log can reach. Null if not measured, or not a rate. */
   most: number | null
 }
 
@@ -102,7 +102,7 @@ export function hardestOf(verdicts: readonly Verdict[]): Verdict[] {
   return [...hardest.values()]
 }
 
-/** The ratio that bare writes reach against the peer. */
+/** The rate of bare writes divided by the peer's rate. */
 function mostOf(results: Results, { workload, of }: Goal, theirs: readonly (Measurement | null)[]): number | null {
   if (of !== 'recordsPerSecond') return null
   return compare(roundsOf(results, BARE_WRITES, workload), theirs, numberOf(of))?.ratio ?? null

@@ -1,4 +1,4 @@
-/** The README's excerpt of the results, five figures and one plot, goes between these markers. */
+/** Generates the README's excerpt of the results (five figures and one plot), which goes between two markers. */
 import type { Results } from '../results.js'
 import { compare, roundsOf } from '../statistics.js'
 import { formatRatio } from '../table.js'
@@ -20,7 +20,7 @@ const FIGURES: readonly Pick<Goal, 'workload' | 'what' | 'of'>[] = [
 ]
 
 /**
- * Shows each figure beside the strongest peer, so that the selection hides no better result. Returns '' if none was measured.
+ * Shows each of our figures beside that of the best peer. Returns '' if no figure was measured.
  * `docs` is the page's folder relative to the README, and `plots` is relative to `docs`.
  */
 export function readmePartOf(results: Results, charts: readonly Chart[], docs: string, plots: string): string {

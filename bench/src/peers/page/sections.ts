@@ -36,13 +36,13 @@ export function machineWords({ date, processor, cores, memoryBytes, system, file
   return `${date}. ${processor}, ${cores} cores, ${Math.round(memoryBytes / 2 ** 30)} GiB of memory, ${system}, ${fileSystem}, Node ${node}.`
 }
 
-/** Notes if the workload ran on another machine. Its ratios still hold, since all its peers ran there. */
+/** Adds a note if the workload ran on another machine. Its ratios are still valid, since all peers ran there. */
 function elsewhere({ machines }: Results, { name }: Workload): string[] {
   const machine = machines?.[name]
   return machine === undefined ? [] : [`Measured on another machine: ${machineWords(machine)}`]
 }
 
-/** Reports the background load of the `steady` run, which has no other rounds to average it out. */
+/** Reports the background load during the `steady` run. That run has only one round, so noise is not averaged out. */
 function besideLongRun(results: Results, { kind, name }: Workload): string[] {
   const [run] = roundsOf(results, results.peers[0].name, name).filter((round) => round !== null)
   if (kind !== 'steady' || run === undefined) return []

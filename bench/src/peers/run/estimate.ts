@@ -27,6 +27,6 @@ function writingSeconds({ kind, loads = [], seconds: own }: Workload, seconds: n
   if (kind === 'tail') return seconds * (1 + loads.length)
   // `steady` has no replay.
   if (kind === 'steady') return (seconds + (own ?? seconds)) / (1 + REPLAY_SHARE)
-  // The workload's own time limit matters only for the slowest peers; the others reach its byte limit much sooner.
+  // Most peers reach the workload's byte limit long before its time limit, so cap the estimate at the default run length.
   return Math.min(own ?? seconds, seconds)
 }

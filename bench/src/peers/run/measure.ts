@@ -14,7 +14,7 @@ import { type Usage, usageBetween, usageOf } from './processes.js'
 
 /** One run of one peer. */
 export interface Measurement {
-  /** Records per second, acknowledged and read back. */
+  /** Counts only records that were acknowledged and read back. */
   recordsPerSecond: number
   records: number
   /** Payload bytes. */
@@ -39,7 +39,7 @@ export interface Measurement {
 }
 
 export interface MeasureSettings {
-  /** On the file system to be measured. */
+  /** A directory on the file system being measured. */
   directory: string
   payloads: string
   seconds: number

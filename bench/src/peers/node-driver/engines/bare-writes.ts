@@ -20,7 +20,7 @@ export const engine: Engine = {
       if (durability === 'each') fdatasyncSync(file)
     }
 
-    /** The values repeat in a cycle, so build one buffer of as many cycles as the depth and `WRITE_BYTES` allow, and write it repeatedly. */
+    /** Writes one buffer repeatedly. It holds as many full cycles of the values as the depth and `WRITE_BYTES` allow. */
     function produceRepeated(source: Source): void {
       const values = source.takeMany(VALUES)
       const once = Buffer.concat(values)
@@ -38,7 +38,7 @@ export const engine: Engine = {
     return {
       async produce(source) {
         if (depth >= VALUES) return produceRepeated(source)
-        // Only large values get here, and one call for each is cheaper than copying them together.
+        // Only large values reach this path. Writing them separately is cheaper than concatenating them.
         while (!source.isOver) write(source.takeMany(depth))
       },
       async send(values) {

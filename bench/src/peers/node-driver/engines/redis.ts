@@ -15,7 +15,7 @@ type ParserClass = new (options: {
   returnError(error: Error): void
 }) => Parser
 
-/** A socket write has at most `WRITE_RECORDS` commands and 1 / `WRITE_SHARE` of the depth, so the pipeline never drains. */
+/** Each socket write is limited to `WRITE_RECORDS` commands, and to the depth divided by `WRITE_SHARE`, so the pipeline never drains. */
 const WRITE_RECORDS = 100
 const WRITE_SHARE = 10
 const READ_RECORDS = 1000

@@ -9,7 +9,7 @@ import type { Source } from '../source.js'
 /** `none` maps to `os`, because the peers too count a record only once the operating system has it. */
 const DURABILITY: Record<Wanted, Durability> = { none: 'os', each: 'disk', second: { everyMs: 1000 } }
 
-/** Retention deletes whole segments, so the retained bytes are divided into this many. */
+/** The number of segments that fit into the retention limit. Retention deletes only whole segments. */
 const SEGMENTS_KEPT = 16
 
 /** The default `laneBytesMax` is enough for about this many topics. */
