@@ -105,7 +105,7 @@ export class Topic<Value = unknown> {
   /**
    * Stores a record now, and appends it when it is due: exactly once, and never early. Resolves when it is durable. The value is encoded at
    * the call. Pending records keep no process alive. Rejects with `INVALID_ARGUMENT`, `RECORD_TOO_LARGE` or `UNKNOWN_TOPIC`, and with
-   * `UNKNOWN_OUTCOME` if the record may be scheduled or not.
+   * `UNKNOWN_OUTCOME` if the record may or may not have been scheduled.
    */
   schedule(value: Value | null, options: ScheduleOptions): Promise<Scheduled> {
     const place = this.#current
@@ -173,8 +173,7 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * A trim by the journal or the entities that own the topic, and know which records they no longer need.
-   *
+   * Like `trim`, for the journal or the entities that own the topic. Only they know which records are no longer needed.
    * @internal
    */
   async trimAsOwner(partition: number, before: number): Promise<void> {
@@ -243,9 +242,8 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * Returns the pending dead letters in this topic, or those that the options select, to their original partitions, each for the group in
-   * which it failed. The others stay pending. Rejects with `GROUP_ACTIVE` if it reaches a dead letter whose group Kafka clients have taken
-   * over.
+   * Appends the pending dead letters, or those that the options select, to their original partitions. Each is delivered only to the group
+   * in which it failed. Rejects with `GROUP_ACTIVE` if Kafka clients have taken over a letter's group.
    */
   async redrive(options: RedriveOptions = {}): Promise<RedriveReport> {
     this.#client.requireWritable('redriving dead letters')

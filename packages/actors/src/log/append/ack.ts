@@ -12,8 +12,8 @@ export interface Ack {
   /** Milliseconds since 1970. */
   timestamp: number
   /**
-   * The worst failure that the record survives: the loss of its host (`'store'`), a power failure (`'disk'`), a process crash (`'os'`), or
-   * no guarantee (`'none'`). With `{ everyMs }` it is `'os'`. An append with `'disk'` raises it for all records of the same write.
+   * The worst failure that the record survives: the loss of its host (`'store'`), a power failure (`'disk'`), a process crash (`'os'`, also
+   * reported for `{ everyMs }`), or no guarantee (`'none'`). Records written together with a `'disk'` append also get `'disk'`.
    */
   durability: Survival
   /**

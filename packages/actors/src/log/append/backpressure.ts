@@ -71,7 +71,7 @@ export class Backpressure {
     this.#name?.require()
     this.#records.closeAll()
     const hasRoom = (): boolean => {
-      // Queued appends go first, and the event loop that would send them is blocked.
+      // Queued appends must go first. Send them here, because the event loop is blocked.
       if (this.#queue !== undefined) this.#producer.poll()
       return this.#hasRoom
     }

@@ -12,7 +12,7 @@ import type { PartitionLane } from '../lanes/partition-lane.js'
 
 /** How long a blocked sender sleeps before it checks whether the log was closed. */
 const BLOCK_MS_MAX = 1000
-/** The limit with an inline writer. It is short because, after a failure, the sync thread rings the writer's doorbell, not the sender's. */
+/** Replaces `BLOCK_MS_MAX` with an inline writer. It is short because a failed sync wakes only the writer, not the blocked sender. */
 const INLINE_BLOCK_MS_MAX = 10
 
 /**
@@ -38,9 +38,8 @@ export interface WantedRoom {
 }
 
 /**
- * Blocks the calling thread until there is room, or another wanted change of a lane. Returns false if `timeoutMs` ran
- * out; `check` throws to end the wait. A thread that writes the log itself writes first, because it would otherwise
- * wait for itself. Throws `WRITER_FAILED` if the writer can only continue in the next turn of the event loop.
+ * Blocks the calling thread until `wanted` is met. Returns false after `timeoutMs`; `check` may throw to end the wait. An inline writer
+ * runs first, or the thread would wait for itself. Throws `WRITER_FAILED` if that writer cannot continue while the thread is blocked.
  */
 export function blockForRoom(
   client: LogClient,
@@ -64,7 +63,7 @@ export function blockForRoom(
     if (leftMs <= 0) return false
     const lane = wanted.lane()
     Atomics.store(words, blockedForAt, lane === undefined ? 0 : lane.lane + 1)
-    // The check may send queued appends and stop at another full lane, for which the doorbell would not ring.
+    // `hasRoom` may send queued appends and fill another lane. Stop waiting then, because the doorbell rings only for this lane.
     blockUntilRung(words, doorbellAt, () => wanted.hasRoom() || wanted.lane() !== lane, leftMs)
     Atomics.store(words, blockedForAt, 0)
   }

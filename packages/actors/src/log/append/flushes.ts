@@ -5,7 +5,7 @@ interface Waiting {
   reject: (error: unknown) => void
   /** Whether to reject even if every failure has already been reported by an `append`. */
   mayRepeat: boolean
-  /** Once it has aborted, this call's result is not delivered. */
+  /** If the signal aborts, this call does not receive the result of the flush. */
   signal?: AbortSignal | undefined
 }
 

@@ -5,8 +5,8 @@ import { NO_RECORD_OPTIONS, type RecordOptions } from '../shared/options.js'
 import { encodeHeaders, encodeKey } from '../values/codec.js'
 
 /**
- * The strongest durability that a single record may request. It follows the topic's setting: `'store'` applies only to whole topics, and a
- * scratch directory does not outlive the process.
+ * The strongest durability that a single record may request. It is `'store'` only if the whole topic has that durability, and `'none'` in a
+ * scratch directory, which does not outlive the process.
  */
 export type DurabilityMax = () => 'none' | 'disk' | 'store'
 

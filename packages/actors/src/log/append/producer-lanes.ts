@@ -138,7 +138,7 @@ export class ProducerLanes {
     const { config, partitions } = this.#topic
     if (config.durability !== 'store') return awaitAck(lane, config.name, this.flushes, recordCount, resolve, reject)
     const shared = new SharedPartition(this.#client.memory, partitions[lane.partition].slot)
-    // The topic's durability may have been lowered in the meantime, which releases the waiting appends.
+    // Check `awaitsStore` again: lowering the topic's durability acknowledges waiting appends before they are in the store.
     const resolveStored = (ack: Ack): void => resolve(shared.awaitsStore ? { ...ack, durability: 'store' } : ack)
     awaitAck(lane, config.name, this.flushes, recordCount, resolveStored, reject)
   }

@@ -190,7 +190,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
       reject(error)
       return
     }
-    // A closure would make every call allocate its variables.
+    // Use `bind`: a closure would allocate on every call, even if the append is not queued.
     this.#backpressure.enqueue(this.#tryAppend.bind(this, value, options, resolve, reject, signal), reject)
   }
 
@@ -324,8 +324,8 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   }
 
   /**
-   * Like `close`, for `await using` and for closing the log. It rejects only for failures that no `append` has
-   * reported, so an error that leaves the scope is not masked by its own repetition.
+   * Like `close`, for `await using` and for closing the log. It rejects only for failures that no `append` has reported, so that it does
+   * not mask an error that the `using` block has already thrown.
    */
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#isClosed) return
@@ -387,7 +387,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     if (this.#lanes.name?.error !== undefined) throw this.#lanes.name.error
   }
 
-  /** If the log is closing, throws that error instead: no other producer can be created. */
+  /** Prefers the log's own error if the log is closing, because creating another producer would not help. */
   #closedError(): WalrusError {
     this.#client.requireOpen()
     return new WalrusError('CLOSED', 'the producer is closed; create a new one')

@@ -112,7 +112,7 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   kafkaGroups?: (request: KafkaGroupRequest) => Promise<unknown>
   /**
    * Only for a writable log with an object store; see `Walrus.stored`. With `isPatient`, the call has no timeout until the log closes. With
-   * `changedTopic`, it ignores damage in other topics, and rejects with `UNKNOWN_OUTCOME`.
+   * `changedTopic`, it ignores damage in other topics, and reports a failure as `UNKNOWN_OUTCOME`.
    */
   stored?: (isPatient: boolean, changedTopic?: string) => Promise<void>
   /** Replaces `fill` and `ahead` for a remote log. */

@@ -8,7 +8,7 @@ export interface PartitionPlace {
   directory: string
   /** Readers report damage as gaps, because the log was opened with `recovery: 'skip'`. */
   skip: boolean
-  /** Only if this process writes the log: the epochs that may follow a loss of records, with Kafka's leader epochs. */
+  /** The points at which the partition may have lost records, with their Kafka leader epochs. Set only if this process writes the log. */
   divergences?: readonly Divergence[]
 }
 

@@ -28,7 +28,7 @@ export interface NewTopicDefaults {
 
 /** Calls that the host of a writable log answers. */
 export interface TopicFeedCalls {
-  /** Opens all topics and broadcasts them, and then every change, until each call has been matched by `unfollowTopics`. */
+  /** Opens and broadcasts all topics. Later changes are broadcast until every caller has called `unfollowTopics`. */
   followTopics(): Promise<NewTopicDefaults>
   unfollowTopics(): Promise<void>
   /** Resolves to false, and changes nothing, if the topic exists. */

@@ -48,7 +48,7 @@ export function acknowledge(
     let batch = settled
     for (; batch !== written; batch = (batch + 1) | 0) {
       const ackAt = acksAt + (batch & mask) * ACK_NUMBERS
-      // Lanes are released before the point moves, so a batch that has left its lane may still be beyond the point, and unsynced.
+      // A batch leaves its lane before the point moves, so the batch may still be beyond the point, and unsynced.
       if (memory.arena.f64[ackAt + ACK_OFFSET_AT] >= point.offset) {
         if (!isOverdue(memory, partition, ackAt, nowMs, storeWaitMs)) break
         memory.arena.f64[ackAt + ACK_OFFSET_AT] = encodeRefusal('unstored')

@@ -240,8 +240,8 @@ export class SyncLoop {
   }
 
   /**
-   * Syncs the checkpoint's next partition, or reports that the checkpoint is complete. Returns whether one was in progress. If a sync fails
-   * or is skipped, the partition is left with `isCutWanted`, and the writer keeps the write-ahead log until the truncation is done.
+   * Syncs the checkpoint's next partition, or reports that the checkpoint is complete. Returns whether a checkpoint was in progress. A
+   * failed or skipped sync leaves `isCutWanted` set, so the writer keeps the write-ahead log until it has truncated the partition.
    */
   #serveCheckpoint(): boolean {
     const checkpoint = this.#checkpoint
@@ -285,7 +285,7 @@ export class SyncLoop {
     }
     const reached = shared.acknowledgeable(point)
     this.#watermarks.publish(slot, reached, true)
-    // The writer retries, and reports the failure.
+    // If publishing failed, ask the writer to retry and to report the failure.
     if (this.#watermarks.hasFailed) shared.setPublishWanted()
     acknowledge(this.#memory, this.#writer, shared, snapshot, reached)
     shared.release()
@@ -379,7 +379,7 @@ export class SyncLoop {
       if (isRunning) action()
     } catch (error) {
       failure = { error }
-      // The writer may be about to truncate after a failure of its own, and must not assume that the segment it then seals is durable.
+      // Notify the writer, which may be about to truncate and seal this segment and must not assume that it is durable.
       shared.noteFailedSync()
     }
     // End the work before waiting for the sync state, to avoid a deadlock: the writer may hold the state and wait for the work.

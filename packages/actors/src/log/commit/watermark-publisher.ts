@@ -103,7 +103,7 @@ export class WatermarkPublisher {
     try {
       this.#writer?.sync()
     } catch {
-      // At worst, a strict open reports the same lost records once more.
+      // Ignore the error. At worst, the next open with `'strict'` recovery reports the same lost records again.
     }
   }
 

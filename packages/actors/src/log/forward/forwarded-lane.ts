@@ -151,7 +151,7 @@ export class ForwardedLane {
     else this.#sendAgain()
   }
 
-  /** Fails the lane in the next turn. By then the denials of the batches sent together with the first one have cleared their doubts too. */
+  /** Fails the lane after its first batch was denied. Waits one turn, so that the denials of the other batches in flight can arrive first. */
   #denied(error: WalrusError): void {
     const denial = this.#options.denials.store(error)
     this.#sent = []

@@ -60,10 +60,7 @@ interface OpenPartition {
   isFollowed: boolean
   /** Wakes the fetches that wait for its end to move. */
   waiting: Set<() => void>
-  /**
-   * How many more responses may include batches. A reader that reaches the end renews the credit, so none are fetched for lagging or paused
-   * readers.
-   */
+  /** How many more responses may include batches. Only a reader at the end renews the credit, so lagging readers cause no prefetch. */
   credit: number
   /** The offset from which the request in flight asks for batches, or infinity if there is no such request. */
   askedFrom: number
@@ -226,7 +223,7 @@ export class ForwardingLoop {
       isResumed: this.#resumed.delete(id),
       onAcknowledged: (offset) => {
         this.#acknowledged(partition, offset)
-        // Check whether the topic has grown. The partition is not empty now, so the node responds at once.
+        // Check whether the topic has grown. The request does not wait, because the partition has a record at offset 0.
         if (!partition.place.isFixed && this.#growth.claimCheck(partition.topic))
           this.#ends(partition, 0).catch(() => {})
       },
@@ -332,7 +329,7 @@ export class ForwardingLoop {
     ) {
       try {
         const wantsBatches = partition.credit > 0 && this.#options.destination.follow !== undefined
-        // Follow from `from`: this process's own appends also move the high watermark, but their batches have not been fetched yet.
+        // Wait at `from`, not at the high watermark, which may already cover this process's own appends that are not fetched yet.
         const answer = await (wantsBatches
           ? this.#followFrom(partition, from)
           : this.#ends(partition, shared.durableOffset))
@@ -385,7 +382,7 @@ export class ForwardingLoop {
     const { shared, drops } = partition
     // The reader is registered as a waiter, so `#follow` is moving the high watermark.
     if (waitMs !== undefined && shared.durableOffset <= from) await this.#waitAmong(partition.waiting, waitMs)
-    // The acknowledgement of this process's own append arrives just before the response that contains its batch.
+    // A request in flight is about to return this batch, so wait for it instead of fetching the batch twice.
     if (partition.askedFrom <= from && from < shared.durableOffset)
       await this.#waitAmong(partition.awaitingAnswer, ANSWER_MS)
     // Replicas do not serve trimmed records, so return nothing. The reader detects the trim itself.

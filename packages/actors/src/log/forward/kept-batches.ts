@@ -1,6 +1,6 @@
 import type { Machine } from '../shared/machine.js'
 
-/** A reader retries at once, unless its thread is busy or has ended. */
+/** How long a batch stays cached. A reader retries at once, unless its thread is busy or has ended. */
 const KEEP_MS = 5000
 
 /** Caches batches that were too large for a reader's window until the reader retries with a larger one, so that they cross the network only once. */

@@ -138,7 +138,7 @@ export class ConsumerCalls<Value> {
       this.#busy--
       this.session.abandon()
     })
-    // Revoked partitions are released a moment later, so that a `commit` right after the loop still counts.
+    // Release revoked partitions in the next turn, so that a `commit` right after the loop still covers them.
     setImmediate(() => this.onChange())
   }
 
@@ -155,8 +155,9 @@ export class ConsumerCalls<Value> {
   }
 
   /**
-   * Runs a call that asks for more records. Marks the records in flight as handled, unless they were abandoned or are still passing through
-   * streams. If `signal` has aborted, marks nothing, because the records in flight may belong to another call by then.
+   * Runs a call that asks for more records, and first marks the records in flight as handled. Records that were abandoned or are still
+   * passing through streams are not marked. Nothing is marked if `signal` has aborted, because the records may belong to another call by
+   * then.
    */
   ask<Result>(action: () => Promise<Result>, isStreamed = false, signal?: AbortSignal): Promise<Result> {
     // The consumer's own signal must also interrupt a wait during an outage.
@@ -272,7 +273,7 @@ export class ConsumerCalls<Value> {
   }
 }
 
-/** Like `unlessAborted`, but records that are already in flight are returned even if the signal aborts. */
+/** Like `unlessAborted`, but ignores an abort once `isTaken` returns true, so that records already taken reach the caller. */
 export function unlessAbortedBefore<Taken>(
   isTaken: () => boolean,
   signal: AbortSignal | undefined,

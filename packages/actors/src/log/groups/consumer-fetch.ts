@@ -79,8 +79,8 @@ export class ConsumerFetch<Value> {
   }
 
   /**
-   * Repeats `take` until it returns a value. Returns undefined if the consumer was closed, or if `mayWait` is false and the consumer has
-   * its assignment.
+   * Repeats `take` until it returns a value. Returns undefined if the consumer was closed. Without `mayWait`, waits only for the
+   * assignment, not for new records.
    */
   async #waitFor<Taken>(
     mayWait: boolean,

@@ -29,11 +29,11 @@ export interface SessionOptions extends HeldPartitionsOptions {
 }
 
 /**
- * The wait for an assignment is bounded, because a live member with records in flight may be waiting for this consumer's caller. The limit
- * is twice the time needed to reassign the partitions of a member that died together with its coordinator.
+ * Limits the wait for an assignment, because the member that holds the partitions may itself be waiting for this consumer's caller. The
+ * limit is twice the time needed to reassign the partitions of a member that died together with its coordinator.
  */
 const ASSIGNMENT_WAIT_MS_MAX = 20_000
-/** At most this much of the time between two polls counts as waiting. A longer interval means an outage, or that the caller was not waiting. */
+/** The longest interval between two polls that counts towards the wait. Longer ones mean an outage, or a caller that was not waiting. */
 const POLL_INTERVAL_MS_MAX = 1_000
 
 /**
@@ -106,7 +106,7 @@ export class ConsumerSession<Value> {
     })
     this.#membership = { group, topic: name, member }
     groups.listen(member, consumer)
-    // Notices before this line had no listener.
+    // Assume that a notice was missed before the listener was registered.
     this.#hasNotice = true
     await this.maybeRebalance()
   }
@@ -121,8 +121,8 @@ export class ConsumerSession<Value> {
   }
 
   /**
-   * Whether the consumer's assignment is complete, and was already applied before this call. False while a partition is being transferred
-   * to it or is held by a member that may be dead, but for at most `ASSIGNMENT_WAIT_MS_MAX`.
+   * Whether the consumer's assignment is complete and was applied before this call. It is incomplete while a partition is moving to this
+   * consumer, or is held by a member that may be dead. After `ASSIGNMENT_WAIT_MS_MAX` it counts as complete anyway.
    */
   async isAssigned(): Promise<boolean> {
     const { generation } = this.held
@@ -179,7 +179,7 @@ export class ConsumerSession<Value> {
     return offsetAt(client, topic, partition, to, fileSystem)
   }
 
-  /** A new coordinator does not know what its predecessor revoked. The partition is released anyway, and may be granted again. */
+  /** Whether `each` has begun to drain the partition. It is then released even if a new coordinator no longer lists it as revoked. */
   #isDraining(partition: number): boolean {
     return this.#deliveries?.of(partition).drain !== undefined
   }

@@ -98,7 +98,7 @@ export class CursorWriter {
       (compactAt) => {
         this.#compactAt = compactAt
       },
-      // The log merely stays longer than it should be. A later commit tries again.
+      // After a failed compaction the log only stays longer. A later commit tries again.
       () => {
         this.#compactAt = offset + RETRY_COMMITS
       },

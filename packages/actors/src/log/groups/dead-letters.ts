@@ -30,7 +30,7 @@ export interface DeadLetter {
 }
 
 const ERROR_LENGTH_MAX = 2000
-/** Writing a letter fails if its topic is deleted this many times during the write. */
+/** The maximum number of attempts to write a letter whose topic keeps being deleted. */
 const PUT_ATTEMPTS_MAX = 3
 
 /**
@@ -102,7 +102,7 @@ export class DeadLetters {
     return this.#producer
   }
 
-  /** Resolves when the letter is on disk, regardless of the topic's durability, because the cursor that passes the record will be durable. */
+  /** Resolves when the letter is on disk, whatever the topic's durability, because the group's cursor then moves durably past the record. */
   async put(
     record: LogRecord<unknown>,
     why: Pick<DeadLetter, 'topic' | 'group' | 'attempts'>,

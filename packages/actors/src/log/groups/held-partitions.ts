@@ -86,7 +86,7 @@ export class HeldPartitions<Value> {
     }
   }
 
-  /** False until `deliverTo`, because `each` already runs turns while it opens its dead-letter topic. */
+  /** Whether there are records to offer. False before `deliverTo`, while `each` is still opening its dead-letter topic. */
   get canOffer(): boolean {
     const offers = this.#offers
     return offers !== undefined && this.#partitions.some((partition) => offers.canOffer(partition))

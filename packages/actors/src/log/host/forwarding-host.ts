@@ -206,7 +206,7 @@ export class ForwardingHost implements LogHost {
     const { name: topic, createdMs } = place.config
     const remote = partitions.map(({ partition }) => ({ topic, createdMs, partition }))
     if (resumed !== undefined) {
-      // A successor that opened before the partitions were added has fenced this producer only in the old partitions.
+      // Check an old partition first, because a newer producer may have fenced this one only in the old partitions.
       await this.#calls.resumeProducer(name, resumed.epoch, remote.slice(0, 1))
       const added = await this.#calls.resumeProducer(name, resumed.epoch, remote.slice(resumed.from))
       return { ...added, lastSequences: [...Array(resumed.from).fill(-1), ...added.lastSequences] }

@@ -219,7 +219,7 @@ export class HostSchedule {
 /** Reads the acknowledged batches of the schedule's partition. */
 export function scheduleReader(pool: ReaderPool, shared: SharedPartition, directory: string): ScheduleLog['read'] {
   let known: ReadPosition[] = []
-  /** Reused by scans. Otherwise a restart would produce garbage of twice the size it reads, across two threads. */
+  /** Reused by all scans, so that replaying the schedule at a restart does not allocate a buffer for each read. */
   let window: SharedArrayBuffer | undefined
   return async (from, bytesMax, isScan) => {
     if (isScan) window ??= new SharedArrayBuffer(bytesMax)

@@ -61,7 +61,7 @@ class Notices {
 export class HostStore {
   readonly store: OpenStore
   readonly isScratch: boolean
-  /** Called after a commit that has settled segments. */
+  /** Called after a commit that makes more segments eligible for offloading. */
   onSettled: () => void = () => {}
   /** The slots of the open partitions with `durability: 'store'`. */
   readonly awaiting = new Set<number>()
@@ -154,8 +154,8 @@ export class HostStore {
   }
 
   /**
-   * Called when the event loop has drained. Keeps the process alive for one more commit if the log has changed. `records` is the number
-   * written so far.
+   * Called when the event loop has drained. Keeps the process alive for one more commit if the log has changed. `records` is the number of
+   * records written so far.
    */
   beforeExit(records: number): void {
     const changes = records + this.#notices.count
@@ -204,7 +204,7 @@ export class HostStore {
     const { progress, hasDamage } = this.store.health()
     this.#waits.check({ ...this.store.stats(), progress }, nowMs, lagging.length > 0)
     this.#laggingSinceMs = lagging.length > 0 ? (this.#laggingSinceMs ?? nowMs) : undefined
-    // Appends keep waiting while an upload makes progress, unless a damaged topic is excluded from the uploads and they may belong to it.
+    // Extend the appends' timeout while uploads make progress. Not if a topic is damaged, because its records are not uploaded.
     const isExtended = this.#waits.hasRecentProgress(nowMs) && !hasDamage
     const waitMs =
       this.store.timeoutMs + (isExtended ? Math.ceil(nowMs - (this.#laggingSinceMs ?? nowMs)) + this.#checkMs : 0)

@@ -325,7 +325,7 @@ export class Host implements LogHost, GroupHost {
     this.#histories.describe(place, added)
     place.config = config
     if (added.length > 0) {
-      // A record must not be acknowledged in a partition that the store's next cut would leave out.
+      // Notify the store first, so that its next commit includes every partition that can acknowledge records.
       this.#notifyOpened({ config, partitions: [...before, ...added] })
       publishPartitions(this.memory, place, added)
       this.groups.topicGrown(place)

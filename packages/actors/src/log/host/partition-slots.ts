@@ -16,7 +16,7 @@ const SLOT_MAX = 2 ** 31 - 2
  * `PARTITIONS_OPEN_MAX` share their words in memory, which are reused only after all others have been used.
  */
 export class PartitionSlots {
-  /** The number of partitions' words that have ever been in use. */
+  /** The number of partition entries in shared memory that have ever been used. */
   used = 0
   readonly #memory: SharedMemory
   readonly #now: () => number

@@ -38,8 +38,8 @@ type Counted = Pick<PublishedStats, 'writers' | 'store'>
 const PUBLISH_MS = 1000
 
 /**
- * Publishes the writers' counters once a second, for `walrus stats --watch` in other processes. The host's thread reads counters that exist
- * anyway, so publishing costs the writers nothing. Does not keep the process alive.
+ * Publishes the writers' counters once a second, for `walrus stats --watch` in other processes. It runs in the host's thread, so it costs
+ * the writers nothing. Does not keep the process alive.
  */
 export class StatsPublisher {
   readonly #file: string

@@ -378,7 +378,7 @@ export class ReadOnlyHost implements LogHost {
 
   async fill(request: FillRequest): Promise<FillReply> {
     const reply = await this.#pool.fill(request)
-    // An error that names a file means that a cold read missed an object. After a long pause, the stub may just be out of date.
+    // An error that names a file may come from an outdated stub whose object is gone. Catch up with the store and retry.
     if (reply.ok || this.#store === undefined || reply.error.details?.['file'] === undefined) return reply
     await this.#catchUp().catch(() => {})
     return this.#closing === undefined ? this.#pool.fill(request) : reply

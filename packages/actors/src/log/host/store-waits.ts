@@ -55,13 +55,13 @@ export class StoreWaits {
     return this.hasTimedOut ? 0 : this.#leftMs(this.#closingMs ?? nowMs, nowMs)
   }
 
-  /** `hasAppends` is set if appends are waiting for the store, which `lag` reflects only once per `everyMs`. */
+  /** `hasAppends` is set if appends are waiting for the store. `lag` may not show that yet, because it is updated once per `everyMs`. */
   check(lag: Lag, nowMs: number, hasAppends = false): void {
     const { lagSeconds, lagBytes, progress = 0 } = this.#lag
     if (lag.lagSeconds < lagSeconds || lag.lagBytes < lagBytes || (lag.progress ?? 0) !== progress)
       this.#progressMs = nowMs
     this.#lag = lag
-    // Stopping the actors may take a long time. That time does not count while the store is idle.
+    // Restart the closing timeout while the store is idle, because stopping the actors may take a long time.
     if (this.#closingMs !== undefined && lag.lagSeconds === 0 && this.isEmpty && !hasAppends) this.#closingMs = nowMs
     if (this.leftMs(nowMs) <= 0) this.hasTimedOut = true
     for (const wait of this.#waits)

@@ -12,7 +12,7 @@ import { requireNotReserved } from '../groups/coordinator/cursor-log.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import { openProducers, type ProducerHost } from './open-producers.js'
 
-/** Recovery rebuilds a producer table only in partitions where a `producerId` has been opened. This name represents all producers without one. */
+/** A placeholder `producerId` for Kafka producers. Recovery rebuilds a partition's producer table only if one has been opened there. */
 const FOREIGN_PRODUCERS = 'walrus.foreign-producers'
 
 /** The host services that `TopicFeed` needs. */

@@ -45,8 +45,8 @@ export class TopicHistories {
   }
 
   /**
-   * Resolves before any producer can append. `known` is undefined for a new topic, which needs no new epoch. A loss stays recorded until
-   * the groups are rewound, so these steps are repeated after a crash in between.
+   * Opens the topic, and resolves before any producer can append. `known` is undefined for a new topic, which needs no new epoch. A loss
+   * stays recorded until the groups are rewound, so the rewind is repeated if a crash interrupts it.
    */
   async open(config: TopicConfig, known: TopicHistory | undefined, steps: TopicOpening): Promise<TopicPlace> {
     const { name: topic, createdMs } = config
@@ -126,7 +126,7 @@ export class TopicHistories {
 /** A backward clock step smaller than this cannot hide a reboot. */
 const CLOCK_SLACK_MS = 1000
 
-/** The disk does not reliably show whether unsynced records were lost, so any reboot counts, as does a clock step that could hide one. */
+/** Assumes a power loss after any reboot, or a clock step that could hide one, because the files do not reliably show a loss. */
 function mayHaveLostPower({ durability, createdMs }: TopicConfig, { epochId, openedMs }: TopicHistory): boolean {
   if (durability === 'disk' || durability === 'store') return false
   const ageMs = Date.now() - (openedMs ?? (epochId || createdMs))

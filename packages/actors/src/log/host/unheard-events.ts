@@ -2,7 +2,7 @@ import { FailureWarnings } from '@walrus-log/core'
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
 import type { LogEvent } from '../shared/events.js'
 
-/** The events that report a failure. Any other event that has an `error` is named by its type. */
+/** The warning for each type of failure event. Other events that have an `error` are reported under their type name. */
 const FAILURES: Partial<Record<LogEvent['type'], string>> = {
   'writer-ended': 'a writer thread has ended unexpectedly',
   'writer-failed': 'a writer thread has crashed too often and will not be restarted; reopen the log',

@@ -3,8 +3,8 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { setImmediate } from '../../runtime/timers.js'
 
 /**
- * How long an inline writer waits for its sync thread, whose death a blocked thread cannot detect. After that the writer fails and is
- * restarted. The value exceeds one minute divided by the restart limit, so these timeouts alone never exhaust the restarts.
+ * How long an inline writer waits for its sync thread before it fails and is restarted. A blocked thread cannot otherwise detect that the
+ * sync thread has died. The wait is long enough that these timeouts alone never exceed the limit on restarts per minute.
  */
 export const SYNC_WAIT_MS_MAX = 10_000
 
@@ -26,7 +26,7 @@ export class InlineTurns {
     return turnsByLog.get(memory.token)
   }
 
-  /** Registers this thread as the writer until `leave`. `doorbell` is the opening client's, which an inline turn does not need to ring. */
+  /** Registers this thread as the writer until `leave`. `doorbell` belongs to the client that opened the log. */
   enter(memory: SharedMemory, doorbell: EventedDoorbell): void {
     this.#doorbell = doorbell
     turnsByLog.set(memory.token, this)

@@ -84,7 +84,7 @@ export class LaneSequence {
     if (this.isRepeating) {
       first = this.#repeated
       this.#repeated += recordCount
-      // The original may have been rejected meanwhile. Then this batch is new, and the next sequence follows it.
+      // If the original batch was rejected meanwhile, this batch counts as new, so advance the next sequence past it.
       if (first <= this.#next) this.#next = Math.max(this.#next, this.#repeated)
     } else {
       if (this.#given !== NEW) {

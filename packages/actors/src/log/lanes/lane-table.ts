@@ -120,8 +120,8 @@ export function openLanes(memory: SharedMemory, writer: number, lanesMax = LANES
   for (let lane = 0; lane < lanesMax; lane++) {
     const at = laneAt(lane)
     const state = Atomics.load(memory.words, at + LANE_STATE_AT)
-    // Slots are claimed in ascending order, so no used slot follows a free slot that was never used. The state must be checked too: a slot
-    // that is being claimed for the first time also has incarnation 0.
+    // Slots are claimed in ascending order, so stop at the first one that was never used. Check the state too, because a slot that is being
+    // claimed for the first time also has incarnation 0.
     if (state === LANE_FREE && Atomics.load(memory.words, at + LANE_LIFE_AT) === 0) break
     if (state === LANE_OPEN && memory.words[at + LANE_WRITER_AT] === writer) lanes.push(lane)
   }

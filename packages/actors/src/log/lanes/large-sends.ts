@@ -48,7 +48,10 @@ export class LargeSends {
     return this.#ownBatch === undefined && this.#bytes < BYTES_MAX
   }
 
-  /** Returns a run of the arena for the next batch, `OWN_MEMORY` if that would leave too little of the arena free, or -1 if the batch must wait. */
+  /**
+   * Allocates a run of the arena for the next batch, and returns its position. Returns `OWN_MEMORY` if the arena is too full, or -1 if the
+   * batch must wait.
+   */
   take(bytes: number): number {
     if (!this.hasRoom()) return -1
     const { chunks } = this.#memory

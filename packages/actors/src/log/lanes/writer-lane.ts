@@ -119,10 +119,7 @@ export class WriterLane {
     return Atomics.load(this.#memory.words, this.#at + LANE_LIFE_AT) === this.life
   }
 
-  /**
-   * Polls for published batches, and returns whether there are any. An incarnation only ends when the lane is empty, so if a stale ready
-   * bit leads here, any batches belong to the next incarnation and are ignored.
-   */
+  /** Returns whether there are published batches. Returns false once this incarnation has ended, because any batches then belong to the next one. */
   poll(): boolean {
     return this.reader.refresh() && this.isAlive
   }
@@ -215,8 +212,8 @@ export class WriterLane {
   }
 
   /**
-   * Overwrites the outcomes of the taken batches from number `from` onward, except those stored below `durable`. Every batch after the
-   * first non-durable one is overwritten too, because it may repeat records of that batch even if its own first offset is durable.
+   * Overwrites the outcomes of the taken batches from number `from` onward. Leading batches stored below `durable` keep theirs. Later
+   * batches do not, even if their first offset is durable, because they may repeat records that are not.
    */
   refuseFrom(from: number, outcome: number, durable: number): void {
     const { f64 } = this.#memory.arena

@@ -34,7 +34,7 @@ const RETRY_MS = 60_000
 /** The retry delay of a rewrite that is waiting for the store's upload. */
 const PAUSED_MS = 1000
 
-/** The shortest timer delay. Work that is already due runs at once, and work due shortly after can wait. */
+/** The shortest timer delay. Work that is already due runs at once, without the timer. */
 const PAUSE_MS_MIN = 50
 
 /** Asks the partition's writer to make a higher first offset durable. */
@@ -48,7 +48,7 @@ interface Watched {
   /** The seal count and the open segment's base offset at the last run. A new run is needed when either changes. */
   sealedSeen: number
   baseSeen: number
-  /** When that open segment was first seen. */
+  /** When the open segment at `baseSeen` was first seen. */
   baseSeenMs: number
   /** When time-based retention and rolling are next due, or Infinity if never. */
   retainDueMs: number
@@ -108,7 +108,7 @@ export class Maintenance {
     this.#notify = notify
   }
 
-  /** Called when a commit has settled segments, which can now be offloaded. */
+  /** Called when a commit has made more segments eligible for offloading. */
   onSettled(): void {
     for (const watched of this.#watched.values()) if (watched.offload.isWaiting) this.#queue(watched)
   }
@@ -318,7 +318,7 @@ export class Maintenance {
     }
     if (offsetFirst === 0) return
     const notify = (): void => this.#notify({ type: 'partition', topic: watched.topic, partition: place.partition })
-    // Also notify before the removal, which may fail.
+    // Notify now as well, because the removal may fail.
     if (isRaised) notify()
     const { removed } = await this.#pool.store.forget({ ...this.#request(watched), step: 'remove' })
     if (removed > 0) notify()
@@ -331,8 +331,7 @@ export class Maintenance {
       watched.rollDueMs = Number.POSITIVE_INFINITY
       return
     }
-    // A segment with an implausible date is rolled at once, because the next segment's date then gives a minimum age for the earlier
-    // records.
+    // A segment with an implausible date has an infinite age and is rolled at once. The next segment's date then bounds its age.
     if (ageMs !== undefined) watched.rollDueMs = nowMs + segmentMs - ageMs
     else watched.rollDueMs = Math.min(watched.rollDueMs, nowMs + segmentMs)
     if (watched.rollDueMs > nowMs) return

@@ -56,7 +56,7 @@ export class Offloading {
     const plan = await this.#pool.store.planOffload(directory, open, config.localRetention!, times, state.localFrom)
     state.localFrom = plan.localFrom
     const bases = plan.bases.filter((base) => base < compressedTo)
-    // Set before asking the store, so that a commit that overtakes the reply starts another step.
+    // Set this before asking the store, so that a commit that completes before the reply triggers another step.
     state.isWaiting = bases.length > 0
     const settled = state.isWaiting
       ? await this.#settled(config.name, partition, bases.slice(0, STEP_SEGMENTS_MAX))

@@ -17,10 +17,7 @@ export const SESSION_STALL_MS = 5
 /** How many times a reader polls before it sleeps. That takes about 20 µs, a third of the time for a wake-up or for one window. */
 const SPINS_MAX = 1000
 
-/**
- * With fewer windows ready than this, the pool leaves checksum verification to the reader, which would otherwise be idle. Two cores then
- * share the work.
- */
+/** If fewer windows than this are ready, the reader is about to be idle, so it verifies the checksums instead of the pool. */
 const READY_CHECKED_MIN = 3
 
 /**

@@ -21,7 +21,7 @@ import type { AheadRequest, FillReply, FillRequest } from './tasks.js'
 /** A request without the fields that the pool adds. Distributes over unions. */
 type WithoutPlace<Request> = Request extends unknown ? Omit<Request, 'fileSystem' | 'directory'> : never
 
-/** A thread that is running anyway, and can save the pool from starting one. */
+/** A thread that is already running, and can take the pool's tasks so that the pool need not start one. */
 export interface StandIn {
   takes(name: string): boolean
   /** Rejects with `WRITER_FAILED` if the thread has failed for good. */
@@ -78,7 +78,7 @@ export class ReaderPool {
     const task = { fileSystem: this.#fileSystem, directory: this.#directory, call: ['call', 0, name, args], isCold }
     const [kind, , outcome] = ownWords(await this.#run<AnswerMessage>(task, { name: 'store' }, isCold))
     if (kind !== 'failure') return outcome
-    // A call reads records before it changes anything, so it can be repeated.
+    // Retry on the cold pool. This is safe because a call does all its reads before it changes anything.
     if (outcome.code === COLD_READ && !isCold) return this.#callStore(name, args, true)
     throw decodeError(outcome)
   }

@@ -143,7 +143,7 @@ export interface BatchesRequest {
   into: SharedArrayBuffer | undefined
   /** The end of the acknowledged data. */
   end: WrittenEnd & { offset: number }
-  /** A position at or before `from`. It saves a search, which is slow in a segment that has no index yet. */
+  /** A position at or before `from`. It avoids a search, which is slow in a segment that has no index yet. */
   near: ReadPosition | undefined
 }
 

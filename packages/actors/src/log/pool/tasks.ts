@@ -116,7 +116,7 @@ export async function ahead(request: AheadRequest): Promise<boolean> {
 /** How long `closeFiles` waits for threads that are busy with long tasks. */
 const OTHER_THREADS_MS = 1000
 
-/** Closes this thread's files. `left` counts the threads that have yet to do so; waiting for them keeps one thread from taking two of these tasks. */
+/** Closes this thread's files, then waits for the other threads, so that each takes one such task. `left` counts the remaining threads. */
 export function closeFiles(left: Int32Array): void {
   for (const reader of readers.values()) reader.close()
   readers.clear()

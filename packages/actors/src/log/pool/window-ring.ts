@@ -111,10 +111,7 @@ export class WindowRing {
     }
   }
 
-  /**
-   * A window is overwritten once it is released and all other windows are filled. Report that one window early, because filling runs
-   * concurrently.
-   */
+  /** Tracks when a window is overwritten. Reports it one window early, because the pool may already be filling it. */
   #contentOf(window: number): WindowContent {
     return new WindowContent(this.#words, TAKEN_AT, window + 1, FILLED_AT, window + RING_WINDOWS - 1)
   }

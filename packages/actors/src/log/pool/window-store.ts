@@ -23,7 +23,7 @@ const KEPT_MAX = 8
 
 /**
  * Caches one thread's windows for reuse by later readers. Discarded shared memory is only freed once every thread that received it has run
- * a garbage collection, which a thread that allocates nothing never does. Without the cache, 4,000 consecutive readers used 4 GB.
+ * a garbage collection, which a thread that allocates nothing never does.
  *
  * After a window is returned, its views are invalid and no task may fill it.
  */
@@ -44,7 +44,7 @@ export class WindowStore {
    * rarely reused.
    */
   takeLarger(window: ReadWindow, bytesNeeded: number): ReadWindow {
-    // Allocate first. If that fails, the caller still owns the old window, and returns it when it closes.
+    // Allocate first, so that the caller still owns the old window if the allocation fails.
     const larger = this.takeWindow(Math.max(bytesNeeded, READ_CHUNK_BYTES))
     this.giveWindow(window)
     return larger

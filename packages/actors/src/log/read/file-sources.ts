@@ -26,10 +26,7 @@ export interface SourceOptions {
   signal?: AbortSignal | undefined
 }
 
-/**
- * Every record is within one index interval of an indexed batch, and batches are about that large. Reading a single record thus needs only
- * a fifth of a full window, and touches no other memory.
- */
+/** Three index intervals usually contain the wanted record, so reading a single record touches only a fraction of a full window. */
 const FIRST_WINDOW_BYTES = 3 * INDEX_INTERVAL_BYTES
 
 /** Reads in the calling thread, into its own memory. For threads that may block on the disk. Stubs are read by the cold pool. */

@@ -92,7 +92,7 @@ export class PartitionReader<Value> {
     return undefined
   }
 
-  /** Searches the batch for the first retained record at or after the start time. From that record on, all are returned in offset order. */
+  /** Searches the batch for the first retained record at or after the start time. All later records are returned, whatever their time. */
   #maybeBeginInBatch(region: Region, at: number): boolean {
     const { partition } = this.place
     for (const { offset, timestamp } of new Batch<Value>(
@@ -154,8 +154,8 @@ export class PartitionReader<Value> {
   }
 
   /**
-   * Returns false unless the next record has been trimmed. If gaps are reported (`skip`), moves to the first retained record and makes
-   * `take` return the gap; otherwise throws `OFFSET_OUT_OF_RANGE`.
+   * Returns whether the next record had been trimmed. With `skip`, moves to the first retained record, and `take` then returns a gap.
+   * Without `skip`, throws `OFFSET_OUT_OF_RANGE` instead.
    */
   skipTrimmed(): boolean {
     if (!this.place.skip) this.#requireRetained()

@@ -178,7 +178,7 @@ async function* readPlaces<Value>(
   const readsAll = options.partition === undefined
   const places = readsAll && ends === undefined ? currentPartitions(client.memory, topic) : known
   const nexts = ends ?? places.map((place) => clusterEnds?.[place.partition] ?? highWatermark(client, place))
-  // Positions are checked by their own reader, and journals and entities check their own offsets.
+  // Reads with `positions`, journals and entities detect lost records themselves, and need no rescue watch.
   const isWatched = follow && client.isForwarded && starts === undefined && !topic.config.owner
   const rescues = isWatched ? new RescueWatch(client, topic) : undefined
   if (rescues !== undefined) await ask(() => rescues.start())
@@ -338,7 +338,7 @@ export class WatermarkWait {
     }
     for (let index = 0; index < this.#denials.length; index++) {
       const { denials } = this.#partitions[index]
-      // A denial stopped following the partition. Follow it again, because the denial may be outdated.
+      // A denial ends the tracking of the partition's end. Restart it, because access may have been granted since.
       if (denials !== this.#denials[index]) this.#client.follow(this.#places[index])
       this.#denials[index] = denials
     }

@@ -234,7 +234,7 @@ export class Delivery {
             if (item === undefined) continue
             part.ids.push(item.id)
             part.bytes.push(item.bytes)
-            // The part ends after this record, so no later attempt counts it again.
+            // Align the part's last sequence with this record, so that no later attempt counts the record again.
             part.sequence = record.sequence + 1 - part.ids.length
           }
           if (part.ids.length > 0) await this.#storeFound([part], 'some')
@@ -290,7 +290,10 @@ export class Delivery {
     this.#port.onFailed(`appending scheduled records to topic ${this.#target.topic}`, error)
   }
 
-  /** Calls `write` once none of the items is in doubt, passing the size of those that are still pending. No step starts until it has finished. */
+  /**
+   * Resolves any doubt about whether the items were appended, then calls `write` with the size of those still pending. No step starts until
+   * `write` has finished.
+   */
   cancel(ids: readonly number[], write: (bytes: number) => Promise<void>): Promise<void> {
     return this.#inOrder(async () => {
       const distinct = new Set(ids)

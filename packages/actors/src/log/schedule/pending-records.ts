@@ -45,7 +45,7 @@ export async function listPending(
   for (const id of key === null ? pending.firstDue(Number.MAX_VALUE, limit) : await firstWith(key)) {
     const [item, dueMs] = [await read(id), pending.due.get(id)]
     if (item === undefined || dueMs === undefined) continue
-    // A single record never exceeds this limit.
+    // The first record always fits, because no single record exceeds the limit.
     bytes += recordPartBytes(item)
     if (bytes > SCHEDULED_BYTES_MAX) break
     const parts = { key: copyOf(item.key), headers: copyOf(item.headers), value: copyOf(item.value) }

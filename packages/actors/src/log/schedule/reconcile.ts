@@ -67,8 +67,8 @@ async function* scan({ writer, partition }: OpenWriter, from: number, end: numbe
 }
 
 /**
- * Yields the producer's records from `sequence` on, except those older than `sinceMs`. If the partition still has the first of them, the
- * reads go back at most twice its distance from the end.
+ * Yields the producer's records from `sequence` on, except those older than `sinceMs`. Searches backwards from the partition's end,
+ * doubling the distance each time.
  */
 export async function* appendedFrom(
   open: OpenWriter,
@@ -165,7 +165,7 @@ export class Candidates {
     return item !== undefined && item.dueMs <= timestampMs ? item : undefined
   }
 
-  /** Takes the latest item that was due, because an earlier record in another partition may need the earliest. */
+  /** Takes the latest item that was due at `timestampMs`, leaving earlier items to match earlier records in other partitions. */
   #lastMovable(digest: string, timestampMs: number): Candidate | undefined {
     const items = this.#movable.get(digest) ?? []
     let end = 0

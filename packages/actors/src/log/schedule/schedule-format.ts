@@ -59,8 +59,8 @@ export type Change =
       target: ScheduleTarget
       parts: IntentPart[]
       /**
-       * Set if the items were found in the target, which closes the intent at once. `'all'` means that no partition has any more. Earlier
-       * releases ignore this, and get the same result from the `appended` entry that follows.
+       * Set if the items were found already appended, which closes the intent at once. `'all'` means that the search is complete in every
+       * partition. Earlier releases ignore this field, and get the same result from the `appended` entry that follows.
        */
       found?: 'some' | 'all'
     }

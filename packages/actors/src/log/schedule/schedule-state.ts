@@ -27,7 +27,7 @@ export class Pending {
   bytes = 0
   /** The items that may or may not be in the topic. */
   intent: IntentPart[] = []
-  /** The partitions of items whose append failed. They are pinned because, if the topic has grown, another partition may already have later items. */
+  /** Pins each item whose append failed to its partition. After the topic has grown, retrying in another one could reorder items. */
   retries = new Map<number, number>()
 
   constructor({ topic, createdMs }: ScheduleTarget) {

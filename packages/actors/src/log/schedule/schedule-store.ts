@@ -27,9 +27,9 @@ const LOOKUP_BYTES = 32 * 1024
 const CACHE_BYTES = 4 * 1024 * 1024
 /** The size limit of one append or one scan read, unless a single record or request is larger. */
 const STEP_BYTES = 1024 * 1024
-/** Less than this much data triggers neither a checkpoint nor a trim. */
+/** Checkpoints and trims are skipped until there is at least this much data. */
 const SLACK_BYTES = 4 * 1024 * 1024
-/** With less slack, the entries written by one trim would trigger the next. */
+/** The lower bound for the slack. Below it, the entries written by one trim would trigger the next. */
 const SLACK_BYTES_MIN = 4096
 
 interface Write {
@@ -118,7 +118,7 @@ export class ScheduleStore {
       if (isRestoring) this.#checkpointBytes += storedBytes(value)
       else this.#tailBytes += storedBytes(value)
       if (entry !== undefined && isChange(entry)) state.apply(entry, offset)
-      // Parts that come after the end belong to a checkpoint that was never completed.
+      // Ignore parts after the checkpoint's `end`: they belong to a later checkpoint that was never completed.
       else if (entry !== undefined && isRestoring) {
         state.restore(entry)
         isRestoring = entry.type !== 'end'
@@ -137,10 +137,7 @@ export class ScheduleStore {
     this.#next = next
   }
 
-  /**
-   * After a rescue from a replica that was being rebuilt, the log may have neither a pending item nor its copy. Such items would block all
-   * others.
-   */
+  /** Drops pending items that the log no longer has, which would block all others. A rescue from an incomplete replica can cause this. */
   async #dropTrimmed(): Promise<void> {
     const { state } = this
     const { first } = this.#log

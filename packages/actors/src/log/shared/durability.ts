@@ -5,7 +5,7 @@ export const LEVEL_NONE = 1
 export const LEVEL_OS = 2
 export const LEVEL_DISK = 3
 
-/** The worst failure that a record survives: none guaranteed, a process crash, a power failure, or the loss of the host. */
+/** The worst failure that a record survives: a process crash (`'os'`), a power failure (`'disk'`) or the loss of the host (`'store'`). */
 export type Survival = Exclude<Durability, object>
 
 const SURVIVALS: readonly Survival[] = ['none', 'none', 'os', 'disk']

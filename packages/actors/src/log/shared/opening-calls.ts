@@ -71,7 +71,7 @@ export function openingCalls(fs: FileSystem, directory: string): OpeningCalls {
     prepare(opened) {
       dropStage(fs, directory)
       topics.finishDeletions()
-      // A partition whose replay fails keeps its ticket. Opening that partition retries the replay, and fails if the retry does.
+      // If a partition's replay fails, it keeps its WAL ticket, and the replay is retried when the partition is opened.
       replayWal(fs, directory, Date.now())
       ensureLogId(fs, directory, randomBytes(16).toString('hex'))
       maybeNoteRestore(fs, directory)

@@ -108,7 +108,7 @@ export interface ScheduleLog {
 
 /** An idempotent producer for one partition of a target. */
 export interface TargetWriter {
-  /** The sequence after the last one that the partition had when this producer fenced its predecessors. */
+  /** The sequence at which this producer continues after the predecessors that it fenced. */
   readonly sequenceFirst: number
   /** Resolves when the records are synced, whatever the topic's durability. If it rejects, the first few may be stored. */
   append(records: readonly ScheduledRecord[], sequence: number, timestampMs: number): Promise<void>

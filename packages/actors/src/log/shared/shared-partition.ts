@@ -153,7 +153,7 @@ export class SharedPartition {
     this.#moveLocal(point)
     const stored = this.#memory.readPoint(this.#at + PARTITION_STORED_SELECT_AT, this.#at + PARTITION_STORED_AT)
     const reached = stored.offset > this.durableOffset ? stored : this.durable
-    // The same offset may be the start of a new segment by now.
+    // Return `point` even if the offsets are equal, because it may be in a newer segment.
     if (reached.offset >= point.offset) return point
     Atomics.add(this.#memory.words, STORE_WANTED_AT, 1)
     ring(this.#memory.words, STORE_DOORBELL_AT)
@@ -401,8 +401,8 @@ export class SharedPartition {
   }
 
   /**
-   * Like `hold`, for a sync thread that has a failure to report. The writer may already have handed it the state and be waiting for it.
-   * Returns false if a failure is already recorded.
+   * Like `hold`, for a sync thread that has a failure to report. Also takes the state if the writer has handed it over. Returns false if a
+   * failure is already recorded.
    */
   holdForFailure(): boolean {
     const { words } = this.#memory
@@ -482,7 +482,7 @@ export class SharedPartition {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_SYNC_BUSY_AT) === 1
   }
 
-  /** Waits until the sync thread is not using the files. Only a requested truncation keeps it from starting again. */
+  /** Waits until the sync thread is not using the files. It may start again unless a truncation has been requested. */
   waitWhileBusy(): void {
     const { words } = this.#memory
     const busyAt = this.#at + PARTITION_SYNC_BUSY_AT

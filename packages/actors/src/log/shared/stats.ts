@@ -80,7 +80,7 @@ export interface GroupLag {
 
 /** The progress of `consumer.each`, according to a group's committed cursors. */
 export interface GroupDeliveries {
-  /** Records that have failed, or are unhandled although a later record is handled. */
+  /** Records that are still unhandled after a failed attempt, or after a later record was handled. */
   waiting: number
   /** Waiting records that have failed and will be retried. */
   retrying: number

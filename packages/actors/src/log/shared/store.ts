@@ -150,8 +150,8 @@ export interface LogLink {
   /** Calls `hurry` whenever new records of a `'store'` topic wait for a commit. */
   onWaiting(hurry: () => void): void
   /**
-   * Reports that the bucket has everything up to these local points, which acknowledges the waiting records. Include each slot whose point
-   * has moved, and each newly opened slot once, even if its cut needed no commit.
+   * Reports that the bucket has everything up to these local points, which acknowledges the waiting records. Include every slot whose point
+   * has moved. Also include each newly opened slot once, even if it had nothing to commit.
    */
   committed(points: readonly StoredPoint[]): void
   /** Reports that another host has taken over the log. All further writes are rejected. */

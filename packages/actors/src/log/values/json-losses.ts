@@ -6,15 +6,15 @@ import { findMember, isOpaque } from './opaque.js'
 // `JSON.stringify` turns a `Map` into `{}`, and omits an error's name and message. Applications may accept that, so such values are stored,
 // with one warning per topic.
 
-/** An empty object is also `{}`, and searching for a loss is slower than serializing, so only this many values per topic are searched. */
+/** The number of values per topic that are searched for a loss. A search is slow, and any harmless empty object triggers one. */
 const SEARCHES_MAX = 1_000
 
 const searchesLeft = new Map<string, number>()
 
 /** Emits a process warning that names the part of a value that its JSON omits. Warns once per topic and thread. */
 export function warnOfLoss(value: unknown, json: string, topic: string): void {
-  // An object without enumerable properties becomes `{}`. System errors do have some, including a code such as `ENOENT`. Omitting the
-  // leading quote, which is a very common character, makes the second search five times faster.
+  // Look for `{}`, which an object without enumerable properties becomes, and for the `code` property of a system error. The second search
+  // omits the leading quote, because starting with such a common character makes it much slower.
   if (!json.includes('{}') && !json.includes('code":"E')) return
   const left = searchesLeft.get(topic) ?? SEARCHES_MAX
   if (left === 0) return

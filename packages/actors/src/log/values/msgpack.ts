@@ -24,7 +24,7 @@ class ValuePackr extends Packr {
 }
 
 const packr = new ValuePackr(options())
-/** For objects with more than 65,535 properties. It is 10% slower for other objects. */
+/** For objects with more than 65,535 properties. It is slower for other objects. */
 const widePackr = new ValuePackr({ ...options(), variableMapSize: true })
 /** Decodes every map as a `Map`. */
 const mapPackr = new Packr({ ...options(), mapsAsObjects: false })

@@ -1,10 +1,7 @@
 /** V8 joins strings up to this length by copying. Longer ones would become ropes. */
 const SHORT_BYTES_MAX = 12
 
-/**
- * Decodes a short ASCII string, such as most keys, in half the time of a call into Node's decoder. Returns undefined if it is too long or
- * not ASCII.
- */
+/** Decodes a short ASCII string, such as most keys, faster than Node's decoder. Returns undefined if it is too long or not ASCII. */
 export function shortText(bytes: Uint8Array, from: number, length: number): string | undefined {
   if (length > SHORT_BYTES_MAX) return undefined
   const end = from + length

@@ -20,7 +20,7 @@ const SIMPLE_DEPTH_MAX = 8
 
 /**
  * Replaces every `Map` in the value with a `StoredMap`, or returns the same value if there is none. Throws `INVALID_ARGUMENT` if a member
- * would lose its content, or if the value is circular; with two cycles, the traversal would practically never end.
+ * would lose its content, or if the value is circular.
  */
 export function withStoredMaps(value: unknown): unknown {
   return isSimple(value, SIMPLE_DEPTH_MAX) ? value : storedValue(value, [])
@@ -62,7 +62,7 @@ function storedObject(value: object, above: object[]): unknown {
     return members === undefined ? value : new Set(members)
   }
   if (!isPlainObject(value)) {
-    // Reject it even if it has a `toJSON`, because a journal must restore exactly what the actor had.
+    // Reject an opaque value even if it has a `toJSON`, because a journal must restore exactly what the actor had.
     if (isOpaque(value)) throw opaqueError(value, above[0], 'value')
     return value
   }

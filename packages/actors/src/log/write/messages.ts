@@ -19,7 +19,7 @@ export interface PartitionAssignment extends AssignedPartition {
   watermark: WatermarkPlace
   /** See `PartitionLogOptions`. */
   leaseEpochMin?: number
-  /** Another thread writes its `partition.state`, so it cannot have a ticket for the write-ahead log. */
+  /** The partition must not use the write-ahead log, because another thread writes its `partition.state`, where the ticket is kept. */
   avoidsWal?: boolean
   /** The directory does not outlive the process, so `'store'` needs no local sync. */
   isScratch?: boolean

@@ -83,8 +83,8 @@ export class PartitionProgress {
   }
 
   /**
-   * Publishes a new first offset to other processes, if the host has asked for that. Never waits: if the sync thread holds the
-   * sync state, it repeats the request when it releases it. Returns whether the caller now holds the sync state.
+   * Publishes a new first offset to other processes, if the host has asked for that. Returns whether the caller now holds the sync state.
+   * Never waits: a sync thread that holds the state calls the writer again after releasing it.
    */
   maybePublish(): boolean {
     if (!this.#shared.isPublishWanted || !this.#shared.tryHold()) return false

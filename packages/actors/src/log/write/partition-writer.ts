@@ -99,7 +99,7 @@ export class PartitionWriter {
   open(resume: boolean): void {
     const { directory, avoidsWal } = this.assignment
     if (!avoidsWal) this.#files.wal = { wal: this.#context.wal.of(directory), owner: this.#wal }
-    // For a restarted writer the flag is already set, and an interrupted change of durability is sent again.
+    // A restarted writer finds the flag already set. If a change of durability was interrupted, the host resends it.
     if (!resume) this.#progress.setAwaitsStore(this.assignment.durability === 'store')
     if (resume && this.shared.isCutWanted) {
       // The previous writer died while it handled a failure. Finish that first.
@@ -231,7 +231,7 @@ export class PartitionWriter {
     const log = this.requireLog()
     const { assignment } = this
     assignment.producers ??= { since, epochs: new Map() }
-    // After a power loss the log may continue below the offset at which the first `producerId` was opened.
+    // Overwrite `since`: after a power loss, the log may end below its earlier value.
     assignment.producers.since = since
     assignment.producers.epochs.set(producerId, epoch)
     log.producers.fence(producerId, epoch)

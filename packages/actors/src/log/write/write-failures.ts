@@ -90,8 +90,8 @@ export class WriteFailures {
     if (kind === 'sync') this.#hasSyncFailed = true
     // A record is reported as not stored only after it has been removed from the files.
     if (!this.#cutAndOpen()) {
-      // Unless a dead writer left it, an acknowledged but unsettled batch is a duplicate that may have needed the failed sync.
-      // A batch that is waiting for the store is not truncated, and keeps waiting.
+      // Batches that wait for the store, or that a dead writer acknowledged, keep their outcomes. Any other unsettled batch below the
+      // acknowledged point is a duplicate that may have needed the failed sync.
       const keepsEarlier = this.#isResuming || this.#shared.awaitsStore
       this.#refuseAll(encodeRefusal('unknown', error), keepsEarlier ? this.#shared.localOffset : 0)
     }
@@ -138,8 +138,8 @@ export class WriteFailures {
   }
 
   /**
-   * Truncates the files to the acknowledged point and reopens them. Returns whether the unacknowledged records are
-   * gone, which is also true if only the files written after the truncation found no space.
+   * Truncates the files to the acknowledged point and reopens them. Returns whether the unacknowledged records are gone. They may be gone
+   * even though the disk was too full to reopen the files.
    */
   #cutAndOpen(): boolean {
     this.#shared.waitWhileBusy()

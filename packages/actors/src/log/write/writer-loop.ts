@@ -119,7 +119,7 @@ export class WriterLoop {
     const thresholds = options.walThresholds
     this.#wal = new WriterWal({ memory, writer, fs, filesMax, thresholds, sendToSync, onNotice, count })
     this.#fs = new BoundedFileSystem(fs, filesMax)
-    // A write error may go unreported once a file is closed, and a checkpoint would then remove the only good bytes.
+    // Keep files open while they depend on the write-ahead log. Closing one could hide a write error from the checkpoint.
     this.#fs.isPinned = (file) => this.#byDirectory.get(path.dirname(file))?.hasTicket === true
     this.#context = {
       memory,
@@ -267,8 +267,8 @@ export class WriterLoop {
   }
 
   /**
-   * The caller holds the sync state, and the thread that acknowledges releases it. Call this after holding the state for any reason,
-   * because a sync thread that failed to acquire it meanwhile has left the new data to this thread.
+   * Syncs or acknowledges a partition whose sync state the caller holds. Call it after holding the state for any reason, because the sync
+   * thread may have failed to acquire it meanwhile, and left the new data to this thread.
    */
   #settleHeld(partition: PartitionWriter): void {
     if (partition.syncNeeded) {

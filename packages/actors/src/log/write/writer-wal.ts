@@ -82,8 +82,8 @@ export class WriterWal {
   }
 
   /**
-   * Replays the write-ahead log of a dead writer that had these partitions. A failed sync may also have dropped writes that are not in that
-   * log, so a partition whose replay fails is marked for truncation, which retries the replay.
+   * Replays the write-ahead log of a dead writer that had these partitions. A partition whose replay fails is marked for truncation, which
+   * retries the replay. The truncation is needed because a failed sync may also have dropped writes that are not in that log.
    */
   resume(assignments: readonly PartitionAssignment[]): void {
     if (assignments.length === 0) return

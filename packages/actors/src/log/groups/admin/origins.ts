@@ -31,7 +31,7 @@ export class Origins {
     }
     for (const letter of byGroup.values()) await this.#requireNativeGroup(letter)
     await Promise.all(appends.map((append) => append()))
-    // Kafka members check for redriven letters after they claim a group. A member that joined meanwhile may have missed these.
+    // Check again: a Kafka member that joined during the appends may have missed these letters when it claimed the group.
     for (const letter of byGroup.values()) await this.#requireNativeGroup(letter)
   }
 

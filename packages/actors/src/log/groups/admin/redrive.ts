@@ -170,7 +170,7 @@ export class LetterRun {
     this.#options.signal?.throwIfAborted()
     if (cursor.marks !== undefined && cursor.marks.open.length > 2 * OPEN_SPANS_MAX) throw this.#tooManyGaps()
     if (cursor.marks !== undefined && openCount(cursor.marks) > OPEN_RECORDS_MAX && !this.#hasCheckedNodes) {
-      // An older coordinator would ignore this cursor. Resuming an unpaused group is a no-op that fails if any node is too old.
+      // Older coordinators would ignore this cursor. To detect them, resume the unpaused group: a no-op that fails on old nodes.
       await client.control
         .changeGroup({ ...key, cursors: [], isWhole: false, pause: { isPaused: false, generation: 0 } })
         .catch((error) => Promise.reject(error?.code === 'UNKNOWN_MESSAGE' ? this.#tooOld(error) : error))

@@ -64,7 +64,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
 
   async cursorLog(): Promise<CursorLogPlace> {
     this.#cursors ??= await this.#options.openCursorTopic()
-    // The first commit asks for the compaction threshold.
+    // With a threshold of 0, the first commit requests a compaction and so learns the real threshold.
     return { place: this.#cursors, compactAt: 0 }
   }
 
@@ -169,7 +169,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     const isKept = (share: Holding): boolean =>
       !releases.some(({ partition, generation }) => partition === share.partition && generation === share.generation)
     const earlier = released.filter(({ partition }) => !releases.some((release) => release.partition === partition))
-    // A new coordinator may grant the partitions to this member again.
+    // The assignment is incomplete after a release: a new coordinator may grant these partitions to this member again.
     const isAssigned = member.state.isAssigned === undefined ? undefined : false
     this.#heartbeat(member, { shares: shares?.filter(isKept) ?? null, released: [...earlier, ...releases], isAssigned })
   }

@@ -81,7 +81,7 @@ export class CursorLog {
   }
 
   #cursorWriter(): CursorWriter {
-    // Grants also grow the log, even if no consumer ever commits.
+    // Grants of partitions are logged too, so this writer must trigger compactions even if no consumer commits.
     this.#writer ??= new CursorWriter(this.#client, { place: this.place, compactAt: this.compactAt })
     return this.#writer
   }

@@ -18,7 +18,7 @@ export function groupStats(client: LogClient, place: TopicPlace, groups: readonl
       const known = new Map(cursors.map((cursor) => [cursor.partition, cursor]))
       for (const at of place.partitions) {
         const first = readFirstOffset(client.memory, at.slot)
-        // In a partition that was added after its last member left, the group starts at the first record.
+        // A partition may have been added after the group's last member left. The group then starts at its first record.
         const cursor = known.get(at.partition) ?? (group === GET_GROUP ? undefined : { offset: first })
         if (cursor !== undefined) addCursor(stats, at.partition, cursor, first, highWatermark(client, at))
       }

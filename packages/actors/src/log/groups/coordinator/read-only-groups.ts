@@ -117,7 +117,7 @@ export class ReadOnlyGroups {
   async #caughtUp(): Promise<CursorLog | undefined> {
     for (;;) {
       const isNew = this.#log === undefined
-      // Calls may overlap, so each one keeps using the instance that it has caught up.
+      // Use a local variable, because an overlapping call may replace `#log`.
       const log = this.#log ?? (await this.#open())
       // Make cursors that were committed before this call visible.
       await this.#host.refresh()

@@ -100,7 +100,7 @@ export function stopDeadlineOf(options: StopOptions | undefined): number | undef
   try {
     given = options?.deadlineMs
   } catch {
-    // The stop goes ahead, and `signalOf` reports options that cannot be read.
+    // Stop anyway. `signalOf` reports options that cannot be read.
   }
   return given === undefined
     ? undefined
@@ -110,8 +110,8 @@ export function stopDeadlineOf(options: StopOptions | undefined): number | undef
 const relays = new WeakSet<object>()
 
 /**
- * Declares that `deliver` only forwards its records to a durable queue. A bad record in that queue crashes the process no matter which
- * record `each` is running, so a crash must not count against the running record.
+ * Declares that `deliver` only forwards its records to a durable queue. Crashes then do not count against the running record, because the
+ * cause may be any record in that queue.
  */
 export function markAsRelay(deliver: Deliver<never>): void {
   relays.add(deliver)

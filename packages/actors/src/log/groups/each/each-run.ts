@@ -140,7 +140,7 @@ export class EachRun implements Contender {
   setPaused(isPaused: boolean): void {
     this.#isPaused = isPaused
     this.onExclusion()
-    // A pause withdraws a suspect that has not started yet, so it has to be admitted again.
+    // Pausing cancels the admission of a suspect record that has not started, so request it again.
     this.#excludeOthers()
   }
 
