@@ -29,7 +29,7 @@ const SLICE_BYTES = 128 * 1024
 type Piece = Parameters<NonNullable<TLSSocket['_writev']>>[0][number]
 const UNKNOWN: TlsPeer = { kind: 'unknown' }
 
-/** A server keeps its default certificate alongside the one chosen by name if their key types differ, so request the derived one's type. */
+/** Accept only the derived certificate's signature type, or a server may present a default certificate with another key type. */
 const derivedContext = (caKey: string, own?: SecureContextOptions): SecureContext =>
   nodeTls().createSecureContext({ ...PROTOCOL, ...own, ca: trustAnchorOf(caKey), sigalgs: 'ecdsa_secp256r1_sha256' })
 const contextOfClient = remembered((caKey) => derivedContext(caKey))

@@ -43,7 +43,7 @@ export interface ClusterBackupOptions {
   onProgress?: (progress: BackupProgress) => void
 }
 
-/** After this many cuts have been invalidated by trims or compaction, little is left to copy, so writes are held during the copy. */
+/** After trims or compaction have invalidated this many cuts, writes are held for the whole copy. By then little is left to copy. */
 const ROUNDS_UNHELD = 3
 const ROUNDS_MAX = 32
 const COPY_HOLD_MS_MIN = 500

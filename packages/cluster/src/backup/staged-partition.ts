@@ -55,7 +55,7 @@ export class StagedPartition {
   #former: CopyEnd | undefined
   /** Undefined while nothing is staged. */
   #log: ReplicaLog | undefined
-  /** The leader's `ReplicaLog.purged`, sampled before the latest reads. */
+  /** The leader's `ReplicaLog.purged`, sampled before this partition's records were last read. */
   #purged = 0
   /** Whether the staged records replace the backup's folder instead of extending it. */
   #replaces = false
@@ -82,8 +82,8 @@ export class StagedPartition {
     if (this.#former === undefined) {
       const former = this.#loadFormer()
       if (!(await this.#isPrefix(former, ends))) throw this.#divergedError()
-      // A backup that starts later than the cluster is replaced. It may be a copy of a node whose earlier records were in the object store
-      // or on other replicas.
+      // A backup that starts at a later offset than the cluster is replaced. It may have been copied from a node that kept only the newer
+      // records.
       this.#former = former.first > ends.first ? EMPTY : former
       await this.#resume(ends)
     }
@@ -179,7 +179,7 @@ export class StagedPartition {
   /** Whether every record that compaction removed was superseded by a record within the cut. */
   async #isCompactedWithin(from: number, ends: Ends): Promise<boolean> {
     if (!this.#isCompacted) {
-      // Opening a named producer also writes a thinned batch. Records can be missing only if compaction was enabled after the cut.
+      // Opening a named producer also leaves an offset without a record. Records are really missing only if the topic is now compacted.
       const topics = await this.#options.cluster.topics()
       return topics.find(({ name }) => name === this.#partitionRef.topic)?.cleanup !== 'compact'
     }
@@ -193,7 +193,7 @@ export class StagedPartition {
     return (await this.#options.cluster.ends(this.#partitionRef)).next === ends.next
   }
 
-  /** Earlier versions do not report this offset. Like any reader, the copy must then reach a tombstone within `deleteGraceMs`. */
+  /** Returns 0 if the leader runs an earlier version. The copy must then reach each tombstone within `deleteGraceMs`, like any reader. */
   #askPurged(): Promise<number> {
     return this.#options.cluster
       .askLeader(this.#partitionRef, (leader, key) => leader.purged(key))

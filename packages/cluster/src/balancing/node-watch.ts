@@ -7,7 +7,7 @@ import type { PlannedNode } from './planner.js'
 export const UP_MS = 5000
 /** A node that is down for longer is assumed not to be restarting, and the others are balanced without it. */
 export const DOWN_MS = 60_000
-/** After this many failures without `DOWN_MS` of uptime between them, a node is assigned nothing until it stays up that long. */
+/** A node is flapping after this many failures in quick succession. It is then assigned nothing until it has stayed up for `DOWN_MS`. */
 export const FLAPPING_FAILURES = 3
 
 interface Watched extends PlannedNode {

@@ -73,7 +73,7 @@ export class Schedule {
     const { catalog, isAlive } = this.#options
     const hadMoves = this.#movesLeft > 0
     if (this.#watch.update(catalog.nodes, isAlive, nowMs)) {
-      // A drain or a new zone may require a move that even a pinned leader accepts.
+      // After a drain or a zone change, even a pinned leader may have to move.
       this.#pinned.clear()
       this.#planAtMs = 0
     }
@@ -121,7 +121,7 @@ export class Schedule {
     for (const [node, progress] of this.#running.get(partition)?.progress ?? []) {
       const lag = lags.find(([id]) => id === node)?.[1]
       const synced = lag === undefined ? -1 : next - lag
-      // A leader that lacks the partition's first records cannot fill new replicas, so the delay does not count against them.
+      // If the leader lacks the partition's first records, it cannot fill a new replica, so that replica does not count as stuck.
       if (synced > progress.synced || lag === 0 || firstHere !== first) Object.assign(progress, { synced, atMs: nowMs })
       const all = [...this.#running.values()].flatMap((move) => move.progress.get(node) ?? [])
       if (all.every(({ atMs }) => nowMs >= atMs + STUCK_MS)) this.#watch.noteStuck(node, nowMs)
@@ -132,7 +132,7 @@ export class Schedule {
   notePinned(partition: string, nowMs: number): void {
     const move = this.#running.get(partition)
     if (move === undefined || move.reason === 'zones') return
-    // Its followers can still move.
+    // A pinned leader still allows a move that changes only its followers.
     if (move.to.copies.includes(move.from.holder) && !hasSameReplicas(move.from, move.to)) return
     this.#pinned.set(partition, nowMs + RETRY_MS)
     this.#running.delete(partition)
@@ -163,7 +163,7 @@ export class Schedule {
         const { holder, generation } = chain.at(-2)!
         this.#watch.noteFailover(holder, generation, nowMs)
       }
-      // A full lease can also end in a failover. The last plan then treated its partition as fixed, so replan at once.
+      // After a normal rotation, replanning can wait. After a failover it cannot, because the last plan treated the partition as fixed.
       const canWait = this.#hasRotated(chain) && !this.#isChanging(partition, chain.at(-2)!)
       this.#planAtMs = canWait ? Math.min(this.#planAtMs, nowMs + ROTATION_MS) : 0
     }

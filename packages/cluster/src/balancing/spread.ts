@@ -130,7 +130,7 @@ export class Spread {
   /** Unloads a node that cannot move an item directly to a less loaded node: each node on the shortest path passes one item to the next. */
   #passAlong(): boolean {
     const totals = this.#totals
-    // Nodes that were searched without success from a fuller node cannot help an emptier one.
+    // Nodes that a search from a fuller node has already visited need not be searched again.
     const seen = new Set<number>()
     for (const start of this.#indexes.toSorted((one, other) => totals[other] - totals[one])) {
       if (seen.has(start) || totals[start] - Math.min(...totals) < 2) continue

@@ -223,7 +223,7 @@ export class AppendBatcher {
   /** Looks up the leader first, because the rejection triggers a resend. Rejects with `UNKNOWN_TOPIC` if the topic was deleted. */
   async #rejectAfterLookup(partition: PartitionRef, error: unknown): Promise<never> {
     if (!isTransient(error)) throw error
-    // Reporting a denial would imply that this attempt stored nothing. The next attempt will report it.
+    // If this attempt may have stored the batch, leave a denial to the next attempt: reporting it now would imply that nothing was stored.
     const isInDoubt = systemErrorCode(error) !== 'NOT_CONNECTED'
     throw await this.#leaders.refresh(partition).then(
       () => error,
@@ -252,7 +252,7 @@ export class AppendBatcher {
     this.#overdueCheck = this.#queues.size > 0 ? this.#machine.after(OVERDUE_MS, this.#checkOverdue) : undefined
   }
 
-  /** A reply without a lease number may be stale. Acting on it could keep a slow append from ever finishing. */
+  /** Fails the parts that were sent to a former leader. A lookup without a lease number may be stale, and is ignored. */
   #abandon(parts: Part[], { holder, lease }: PartitionLeader): void {
     for (const part of parts)
       if (lease !== undefined && part.node !== holder) this.#fail(part, notAnswered('the partition has a new leader'))

@@ -89,10 +89,7 @@ async function copy(
   }
 }
 
-/**
- * The folder lists the nodes' peer addresses, which are asked for the client addresses. In a secured cluster the peer ports require the
- * secret, which is read from the environment as a node would read it.
- */
+/** Asks the nodes listed in the folder for their client addresses. A secured cluster's secret is read from the environment. */
 async function clusterOf({ node }: NodeData, { fs }: BackupRun): Promise<DestinationData> {
   const { cluster = '', places = {}, security } = readIdentity(fs, node) ?? {}
   const identity = ClusterIdentity.of(cluster)

@@ -513,7 +513,7 @@ function readOf(offset: number, bytesMax: number): Call<Batches> {
   }
 }
 
-/** Opens a topic without creating it. An older node can only look the topic up, because changing its settings there might create it. */
+/** Opens a topic without creating it. On an older node the topic is only looked up, because a change of settings there might create it. */
 async function openExistingTopic(node: Remote<NodeCalls>, name: string, request: TopicRequest): Promise<TopicConfig> {
   try {
     return await node.openExistingTopic(name, request)

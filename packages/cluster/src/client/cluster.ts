@@ -63,7 +63,7 @@ export const Cluster = {
           .with(NO_TIMEOUT)
           .close()
           .finally(() => system.close())
-      // Otherwise the node's listeners and timers would stay in the caller's trace forever.
+      // Start outside the caller's trace. Otherwise the node's listeners and timers would belong to that trace forever.
       const started = inTraceOf({ headers: null }, () => node.ask.with(NO_TIMEOUT).start())
       const { client, raft, kafka } = await unlessAborted(connecting.signal, started)
       const own = isWildcard(client.host) ? { ...client, host: client.host === '::' ? '::1' : '127.0.0.1' } : client

@@ -160,7 +160,7 @@ export class NodeConnections {
     return this.#discovering
   }
 
-  /** A denial, if a majority of the known nodes refuse this client. With no known nodes, any seed's denial, once all were tried. */
+  /** Returns a denial if most known nodes refuse this client. If none is known, any seed's denial counts once all seeds were tried. */
   #denialOfAll(): WalrusError | undefined {
     const denialsAt = (addresses: readonly Address[]) => addresses.flatMap((at) => this.#links.denialAt(at) ?? [])
     if (this.#nodes.length === 0) return this.#failures < this.#seeds.length ? undefined : denialsAt(this.#seeds)[0]

@@ -24,7 +24,7 @@ export function checkGroupName(group: string): void {
 
 /** Returns the topic's partition count. `catalog` must be up to date. */
 export function checkGroupChange(catalog: Catalog, change: GroupChange, owner: TopicOwner | undefined): number {
-  // Kafka's clients may use any group name, so other names are checked by the coordinator, and only for unknown groups.
+  // Kafka's clients may use any group name, so only `GET_GROUP` is refused here. The coordinator checks the names of unknown groups.
   if (change.group === GET_GROUP) checkGroupName(change.group)
   const topic = catalog.topics.get(change.topic)
   if (topic?.createdMs !== change.createdMs || isOwnTopic(change.topic))
@@ -44,7 +44,7 @@ export function checkGroupChange(catalog: Catalog, change: GroupChange, owner: T
   return topic.partitions
 }
 
-/** A coordinator that runs an earlier version would skip the change's records, and leave the group unchanged. */
+/** Throws unless all nodes support the change. A coordinator of an earlier version would silently ignore it. */
 function requireAllNodes({ nodes }: Catalog, ability: 'canDeleteGroups' | 'canPauseGroups', done: string): void {
   const earlier = [...nodes].filter(([, entry]) => !entry[ability]).map(([id]) => `node ${id}`)
   if (earlier.length === 0) return

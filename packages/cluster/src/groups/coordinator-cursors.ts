@@ -139,7 +139,7 @@ export class CoordinatorCursors implements Cursors {
     if (!RECEIPT.test(text)) return
     const [node, generation, request, first] = text.split(' ').map(Number)
     const name = `${cursorKeyText(cursor)} ${node}`
-    // A copied cursor may come after a newer commit.
+    // A cursor that was copied forward may follow a newer commit in the log, so compare versions.
     if (cursor.version > (this.#receipts.get(name)?.cursor.version ?? -1))
       this.#receipts.set(name, { cursor, receipt: { node, generation, request, first } })
   }
@@ -156,7 +156,7 @@ export class CoordinatorCursors implements Cursors {
     // A reset or deletion counts as a commit, so that the rewind after a rescue cannot overwrite it with a stale value.
     if (!this.#takesCommits) throw notCoordinator()
     this.#lastCommit = this.#append([values])
-    // Kafka commits take this path, and Kafka's clients do not report that the log has grown too long.
+    // Check the log's length here, because Kafka's clients, unlike native ones, do not report that it has grown too long.
     if (this.#isLong) this.shorten().catch(ignore)
     await this.#lastCommit
   }

@@ -60,7 +60,7 @@ interface Member {
   /** Sequence numbers of the member's first and last heartbeat, counted across all members. */
   firstCall: number
   lastCall: number
-  /** Every other member of the group has either sent a heartbeat since this member's first, or left. */
+  /** Every other member of the group has left, or has sent a heartbeat since this member's first heartbeat. */
   hasLivePeers: boolean
   /** Ends the member's open long poll. */
   wake: () => void
@@ -125,7 +125,7 @@ export class GroupCoordinator {
     if (group === undefined) return null
     group.group.release(id, released)
     const shares = group.group.shareNow(id)
-    // A member that died just before this one joined still has partitions that are about to move.
+    // Wait until the other members have proved to be alive. If one has just died, its partitions are about to be reassigned.
     member.hasLivePeers ||= this.#haveAllCalled(group, member.firstCall)
     return { shares, moves: [], isAssigned: member.hasLivePeers && group.group.hasShare(id) }
   }
@@ -175,7 +175,7 @@ export class GroupCoordinator {
   members(key: Omit<CursorKey, 'partition'>): Assignment[] | 'unknown' {
     const known = this.#groups.get(groupKeyText(key))?.group
     if (known !== undefined) return known.members.size > 0 ? known.assignments : 'unknown'
-    // A native group has a cursor in partition 0 as soon as its first member joins.
+    // Members of a native group may still reconnect. Such a group is recognized by its cursor in partition 0.
     const mayReturn = !this.#knowsAllMembers && this.#options.cursors.table.get({ ...key, partition: 0 }) !== undefined
     return mayReturn ? 'unknown' : []
   }
@@ -283,7 +283,7 @@ export class GroupCoordinator {
 
   async #change(change: GroupChange, partitions: number): Promise<boolean> {
     const known = this.#groups.get(groupKeyText(change))
-    // A group that has members and is not paused refuses at once.
+    // Only a change that could take effect has to wait. An unpaused group with members refuses the change at once.
     const mayApply = !known?.group.members.size || isPaused(this.#options.cursors.table, change)
     if (!this.#knowsAllMembers && mayApply && change.pause === undefined) return false
     await (known ?? this.#makeGroup(change, partitions, this.#options)).group.change(change)

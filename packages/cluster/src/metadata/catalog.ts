@@ -59,7 +59,7 @@ export interface NodeEntry {
 /** Written with each pruning. */
 export interface PrunedEntry {
   count: number
-  /** Registers other than those of deleted topics were pruned, so an earlier release cannot read the metadata. */
+  /** Whether the pruning went beyond deleted topics. If so, an earlier release can no longer read the metadata. */
   isFinal: boolean
   /** Summarizes all pruned `deleted/` registers, with their highest count and latest time. */
   forgotten?: DeletedEntry | undefined
@@ -113,7 +113,7 @@ export interface TopicEntry {
 export interface DeletedEntry {
   /** How many topics with this name were deleted. */
   count: number
-  /** All deleted topics were created by this time, and the next one gets a later `createdMs`. */
+  /** No deleted topic with this name was created after this time. The next topic with the name gets a later `createdMs`. */
   untilMs: number
 }
 
@@ -136,7 +136,7 @@ export interface LeaseEntry {
   copies: readonly number[]
   /** Earlier leases were pruned because their records are trimmed, so their exact ends are no longer known. */
   isAfterPruned?: boolean
-  /** Set with `isAfterPruned`: the register's version before that flag was added, which dates the lease. */
+  /** Set together with `isAfterPruned`: the register's version when the lease was taken. Adding the flag changes the current version. */
   takenVersion?: number
 }
 
@@ -227,7 +227,7 @@ export class Catalog {
     return topicId(topic, this.deletionsOf(topic)?.count ?? 0)
   }
 
-  /** An unused name may have had its entry pruned, so it gets the summary entry. Internal topics are never deleted, and have fixed keys. */
+  /** An unused name gets `PrunedEntry.forgotten`, because its own entry may have been pruned. Internal topics always count as used. */
   deletionsOf(topic: string): DeletedEntry | undefined {
     const isInUse =
       this.topics.has(topic) || this.unusable.has(topic) || topic === CURSOR_TOPIC || topic === SCHEDULE_TOPIC

@@ -53,7 +53,10 @@ export class ClusterStarts {
     return this.#changeTo(this.#without(node))
   }
 
-  /** While the node ran an earlier release, clients saw plain lease numbers as epochs. Raising them afterwards would look like a truncation. */
+  /**
+   * The starts, with their epochs reset if the node ran an earlier release. Clients then saw plain lease numbers as epochs, and would
+   * mistake a later increase for a truncation.
+   */
   #without(node: number): readonly ClusterStart[] {
     const entry = this.#catalog.nodes.get(node)
     if (entry === undefined || entry.canRaiseEpochs) return this.#all

@@ -10,14 +10,14 @@ const OF_PARTITIONS = /^(lease|trimmed|stored|history)\//
 const OF_NAMES = /^(topic|name|deleted)\//
 const OF_TOKENS = /^(token|used-hash)\//
 
-/** A pruned register has version 0 again, so a change that expects such a key must not outlast a pruning: see `Metadata.change`. */
+/** A pruned register has version 0 again, so any pruning invalidates the pending changes that expect such a key. See `Metadata.change`. */
 export const isPrunable = (key: string): boolean => OF_PARTITIONS.test(key) || OF_NAMES.test(key) || OF_TOKENS.test(key)
 
 /** The registers of deleted topics' partitions. Their keys are never reused, so a node that does not drop them makes the same decisions. */
 export function deletedRegisters(registers: Registers, catalog: Pick<Catalog, 'isDeleted'>): string[] {
   return [...registers.everSet()].filter((key) => {
     if (!OF_PARTITIONS.test(key)) return false
-    // The collector clears this register after it has deleted the objects.
+    // Keep a `stored/` register until the collector has deleted its objects and cleared it.
     if (key.startsWith('stored/') && registers.get(key) !== undefined) return false
     return catalog.isDeleted(
       key.slice(key.indexOf('/') + 1, key.startsWith('lease/') ? key.lastIndexOf('/') : undefined),
@@ -46,11 +46,11 @@ export function nameTraces(
     const topic = key.startsWith('name/') ? (registers.get(key)?.value as string) : key.slice(key.indexOf('/') + 1)
     return !used.has(topic) && registers.versionOf(deletedKey(topic)) <= versionMax
   })
-  // Sorting drops a `deleted/` register before the `topic/` register that guards it.
+  // In sorted order, a name's `deleted/` register is dropped before its `topic/` register, as `guardsOf` requires.
   return traces.sort()
 }
 
-/** The registers that must be unchanged when a key is dropped, because its name can come back into use. */
+/** The registers that must be unchanged for `key` to be dropped. They would change if a topic or token name came back into use. */
 export function guardsOf(key: string): string[] {
   if (key.startsWith('deleted/')) return [key, topicKey(key.slice('deleted/'.length))]
   return OF_PARTITIONS.test(key) ? [] : [key]
@@ -58,13 +58,13 @@ export function guardsOf(key: string): string[] {
 
 export interface ChainPruning {
   drop: string[]
-  /** The lease that must be marked `isAfterPruned` no later than the first drop. */
+  /** The lease to mark with `isAfterPruned`, before or together with the first drop. */
   base: Lease | undefined
 }
 
 /**
- * Drops empty leases, which changes no result of `leaseEnd`, and leases that end below `trimmed`, for which `leaseEnd` stays below
- * `trimmed`. Keeps the first lease, the newest ones, and each rescue with the lease before it.
+ * Drops empty leases, and leases that end below `trimmed`. Neither affects `leaseEnd` at or above `trimmed`. Always keeps the first lease,
+ * the newest ones, and each rescue's lease with its predecessor.
  */
 export function pruneChain(partition: string, chain: readonly Lease[], trimmed: number): ChainPruning {
   const isRescue = (index: number): boolean => {

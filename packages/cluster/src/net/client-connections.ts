@@ -264,7 +264,7 @@ class BinaryConnection {
       const batches = name === 'read' && answer[0] === 'answer' ? (answer[2] as Batches | null) : null
       this.#appends?.delete(id)
       if (batches !== null) requireFitting(batches)
-      // A waiting `follow` reserves no room for its batches, so a full connection gets only the ends.
+      // No room is reserved for the batches of a `follow`, so they are omitted if the connection is at its limit.
       if (name === 'follow' && answer[0] === 'answer' && this.bytes >= this.#options.bytesMax)
         delete (answer[2] as Followed).batches
       this.#send({ to: 'asker', answer: this.#forClient(answer) }, frameBytes + waitingBytes, isAppend, batches)
@@ -391,7 +391,7 @@ class BinaryConnection {
   }
 }
 
-/** Only an adopted log can contain a batch that exceeds a frame. The client would disconnect and retry forever. */
+/** Throws if a batch exceeds a frame, which happens only in an adopted log. Otherwise the client would reconnect and retry forever. */
 function requireFitting({ bytes, first }: Batches): void {
   if (bytes.length + READ_HEAD_BYTES <= FRAME_BYTES_MAX) return
   const message = `the batch at offset ${first} has ${bytes.length} bytes, and a frame carries at most ${FRAME_BYTES_MAX}; read it from a node's folder with 'walrus read --dir'`

@@ -29,8 +29,8 @@ export class LinkGuard {
   }
 
   /**
-   * Once a node has used TLS, its plain connections are refused until it restarts, as it must to drop its secret. This is not persisted:
-   * while plain links are allowed, anyone who can reach the port can claim to be a node anyway.
+   * Once a node has used TLS, plain connections in its name are refused until it restarts, because only a restart can remove its secret.
+   * This state is not persisted: while plain links are allowed, anyone who can reach the port can claim to be a node anyway.
    */
   check(connection: Connection, { node, disk, generation }: Hello): Refusal | undefined {
     if (!this.allows(connection)) return OUTDATED

@@ -75,7 +75,7 @@ export class Link {
   ) {
     this.#machine = machine
     this.#messages = new MessageReader(own.node !== 0, GREETING_BYTES_MAX)
-    // A client's other calls queue behind its largest batch, where they share its progress.
+    // A client gets room for one more frame, so that its other calls can queue after its largest batch.
     this.#waitingBytesMax = WAITING_BYTES_MAX + (own.node === 0 ? FRAME_BYTES_MAX : 0)
     this.#inflow = new Inflow(machine)
     this.#own = own

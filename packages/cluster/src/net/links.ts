@@ -172,7 +172,7 @@ export class Links {
         isOtherVersion = ofVersion !== undefined
         const refusal = ofVersion ?? this.#check(link, hello)
         if (refusal === undefined) this.#greeted.set(link, hello)
-        // Both sides detect a version mismatch, and an older node would give less detail. A command reports it separately.
+        // Report a version mismatch from this side, because an older node's refusal has less detail. Commands (id 0) report it themselves.
         else if (isOtherVersion && node !== 0) onRefused(refusal)
         return refusal
       },

@@ -94,7 +94,7 @@ export function assemble(base: NodeBase, joined: Surroundings, setup: ReplicaSet
       id === node ? Promise.race([admin.remove(id), membership.excluded.catch(() => null)]) : admin.remove(id),
   }
 
-  // Each hook runs in this order. The heartbeat reports what the threads' tick found, and replicas learn of a lease before their users do.
+  // Hooks run in this order. The threads tick before the heartbeat reports on them, and replicas learn of a lease before other parts do.
   const parts = new Parts([
     { release: () => core.main.close() },
     threads,

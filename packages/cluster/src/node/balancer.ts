@@ -50,7 +50,7 @@ export class Balancer implements Part {
     return able.length === 0 ? undefined : Math.min(...able.map(([id]) => id))
   }
 
-  /** Judges this node as the others would, so it counts as dead while it hangs. */
+  /** This node counts as dead while it hangs, because the other nodes see it that way. */
   readonly #isAlive = (id: number): boolean => {
     const { node, peers } = this.#options
     return id === node ? peers.isWell : peers.isAlive(id)

@@ -1,4 +1,4 @@
-// The node's client ports. Each is a part from the start, but has no listener until it is opened.
+// The node's client ports. Each is added to the node's parts at startup, and gets its listener when it is opened.
 
 import { WalrusError } from '@walrus-log/core'
 import { type AdmissionReport, noConnections } from '../net/access/admission.js'

@@ -22,9 +22,9 @@ export class Leases implements Part {
     const { machine, node, generation, metadata, catalog, tasks } = this.#options
     const key = leaseKey(partition, number)
     if (number <= (catalog.chains.get(partition)?.at(-1)?.number ?? 0) || catalog.isDeleted(partition)) return
-    // The first lease after a full cluster restart must follow the record of that start. A failover proposes again with each heartbeat.
+    // Wait until this incarnation has registered, so that a full cluster restart is recorded before any new lease. The failover will retry.
     if (catalog.nodes.get(node)?.generation !== generation) return
-    // A removal that commits first has not seen this lease, whose leader may be the only replica.
+    // The new leader must still be a member when the lease commits, because it may have the only replica.
     if (catalog.isRemoved(lease.holder)) return
     const holder = nodeKey(lease.holder)
     const expected: [string, number][] = [
@@ -39,8 +39,7 @@ export class Leases implements Part {
       expected.push([storedKey(partition), metadata.registers.versionOf(storedKey(partition))])
       set.push([storedKey(partition), { ...stored, local: stored.next }])
     }
-    // The log is known to continue only if a leader hands over its lease. Otherwise all nodes may have been restored from a cold backup, or
-    // a sole replica may have lost records.
+    // Start a new epoch, except in a handover: the cluster may have been restored, or a sole replica may have lost records.
     const before = catalog.chains.get(partition)?.at(-1)
     if (before?.holder !== node || before.generation !== generation || lease.copies.length === 1) {
       if (!this.#proposedMs.has(key)) this.#proposedMs.set(key, machine.dateMs())

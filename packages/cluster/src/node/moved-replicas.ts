@@ -118,8 +118,7 @@ export class MovedReplicas {
     const { machine, node, directory: log, catalog, replicas, watermarks } = this.#options
     const { topic, partition } = partitionOf(key)
     const chain = catalog.chains.get(key)!
-    // An earlier version gave each node's folder its own creation time. On a node that never had a replica, a different time means a
-    // different topic.
+    // A different creation time means a different topic, unless this node had a replica: earlier versions dated each folder separately.
     const { createdMs } = new TopicStore(machine.fs, log).get(topic)
     if (createdMs === catalog.topics.get(topic)!.createdMs || chain.some((lease) => lease.copies.includes(node))) {
       const { at, synced } = watermarks.take(topic, createdMs, partition)

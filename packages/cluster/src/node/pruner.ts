@@ -8,9 +8,9 @@ export type PrunerOptions = Needs<'metadata' | 'catalog' | 'peers' | 'tasks'>
 
 /** About a minute. */
 const CHECK_BEATS = 80
-/** About an hour. That is longer than any call that creates a token, and enough for a node to remove a deleted topic's files. */
+/** About an hour: longer than any call that creates a token, and long enough for a node to remove a deleted topic's files. */
 const TOKEN_CHECKS = 60
-/** Pruning anything except deleted topics prevents a rollback, so it waits until it would free a few megabytes and the upgrade is a week old. */
+/** Pruning more than deleted topics prevents a rollback, so it waits for this many prunable registers and for a week after the upgrade. */
 const PRUNABLE_MIN = 10_000
 const ROLLBACK_MS = 7 * 86_400_000
 /** Keeps one Raft entry below 1 MiB. */
@@ -38,7 +38,6 @@ export class Pruner implements Part {
     if (phase === 'serving' && peers.isWell) tasks.run('pruning the metadata', () => this.beat())
   }
 
-  /** Makes the next tick run a check. */
   #wake(): void {
     this.#beatsLeft = 0
   }
@@ -72,7 +71,7 @@ export class Pruner implements Part {
     return this.#options.machine.sooner?.(count) ?? count
   }
 
-  /** An earlier release proposes changes that stay valid across a pruning. A member that is unreachable or starting may be running one. */
+  /** Pruning needs all members to be up and to support it. An earlier release proposes changes that a pruning would not invalidate. */
   get #isPossible(): boolean {
     const { catalog, peers } = this.#options
     return [...catalog.nodes].every(

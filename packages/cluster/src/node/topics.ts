@@ -125,7 +125,6 @@ export class Topics {
     }
   }
 
-  /** Creates the cursor topic, unless it exists. */
   async ensureCursors(): Promise<void> {
     if (!this.#catalog.topics.has(CURSOR_TOPIC)) await this.open(CURSOR_TOPIC, CURSOR_TOPIC_REQUEST)
   }
@@ -240,7 +239,7 @@ export class Topics {
       // The cluster needs its internal topics, even if an earlier version let other topics take conflicting names.
       if (!isOwnTopic(topic)) checkNewTopicName(topic, this.#catalog.topics.keys())
       set.push([nameKey(topic), topic])
-      // The topic keeps its id when more names are pruned.
+      // Store the name's deletion count, so that the topic's id does not change when other names are pruned.
       const deletions = this.#catalog.deletionsOf(topic)
       if (deletions !== undefined && !this.#catalog.deleted.has(topic)) set.push([deletedKey(topic), deletions])
     }
@@ -250,7 +249,7 @@ export class Topics {
       for (const [index, lease] of leases.entries()) {
         const partition = this.#catalog.keyOf(topic, before + index)
         set.push([leaseKey(partition, entry.leaseFirst ?? 1), lease])
-        // A restored cluster may add a partition that it has lost.
+        // Start a new epoch, because the partition may have existed before the cluster was restored from a backup.
         if (isGrowing) set.push(this.#catalog.epochFor(partition, 0, this.#machine.dateMs()))
       }
     }

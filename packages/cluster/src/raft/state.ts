@@ -91,7 +91,7 @@ export function restartTimer(state: PeerState): void {
   const { electionTicks, random } = state.settings
   const voters = votersOf(state)
   state.ticks = 0
-  // No other peer could lead.
+  // A sole voter need not wait, because no other peer could become leader.
   const isAlone = voters.length === 1 && voters[0] === state.id
   state.ticksMax = isAlone ? 1 : electionTicks + Math.floor(random() * electionTicks)
 }

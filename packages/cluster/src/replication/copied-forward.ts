@@ -19,7 +19,7 @@ export class DelayedTrim {
   #safe = 0
   #pending: { before: number; committed: number } | undefined
 
-  /** Both offsets are the leader's. A pending pair is kept until it is reached, so that a follower that always lags still trims. */
+  /** Records a trim and the leader's committed offset. A pending trim is not replaced, so a follower that always lags still trims. */
   announce(before: number, committed: number): void {
     if (before > this.#safe) this.#pending ??= { before, committed }
   }

@@ -9,8 +9,8 @@ import { Replicator } from './replicator.js'
 import { cutStale } from './truncation.js'
 
 /**
- * How long a failover that could continue alone waits for a replica whose node is alive, but whose disk may have failed. This exceeds the
- * time that a fenced leader takes to resign, because it replies only afterwards.
+ * How long a failover that could continue alone waits for a silent replica on a live node. A fenced leader replies only after it has
+ * resigned, so this must be longer than a resignation takes.
  */
 const ALONE_BEATS = 12
 
@@ -40,7 +40,7 @@ export class Failover {
     cutStale(chain, log)
     // A trim has passed the end of the only remaining replica. Skip ahead, so that no offset is reused.
     if (lease.copies.length === 1 && log.next < trimmed) {
-      // The store's entries are newer, but it forgets unnamed producers early, so merge both.
+      // Merge both tables: the store's entries are newer, but the store forgets unnamed producers sooner.
       const producers = new Map([...log.producers.states(), ...stored].map((producer) => [producer.id, producer]))
       log.beginAt({ offset: trimmed, producers: [...producers.values()], offsetPurged: 0 })
     }
@@ -61,7 +61,7 @@ export class Failover {
     if (this.#replicator.answered(node, message)) this.#maybePropose()
   }
 
-  /** The replica refuses this epoch too: either its files were lost, or the next lease already exists and this failover will fail. */
+  /** Call when a replica refuses this failover's epoch. Either it has lost its files, or the next lease already exists. */
   refused(node: number): void {
     this.#lost.add(node)
     this.#maybePropose()

@@ -15,7 +15,7 @@ export function acceptsFrom(node: number, feed: Feed, lease: Lease, log: Epochs)
   return (isFailover || isLeader) && !isOld
 }
 
-/** Whether the files refer to a lease that the metadata has not delivered yet, as they also do after a corrupt replica is replaced. */
+/** Whether the files refer to a lease that has not arrived from the metadata yet. This is also true after a corrupt replica is replaced. */
 export function lacksLease(lease: Lease, { epochLast, epochFenced }: Epochs): boolean {
   return Math.max(epochLast, epochFenced - 1) > lease.number
 }

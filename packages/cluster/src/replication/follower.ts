@@ -57,7 +57,7 @@ export class Follower {
         producers: decodeProducers(producers, 'a replication message').producers,
         offsetPurged: purged,
       }
-    // Tombstones that this replica never received may have been purged, and it would keep the older records with their keys forever.
+    // Start over if tombstones may have been purged before this replica received them. It would otherwise keep the deleted keys forever.
     if (purged !== log.purged && log.next < Math.max(purged, log.purged))
       return { offset: 0, producers: [], offsetPurged: purged }
     return undefined

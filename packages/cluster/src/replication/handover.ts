@@ -67,7 +67,7 @@ export class Handover {
     const { nodes, limits, node, chain } = this.#state
     const { copies } = this.#lease
     const staying = this.#staying()
-    // The balancer drains a node a few replicas at a time.
+    // If the balancer is active, draining replicas still count, because it replaces them a few at a time.
     const counted = nodes.get(node)?.isBalanced ? copies.filter((replica) => nodes.has(replica)) : staying
     if (counted.length >= limits.copiesWanted) return []
     const fit = [...nodes].filter(([id, view]) => isFit(view) && id !== node && !copies.includes(id)).map(([id]) => id)
@@ -187,7 +187,7 @@ export class Handover {
     const { nodes, node, limits } = this.#state
     const staying = this.#staying()
     if (staying.length > limits.copiesWanted) return true
-    // A draining replica needs no successor once fewer replicas are wanted.
+    // If the replica count was lowered, a draining replica can be dropped without a replacement.
     const isReady = (id: number): boolean => id === node || (nodes.get(id)!.isAlive && this.#isNear(id))
     const hasSurplus = this.#lease.copies.length > limits.copiesWanted
     if (hasSurplus && staying.filter(isReady).length === limits.copiesWanted) return true
@@ -211,7 +211,7 @@ export class Handover {
     const successors = this.#successors
     const successor = successors.find((id) => this.#isComplete(id))
     if (successor !== undefined) {
-      // If that makes one replica too many, the successor drops one.
+      // If adding the successor makes one replica too many, the successor drops one later.
       const all = [...new Set([...known, successor])]
       if (all.filter((replica) => this.#isComplete(replica)).length >= majorityOf(all))
         return { holder: successor, generation: nodes.get(successor)!.generation, copies: all }

@@ -30,7 +30,7 @@ const JOIN_BEATS = 2
 const STUCK_BEATS = 10
 /** How long a leader searches for a missing prefix before it warns. */
 const WARN_BEATS = 20
-/** Leases double in length each time the chain grows by this many, because the metadata keeps every lease with records, and must stay small. */
+/** The record limit per lease doubles each time this many leases accumulate, because the metadata keeps every non-empty lease. */
 const LEASES_OF_A_LENGTH = 1000
 
 /** A submission whose records are in the log, and not committed yet. */
@@ -100,8 +100,8 @@ export class PartitionLeader {
   }
 
   /**
-   * The lag, in unsynced records, of each responding or joining replica. A node that is neither listed nor in the replica set may remove
-   * its files, because nothing that it has reported so far can add it to the set.
+   * The lag, in unsynced records, of each replica that has replied or is joining. A node outside the replica set may delete its files only
+   * if it is absent from this list.
    */
   get lags(): [node: number, records: number][] {
     const { log, node } = this.#state
@@ -143,7 +143,7 @@ export class PartitionLeader {
         waiting.outcomes.push(this.#admit(region, at, firsts[index]))
     })
     for (const piece of written) this.#replicator.keep(piece)
-    // Duplicates are committed at the latest when the current end of the log is.
+    // Duplicates are already in the log, so they too are committed once its current end is.
     waiting.end = log.next
     if (written.length > 0) return
     if (waiting.outcomes.every((outcome) => typeof outcome === 'string'))
@@ -167,7 +167,7 @@ export class PartitionLeader {
       this.#hasKafkaWrites = true
       this.#state.pinnedUntilMs = this.#state.nowMs + PIN_MS
     }
-    // Allow a sequence gap for an unnamed producer: earlier batches have failed for good, or it was forgotten after hours of inactivity.
+    // An unnamed producer may skip sequences: its earlier batches may have failed for good, or it may have expired while idle.
     const maySkip = isFirst && epoch === 0 && sequenceFirst > log.producers.lastSequence(producer)
     const answer = maySkip ? ADMIT : log.producers.check(producer, epoch, sequenceFirst, batchRecordCount(region, at))
     return answer === FENCED ? 'sequence' : this.#apply(answer, region, at)
@@ -216,7 +216,7 @@ export class PartitionLeader {
 
   /** A replica knows of a newer epoch, and accepts nothing more under this lease. */
   refused(node: number, newer: number): void {
-    // A failover fences only one epoch ahead, so this replica has lost its files.
+    // A failover fences only one epoch ahead. A higher epoch means that the replica has lost its files.
     if (newer > this.epoch + 1) this.#handover.lost.add(node)
     this.close()
   }

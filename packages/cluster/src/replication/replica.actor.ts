@@ -248,7 +248,7 @@ function runReplica(
         if (typeof settled !== 'string' && partition.failure === undefined) watermark?.publish(partition)
         storage.afterWatermarks(() => outlet.settle(key, call, settled))
         freeBytes(batches)
-        // The replica's own sync may have committed them, and readers wait.
+        // The replica's own sync may have committed the batches, so run a turn to wake waiting readers.
         turnSoon()
       })
       storage.noteWrite()

@@ -17,12 +17,15 @@ import { agreedEnd, hasStale } from './truncation.js'
 
 /** The minimum interval between attempts to repair failed files. */
 const REPAIR_MS = 1000
-/** Opening the files can block the thread for a long time, so the interval grows by this multiple of the last opening's duration. */
+/** Opening the files can block the thread for a long time, so the repair interval grows by this many times the last open's duration. */
 const REPAIR_OPENINGS = 20
 const REPAIR_MS_MAX = 30_000
 /** A replica with a full disk lets the others fail over first. */
 const SHORTAGE_WAIT_MS = 2000
-/** If no other replica takes over, it leads for reads and trims, but refuses records this long, as each failed write ends a lease. */
+/**
+ * If no other replica takes over, a replica with a full disk leads anyway, to serve reads and trims. It refuses appends for this long,
+ * because each failed write ends a lease.
+ */
 const SHORTAGE_LEAD_MS = 30_000
 /** Space for one batch would soon run out, so a shortage ends only when this much more is free. */
 const ROOM_BYTES_MIN = 4096
@@ -191,7 +194,7 @@ export class Replica implements ReplicaState {
       if (newest === 0) this.#cutForeignTail()
       this.#requireKept()
       this.commit(Math.min(agreedEnd(this.chain, this.log), lease.first))
-      // A superseded failover may still win the lease, and by then its log may extend past the lease's start.
+      // This node may win the lease after its failover was superseded. It can lead only if its log still ends where the lease starts.
       if (isMine && this.log.next === lease.first) this.#role = new PartitionLeader(this, lease)
     })
     // A leader that cannot write resigns at once.
@@ -270,7 +273,7 @@ export class Replica implements ReplicaState {
 
   #takeTrim({ trimmed = 0, committed, epoch, lease }: Feed): void {
     if (!this.isCopiedForward) return this.trim(trimmed)
-    // An earlier leader may know of a trim that was undone, and a failover does not know the committed offset.
+    // Accept trims only from the current leader. An earlier one may send a trim that was undone, and a failover lacks the committed offset.
     if (lease !== this.lease?.number || epoch !== lease) return
     this.#delayedTrim.announce(trimmed, committed)
     this.trim(trimmed)
@@ -390,7 +393,7 @@ export class Replica implements ReplicaState {
   #startFailover(): void {
     const { log, chain, services } = this
     const stored = this.#stored?.offset === this.trimmed ? this.#stored.producers : undefined
-    // Without the store's producer sequences, records that this replica skips, and that the store has, could be written twice.
+    // Fetch the store's producer sequences before skipping ahead, or a batch that the store has could be written again.
     const startsOver = this.lease!.copies.length === 1 && agreedEnd(chain, log) < this.trimmed
     if (startsOver && stored === undefined && services.fetchProducers) return services.fetchProducers(this.trimmed)
     const isCut = hasStale(chain, log) || log.next < this.trimmed

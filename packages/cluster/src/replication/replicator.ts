@@ -254,7 +254,7 @@ export class Replicator {
     if (producers !== undefined) this.#send(node, follower, committed, { producers: tableOf(producers, log.base) })
   }
 
-  /** Whether a live replica is receiving records whose tombstones may have been purged. Under another writer it would have to start over. */
+  /** Whether a live replica is still catching up below `purged`. A leader change would force it to start over. */
   get isRefilling(): boolean {
     const { log, nodes } = this.#state
     return [...this.#followers].some(

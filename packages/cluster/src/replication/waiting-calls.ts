@@ -65,7 +65,7 @@ export class WaitingCalls {
     if (!this.#partition.isHolding) return { refused: 'not-holder', epoch: 0, lastSequence: -1 }
     const { producers } = this.#partition.log
     const fence = fenceOf(producer)
-    // Batches of an adopted log have epochs without a fence.
+    // An adopted log has producer epochs but no fence markers, so check both.
     const known = Math.max(producers.epochOf(fence), producers.epochOf(producer))
     const epoch = Math.max(epochMin, isResumed ? known : known + 1)
     const lastSequence = producers.lastSequence(producer)

@@ -140,7 +140,7 @@ export class Authenticator {
       const reason = `the client certificate names ${name}, which has no rights; create it with 'walrus token create ${name} --certificate'`
       return { reason, mayBeNew: true }
     }
-    // A certificate lasts as long as any token of its name.
+    // A client certificate is accepted until the last token with the same name expires.
     const expiresMs = tokens.length === 0 ? NEVER : Math.max(...tokens.map((token) => token.expiresMs ?? NEVER))
     if (expiresMs <= this.#options.machine.dateMs()) {
       const advice = renew(`${name} --again --expires LIFETIME`)

@@ -12,7 +12,7 @@ import { readSmallFile, shownPath } from './small-file.js'
 export const COMPARE_MS = 10_000
 const PEM_BYTES_MAX = 512 * 1024
 const DAY_MS = 86_400_000
-/** A short-lived certificate triggers the warning in the last fifth of its lifetime instead, when automatic renewal has normally replaced it. */
+/** How long before expiry the warning starts. For a short-lived certificate, it starts in the last fifth of the lifetime. */
 const WARNING_MS = 14 * DAY_MS
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(-----END CERTIFICATE-----)?/g
 

@@ -54,7 +54,7 @@ export function askOnlyType({ askOnly }: Rights, topic: string, owner: 'inbox' |
 export const deletionForbidden = (caller: TokenCaller, type: string): WalrusError =>
   forbidden(caller, `may send messages to the entities ${type}, but not delete them`, `--ask ${type}`)
 
-/** A sender opens all four topics of an entity type, and creates them if it starts first. It uses only two of them. */
+/** A sender to an entity type uses only two of the type's four topics, but opens all four, and creates them if they do not exist. */
 function mayOpenForAsking(rights: Rights, topic: string, owner: TopicOwner | null | undefined): boolean {
   const kind = entityKindOf(topic, owner)
   if (kind === undefined) return false
@@ -99,7 +99,7 @@ export function requireTopicRight(
       `--entities ${kind} to run these entities, or instead with --ask ${kind} to send to them`,
     )
   if (right === 'describe') {
-    // Opening a topic does not show which right the client needs, and an unneeded grant cannot be undone, so offer both.
+    // The client may need either right, and an unneeded grant cannot be undone, so let the operator choose.
     throw forbidden(caller, lack, `--consume ${topic} to read, or instead with --produce ${topic} to write`)
   }
   throw forbidden(caller, lack, `--${right} ${topic}`)

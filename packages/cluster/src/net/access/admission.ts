@@ -15,8 +15,8 @@ export const GREETING_BYTES_MAX = 4096
 /** Several times the size of a post-quantum key share plus a client certificate chain. */
 export const HANDSHAKE_BYTES_MAX = 32 * 1024
 /**
- * A handshake costs about 2 ms on the thread that also serves records. At half this rate, a full port's clients cannot all connect before
- * their calls time out. This is also the burst size after an idle second.
+ * Limits the load on the thread that also serves records, and is the burst size too. At half this rate, a full port's clients would time
+ * out while connecting.
  */
 export const HANDSHAKES_PER_SECOND = 100
 const HANDSHAKE_MS = 1000 / HANDSHAKES_PER_SECOND

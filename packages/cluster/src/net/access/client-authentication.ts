@@ -12,7 +12,7 @@ import type { RefusalReason } from './refusals.js'
 export interface ClientEvents {
   /** Called before `authenticateClient` returns, unless the metadata has to be refreshed first. */
   onAccepted(caller: Caller): void
-  /** Returns the bytes to send before the connection closes, possibly long after it was accepted. Only `UNAUTHENTICATED` is final. */
+  /** Returns the bytes to send before the connection closes. May be called long after `onAccepted`. Only `UNAUTHENTICATED` is final. */
   onRefused(error: WalrusError): Uint8Array | undefined
 }
 

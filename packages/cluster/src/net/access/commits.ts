@@ -18,7 +18,7 @@ import { submittedBatches } from '../../replication/checked-batches.js'
 import type { TokenCaller } from '../../security/access.js'
 import { GET_GROUP, requireAnyGroup, requireGroupRight, requireTopicRight } from '../../security/rights.js'
 
-/** No record has this offset, so a cursor decodes to this version only if it carries no copied version. */
+/** An offset that no record has. A decoded cursor gets it as its version, unless the cursor carries a version of its own. */
 const NO_OFFSET = -1
 /** Leaves the coordinator room to increment any committed number. */
 const NUMBER_MAX = 2 ** 52

@@ -22,7 +22,7 @@ export type Need = ClusterRight | 'any' | 'group' | 'secret' | 'node'
 interface TopicLine<Args> {
   needs: TopicRight
   topic: (args: Args) => string
-  /** Lets a refusal name the right for a whole entity type. */
+  /** The topic's owner, so that a refusal can suggest the right for the whole entity type. */
   owner?: (args: Args) => TopicOwner | null | undefined
   group?: (args: Args) => string
   /** The requirement for `__cursors`. If omitted, all tokens are refused. `commit` extracts the batches for `checkCommits`. */
@@ -61,7 +61,7 @@ export const RIGHTS_TABLE: Table = {
       }),
   },
 
-  // Any token may find the coordinator: `groups` needs that, and a consumer should be refused by `attend`, which knows the group.
+  // Any token may look up the coordinator. `groups` needs this, and consumers are checked later by `attend`, which knows their group.
   whereIs: { needs: 'describe', topic, onCursors: 'any' },
   ends: { needs: 'describe', topic: partition, onCursors: 'any' },
   sizeOf: { needs: 'describe', topic: partition },

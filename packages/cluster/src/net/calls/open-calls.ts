@@ -99,7 +99,7 @@ export class OpenCalls {
     }
   }
 
-  /** Frames are arriving slowly. Answers arrive in order, so if a much later call was answered first, the network is not the cause of the delay. */
+  /** Counts slowly arriving frames as progress for the open calls, except those that a much later call has overtaken. */
   receiving(): void {
     const nowMs = this.#machine.nowMs()
     for (const open of this.#open.values()) if (this.#answeredAskedMs <= open.busyMs + REPORT_MS) progress(open, nowMs)

@@ -131,5 +131,5 @@ export function fromShort(frame: Buffer, at: number, headEnd: number): NodeMessa
   return { to: 'copy', partition, message: feed }
 }
 
-/** Truncating lets V8 represent the value as a small integer again. */
+/** Truncating lets V8 represent the float as a small integer. */
 const integerAt = (word: number): number => Math.trunc(words[word])

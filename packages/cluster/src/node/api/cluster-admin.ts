@@ -73,7 +73,7 @@ export class ClusterAdminApi {
     return { hasMajority, nodes: nodes.sort((one, other) => one.id - other.id), topics }
   }
 
-  /** The leader of an idle partition does not poll its followers, so it still reports zero lag for a node that is down. Omit those. */
+  /** Omits a lag of zero for a node that is down. The leader of an idle partition does not poll its followers, so that value is stale. */
   async #partitionStatus(topic: string, partition: number): Promise<PartitionStatus> {
     const { reads, peers } = this.#options
     const status = await reads.partitionStatus(topic, partition)
@@ -141,7 +141,7 @@ export class ClusterAdminApi {
     const data = metadata.entryOf({ expected: [[key, metadata.registers.versionOf(key)]], set: [[key, null]] })
     await this.#requireVoters(node)
     await voters.remove(node, data, applied)
-    // Waits until the entry is applied here. It also deletes the register if a leader of an earlier version removed only the vote.
+    // Waits until the removal is applied here. If an older Raft leader removed only the vote, this also deletes the register.
     await this.#change(node, () => null)
   }
 

@@ -54,7 +54,7 @@ interface Term {
 
 /** The read-ahead of `GET`. */
 const READ_BYTES = 256 * 1024
-/** How long a group that has lost its cursors is expected to return. This matches Kafka's default retention of offsets. */
+/** How long after a loss of cursors an affected group may still reconnect. This matches Kafka's default retention of offsets. */
 const LOST_CURSORS_MS = 7 * 86_400_000
 
 export class GroupApi implements Part {
@@ -110,10 +110,10 @@ export class GroupApi implements Part {
 
   /** Returns the same object for the lifetime of a coordinator. Rejects if this node is not the coordinator. */
   async kafkaGroups(): Promise<KafkaGroupCalls> {
-    // After a rejection the listener forgets its members, so nothing would release their claims. A new coordinator lets them expire.
+    // After a rejection, the Kafka listener forgets its members without releasing their partitions. A new coordinator frees them.
     if (this.#options.majority.isMissing && this.#term !== undefined) this.close()
     const term = await this.#with(async (term) => term)
-    // If that coordinator had ended, `#with` has just closed it, and the next call opens a new one.
+    // If the coordinator had already ended, `#with` has just closed it, and a second call opens a new one.
     return term.cursors.isOver ? this.#with(async ({ kafka }) => kafka) : term.kafka
   }
 
@@ -162,7 +162,7 @@ export class GroupApi implements Part {
   async #take(partition: string, request: TakeRequest): Promise<Taken> {
     const { catalog, topics, majority } = this.#options
     if (!catalog.chains.has(partition)) await topics.refresh(majority.signal)
-    // A coordinator does not know which requests were answered with `EMPTY` under another lease.
+    // Refuse a request made under another lease, because this coordinator cannot know whether it was already answered with `EMPTY`.
     if (request.lease !== catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number) throw notCoordinator()
     if (catalog.topics.has(FORMER_CURSORS_TOPIC)) throw notCoordinator()
     return this.#with((term) => (term.members.get(partition) ?? this.#makeMember(partition, term)).take(request))

@@ -132,7 +132,7 @@ export class ProduceApi implements Part {
     return topics.open(name, request, majority.signal, found, (wanted, known) => {
       if (known === undefined && !create) throw new WalrusError('UNKNOWN_TOPIC', `unknown topic ${name}`)
       if (known === undefined) return requireEffectRight(caller, name, { does: 'create', owner: wanted.owner })
-      // A topic from an earlier version may be marked with its detected owner. Any other owner would block trims and retention.
+      // Recording an older topic's detected owner needs no extra right. Any other owner does, as it blocks trims and retention.
       const isMarkOnly = known.owner === undefined && isDeepEqual(wanted, { ...known, owner: found })
       if (!isMarkOnly) requireEffectRight(caller, name, { does: 'change' })
     })
@@ -202,7 +202,7 @@ export class ProduceApi implements Part {
     const { topics, catalog, majority, node, tier } = this.#options
     const known = catalog.chains.get(partition)?.at(-1)?.number ?? 0
     const ends = await (await this.#replicaOf(partition)).ask.with({ timeout: WAIT_MS }).ends(beyond)
-    // The end is current only if this node still held the lease when it read it. A polling reader asks again anyway.
+    // Refresh to confirm that this node still held the lease when it read the end. A long poll skips this, because its reader asks again.
     if (ends !== undefined && beyond === null) await topics.refresh(majority.signal)
     else if (ends !== undefined && ends.next <= beyond!) majority.signal.throwIfAborted()
     const chain = catalog.chains.get(partition)

@@ -58,12 +58,12 @@ export async function rescue(
     .sort((one, other) => Number(other.isComplete) - Number(one.isComplete) || other.end - one.end)
   if (best === undefined) throw refused(`no reachable node has a usable replica of ${partition}; start more nodes`)
   const { node, isHolding, keptFrom, isComplete } = best
-  // A running replica of an earlier version would apply the trim again.
+  // A trim cannot be undone while a replica runs an earlier version, because that replica would apply the trim again.
   const outdated = [...statuses].filter(([, status]) => status.keptFrom === undefined).map(([id]) => id)
   const trimmedBefore = catalog.trimmed(partition)
   const canTakeBack = isCopied && !isHolding && keptFrom !== null && outdated.length === 0
   const trimmed = canTakeBack ? Math.min(keptFrom, trimmedBefore) : trimmedBefore
-  // A journal with a store is trimmed only when all replicas have its snapshot, but this one may have lost its files since.
+  // With a store, a journal is trimmed only once all replicas have its snapshot. But the chosen replica may have lost its files since.
   const mayLackSnapshot = config.owner === 'journal' && (best.end <= trimmed || statuses.get(node)!.hasStartedOver)
   const mayLoseOlder =
     !isHolding && (isCopied ? trimmed > (isComplete ? keptFrom! : 0) : trimmed > 0 && mayLackSnapshot)

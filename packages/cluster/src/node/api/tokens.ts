@@ -57,7 +57,7 @@ export class TokenApi {
     revokeToken: (name: string, isOlderOnly: boolean) =>
       this.#change(name, (entry) => {
         if (entry !== undefined) return isOlderOnly ? { ...entry, tokens: entry.tokens.slice(-1) } : undefined
-        // A revoked name keeps its version, which distinguishes a retry from a misspelt name.
+        // A revoked name's register keeps its version, so a repeated revocation succeeds while a misspelt name fails.
         if (isOlderOnly || this.#options.metadata.registers.versionOf(tokenKey(name)) === 0) throw unknownToken(name)
         return undefined
       }),

@@ -118,9 +118,10 @@ export class TopicAdminApi implements Part {
   }
 
   /**
-   * With an object store, a rescue cannot undo a trim. A replica that lacked the snapshot would then have no state at all, so the trim
-   * waits briefly until each replica has the records below `end`. If one lags longer, the result is the offset of an earlier trim whose
-   * snapshot has since reached all replicas, or 0.
+   * Returns the offset up to which a journal can safely be trimmed. With an object store a trim cannot be undone, so every replica must
+   * first have the snapshot, which lies below `end`.
+   *
+   * Waits briefly for that. If a replica still lags, returns the offset of an earlier trim that has since become safe, or 0.
    */
   async #safeTrimOfJournal(partition: string, lease: number, before: number, end: number): Promise<number> {
     let synced = await this.#syncedOnAllReplicas(partition, lease)
@@ -159,7 +160,7 @@ export class TopicAdminApi implements Part {
       throw refused(`${topic} is the cluster's own topic, and is trimmed automatically; choose another topic`)
     const isUnmarked = catalog.topics.get(topic)?.settings?.owner === undefined
     const known = owners.known(topic)
-    // An older client may be the owner. Rule that out only if the topic holds state and a newer owner has marked it.
+    // An older client is assumed to be the owner, unless the topic is marked as a journal or a state topic. Only newer owners mark topics.
     const mayBeOwner = by === 'owner' || (by === undefined && (isUnmarked || known === 'answers' || known === 'inbox'))
     // Owners never trim a state topic.
     if (mayBeOwner && known !== 'states') return
@@ -172,7 +173,7 @@ export class TopicAdminApi implements Part {
     const { replicas, catalog, tier } = this.#options
     return this.#withFiles(partition, async (directory, { offset: end }) => {
       const found = await replicas.maintenance.run(partition, 'offsetOfTime', directory, end, timestampMs)
-      // A replica whose segments were removed manually cannot rule out an earlier match.
+      // If this replica's oldest segments were removed manually, they may have contained an earlier match.
       const status = await (await replicas.existing(partition))?.ask.status()
       const { first = 0, firstHere = 0 } = status ?? {}
       if (status === undefined || (firstHere > first && found <= firstHere)) throw refusal(partition, 'not-holder')

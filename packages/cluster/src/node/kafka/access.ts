@@ -50,7 +50,7 @@ export function securityOf(incoming: Incoming, { authenticator, registers, onBad
     principal: caller.kind === 'token' ? caller.name : caller.kind === 'secret' ? SECRET_NAME : ANONYMOUS,
     may(operation, resource) {
       if (caller.kind !== 'token' || permits(caller.rights, operation, resource)) return true
-      // Listings check `describe` to filter topics and groups, which is not a refusal.
+      // Do not count a failed `describe` check as a refusal, because listings use it to filter topics and groups.
       if (operation !== 'describe') incoming.count('forbidden', caller.name)
       return false
     },

@@ -251,8 +251,8 @@ export class NodeBackend implements Backend {
 }
 
 /**
- * The offsets of each named producer's last marks. The producer table outlives the segments, and is copied to new replicas. It lists a
- * fence like a named producer, but a fence has no fence of its own.
+ * The offsets of the latest fence markers (see `fenceOf`). They come from the producer table, which outlives the segments. The table lists
+ * fences like named producers, so a fence is recognized by having no fence of its own.
  */
 function marksOf(producers: readonly StoredProducer[]): Set<number> {
   const ids = new Set(producers.map(({ id }) => id))

@@ -109,7 +109,7 @@ export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, opti
   }
   fs.syncDirectory(dataDir)
   const note = `This log is node ${node} of a cluster now, in the folder node-${node}. Programs use it by Cluster.connect.\n`
-  // A backup is named like a node's folder, and a node of the new cluster may need that name.
+  // Leave no note in place of a backup's `node-N` folder, because a node of the new cluster may need that name.
   if (!fs.exists(source) && !/^node-\d+$/.test(namespace)) publishFile(fs, dataDir, namespace, Buffer.from(note))
   return new TopicStore(fs, target).list()
 }

@@ -25,7 +25,7 @@ export interface FailureDetectorOptions {
   onPlaces: (places: Places) => void
 }
 
-/** One is too few: a node that was frozen misses all others at its first heartbeat, before it has read its sockets. */
+/** One missed heartbeat is not enough: after a freeze, a node considers all others silent until it has read its sockets. */
 const MISSED_BEATS = 2
 
 type Beat = Omit<Extract<NodeMessage, { to: 'beat' }>, 'to'>

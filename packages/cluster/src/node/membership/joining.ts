@@ -32,14 +32,14 @@ export async function joinOrFound(
   const { nodeId, join, peers, onEvent } = options
   requireReachable(own.host, join)
   if (membership.identity.isContested) {
-    // Give the other cluster's nodes time to stop this node again before it serves.
+    // The last start was contested. Before serving, give the other cluster's nodes time to contest this one too.
     await Promise.race([
       Promise.all([pause(machine, FOUNDING_MS), requireOwnPeers(peers, membership, links)]),
       membership.excluded,
     ])
     membership.remember({ isContested: false })
   }
-  // A node that knows other members is in the right cluster. The node at `join` may be the misplaced one, if its disk is not mounted.
+  // Check the node at `join` only if this node is alone. Otherwise a mismatch is more likely that node's fault.
   if (membership.identity.cluster !== '')
     return membership.isAlone ? requireSameCluster(join, membership, links) : undefined
   if (join.length > 0) {
@@ -168,7 +168,7 @@ export async function announce(
     try {
       return peers.learn(await links.at(address).places(places))
     } catch (error) {
-      // The member did not answer at startup. A node that knows other members is in the right cluster, whichever node has that address now.
+      // The check at startup got no answer, so repeat it here. A mismatch is fatal only if this node knows no other member.
       const wrongCluster = wrongClusterError(membership.directory, address, error)
       const isDoubtful = Object.keys(peers.places).length === 1 && join.includes(address)
       if (wrongCluster !== undefined && isDoubtful) return membership.end(wrongCluster)

@@ -66,7 +66,7 @@ export class LocalPeer {
     if (!isStoreLost(error)) {
       this.#failure = { message: error.message, atMs: this.#machine.nowMs() }
       this.#settings.onEvent?.({ type: 'peer-failed', message: error.message })
-      // Otherwise `start` rejects with the same error.
+      // During startup, `start` reports this error instead.
     } else if (this.isStarted) this.#membership.end(storeLost(this.#settings.nodeId, error))
   }
 

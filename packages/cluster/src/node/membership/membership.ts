@@ -107,7 +107,7 @@ export class NodeMembership {
       this.isKnownElsewhere = true
       return { reason: `node ${node} belongs to no cluster yet`, isFinal: false }
     }
-    // While plain links are allowed, a greeting proves nothing.
+    // While plain links are allowed, a greeting could be forged, so it must not stop this node.
     const isMistaken = hello.callee === node && cluster !== '' && hello.cluster !== cluster && !this.#options.allowPlain
     if (isMistaken && hello.at !== undefined) this.contest(hello.at)
     const refusal = refusalOf(hello, this.#identity, this.catalog) ?? this.#besideOriginal(hello)

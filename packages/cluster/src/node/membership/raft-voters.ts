@@ -122,7 +122,7 @@ export class RaftVoters implements Omit<Group, 'compact'> {
   async #change(change: MembersChange): Promise<void> {
     const proposed = await (await this.#leader()).changeMembers(change)
     const { refused } = proposed
-    // The last two mean that the change is already in effect.
+    // `noSuchMember` and `isVoter` mean that the change is already in effect.
     if (refused === undefined || refused === 'noSuchMember' || refused === 'isVoter') return
     throw new WalrusError('ASK_TIMEOUT', `the members cannot be changed now (${refused}); retry`)
   }

@@ -112,8 +112,8 @@ export class Securing implements Part {
   }
 
   /**
-   * Call after a refresh, for each attempt to write this node's entry. That change must expect `expected`, and `secure` expects the entries
-   * that it checked, so the two cannot both succeed for a node that has lost its secret.
+   * The security fields of this node's entry. Call after a refresh, before each attempt to write the entry. The write must be conditional
+   * on `expected`, so that a node without a secret cannot register while the cluster is being secured.
    */
   registration(): { fields: Pick<NodeEntry, 'keyIds' | 'isTlsOnly'>; expected: [string, number] } {
     const { settings, membership, security, catalog } = this.#options
@@ -199,7 +199,7 @@ export class Securing implements Part {
       if (!peers.isAlive(node)) return false
       const isSecured = await this.#statusOf(node).then(
         (status) => status.isSecured,
-        // An earlier version is never secured.
+        // A node of an earlier version does not know this call, and counts as not secured.
         (error) => (systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? false : undefined),
       )
       if (isSecured === isSecure) return true

@@ -61,7 +61,7 @@ class DataThread {
     this.#main = args.main.tell
     this.#newsMs = machine.nowMs()
     this.#keys = { raft: newRouteKey(machine), client: newRouteKey(machine) }
-    // A client learns this thread's port at the main port, which has refreshed the metadata for its token.
+    // No refresh is needed here: a client first connects to the main port, which refreshes the metadata for its token.
     this.#security = new PortSecurity(machine, args.security, async () => {})
     const watch = (ref: ActorRef<object>): Promise<End> =>
       new Promise((resolve) => {
@@ -103,7 +103,7 @@ class DataThread {
     const patient = this.#args.main.tell.with({ onFull: 'wait' })
     return {
       send: (partition, node, message) => {
-        // Earlier versions treat any message as a sign of life, and would never replace a node whose main thread hangs.
+        // Stop sending if the main thread hangs. Earlier versions treat any message as a sign of life, and would never fail over.
         if (this.#machine.nowMs() - this.#newsMs < GONE_MS) this.#links.send(node, { to: 'copy', partition, message })
       },
       settle: (partition, call, settled) => {

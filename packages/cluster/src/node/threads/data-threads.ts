@@ -124,7 +124,7 @@ export class DataThreads implements Part {
     this.#probe(thread)
   }
 
-  /** Announces the thread's port, because a node dials a port as soon as it learns of it. Earlier versions ignore this. */
+  /** Tests whether the thread's port is reachable by announcing it, which makes the other nodes dial it. Earlier versions ignore this. */
   #probe(thread: RemoteThread): void {
     const { links } = this.#options
     if (thread.isReached || thread.raftRoute === undefined) return

@@ -32,11 +32,11 @@ const BUSY_ROUNDS = 2
 export const STAY_MS = 60_000
 /** The delay after a cancelled move. If the next move is cancelled too, the replica stays for `STAY_MS`. */
 const RETRY_MS = 5000
-/** Costs are estimates, so for this long after a move, half of `BUSY` is enough to trigger a correction among the running threads. */
+/** Costs are estimates. For this long after a move, a load of half of `BUSY` is enough to rebalance the running threads. */
 export const CORRECTION_MS = 10_000
 /** Moving a replica with more than this fraction of its thread's cost would only move the overload. */
 const DOMINANT = 2 / 3
-/** A replica is small below this fraction of its thread's cost, or while it shares syncs. Moving it loses shared syncs and messages. */
+/** A replica is small if it has less than this fraction of its thread's cost, or shares syncs. Moving it reduces batching. */
 const SMALL = 1 / 20
 /** A replica's own calls are about half of its work, and socket I/O is the rest. Load beyond this multiple has other causes. */
 const LOAD_PER_COST_MAX = 4
@@ -48,7 +48,7 @@ const MOVES_MAX = 32
 interface Streak {
   rounds: number
   costs: Map<string, number>
-  /** Each replica's consecutive rounds as a large one. One round is unreliable: a pause is charged to whichever replica was running. */
+  /** Each replica's number of consecutive rounds with a large cost. One round is unreliable, because a thread's pause inflates it. */
   largeRounds: Map<string, number>
 }
 

@@ -105,7 +105,7 @@ export class Collector {
     const { catalog, metadata, onFailed } = this.#parts
     if (this.#ownership.wasTakenOver && isWholeSweep) await this.#collectForeign(partition, objects)
     const { version } = storedPartition(this.#parts, partition)
-    // An upload for this version is in progress or was abandoned. A new version invalidates it; at worst, the leader uploads it again.
+    // An upload for this version is running or was abandoned. Raise the version to invalidate it; at worst, the leader repeats the upload.
     if (isWholeSweep && catalog.chains.has(partition) && objects.some((object) => object.version === version)) {
       const key = storedKey(partition)
       await metadata.change({ expected: [[key, version]], set: [[key, catalog.stored(partition)]] })

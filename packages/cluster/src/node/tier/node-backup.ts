@@ -74,7 +74,7 @@ export async function backupTieredNode(options: NodeBackupOptions): Promise<Back
   const isOfStoppedNode = !partial && !nodeFolderOf(machine.fs, directory)!.isAlone
   const lacks = omitted ?? node.withoutTails
   const omission = lacks && `this backup of a node lacks ${lacks}`
-  // A backup drops the records that its source no longer has.
+  // Do not update a more complete backup, because it would lose the records that this source lacks.
   const hasOtherBackup = machine.fs.exists(target) && new TopicStore(machine.fs, target).list().length > 0
   if (omitted !== undefined && hasOtherBackup && warningOf(machine.fs, target, undefined) !== omission) {
     const message = `${target} has an earlier backup, and this one would lack ${omitted}; back up to an empty directory`

@@ -192,7 +192,7 @@ export class Ownership {
     this.#folder ??= await this.#parts.binding.tasks.folderId(this.#parts.directory)
   }
 
-  /** A new or moved node is admitted by another node's next claim. In a copy of the whole cluster, no node can make one. */
+  /** Waits for another node's next claim to admit this new or moved node. If the whole cluster was copied, no node can make that claim. */
   async #wait(): Promise<void> {
     const { machine, node, isAlive, onFailed } = this.#parts
     const { nodes, waiting, next } = this.#entry
@@ -231,7 +231,7 @@ export class Ownership {
     await binding.use('deletions', (tasks) => tasks.removeOwners(claims.slice(0, -CLAIMS_KEPT)))
   }
 
-  /** An earlier release makes no claims, but its uploads show that it has kept running since this cluster was copied from it. */
+  /** Whether another copy of the cluster has uploaded objects. This detects a copy that runs an earlier release, which makes no claims. */
   async #hasForeignObjects(): Promise<boolean> {
     const { binding, metadata } = this.#parts
     let from: string | undefined
@@ -253,7 +253,7 @@ export class Ownership {
     let number = 0
     for (let isClaimed = false; ; ) {
       const highest = (await binding.use('uploads', (tasks) => tasks.owners())).at(-1) ?? 0
-      // Check again after claiming, because a number is also free once the owner has passed it and deleted that claim.
+      // A successful claim is not enough: the owner may already be at a higher number, and have deleted its own claim with this one.
       if (isClaimed && highest === number) break
       // Skip the number of any claim that this cluster has in progress.
       number = Math.max(highest, this.#entry.number + 1) + 1

@@ -46,7 +46,7 @@ export class StoreBinding {
   /** Rejects if the node cannot use this store. `join` makes the node a member of its cluster. */
   async start(join: () => Promise<void>): Promise<void> {
     await this.#bind(join)
-    // A backup of this folder needs the node's address to request the bucket's records. A node without peers would not store it.
+    // A backup of this folder reads the node's address from `node.json`. A node without peers would not otherwise store its address there.
     const { node, generation, places } = this.#membership.identity
     if (Object.keys(places).every((id) => Number(id) === node))
       this.#membership.remember({ places: { [node]: { generation, ...this.#membership.at! } } })
@@ -149,7 +149,7 @@ export class StoreBinding {
       this.#options.onEvent?.({ type: 'store-waiting', url: store.url, nodes: lacking })
     this.#awaited = lacking.join()
     if (lacking.length > 0) return
-    // A member that restarts without the store either makes this change fail, or learns of it before it registers.
+    // Expect every member's entry. A member that restarts without the store then either fails this change, or sees it before registering.
     const members = [...catalog.nodes.keys()].map(nodeKey)
     const expected = members.map((key): [string, number] => [key, metadata.registers.versionOf(key)])
     const entry: StoreEntry = { id: store.id, url: store.url }

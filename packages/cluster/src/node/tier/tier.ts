@@ -96,7 +96,7 @@ export class Tier implements Part {
       const message = `no replica has offsets ${next} to ${before - 1}, so their readers and all uploads wait; discard them, together with the earlier records in the store, with 'walrus trim --before ${before} --cluster'`
       return onFailed(partition, message)
     }
-    // Timestamps are arbitrary, so the bucket may have newer records than the files.
+    // Timestamps need not increase with offsets, so the bucket may have records that are too recent for retention to delete.
     const { ms } = catalog.configOf(partitionOf(partition).topic)?.retention ?? {}
     const mayBeYounger =
       ms !== undefined && root.some((one) => one.first < local && one.latestMs + ms > machine.dateMs())
@@ -140,7 +140,7 @@ export class Tier implements Part {
     throw new WalrusError('OFFSET_OUT_OF_RANGE', message, { first, offset: from })
   }
 
-  /** `found` is the result from the leader's files, which began at `forgotten` at the time of the search. */
+  /** Extends a search by time to the bucket. `found` is the result from the leader's files, and `forgotten` is their first offset. */
   async offsetOfTime(partition: string, timestampMs: number, found: number, forgotten: number): Promise<number> {
     const { catalog } = this.#parts
     const [from, local] = [catalog.trimmed(partition), catalog.localFirst(partition)]

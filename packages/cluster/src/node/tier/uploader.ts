@@ -19,7 +19,7 @@ interface Led {
   dueMs: number
   isBusy: boolean
   failures: number
-  /** The failures that were neither reported immediately nor by the binding. */
+  /** Counts the failures that are usually transient. See `TRANSIENT_FAILURES_MAX`. */
   transientFailures: number
   lag: TailSurvey['lag']
 }
@@ -112,7 +112,7 @@ export class Uploader {
     const code = systemErrorCode(error)
     // The binding and the ownership report these.
     if (code === 'STORE_UNAVAILABLE' || code === 'STORE_FENCED') return
-    // Unless they persist, these mean that the replica or its files changed during the step.
+    // These errors usually mean that the replica or its files changed during the step, so report them only if they persist.
     if (!/^(ENOENT|OFFSET_OUT_OF_RANGE|ASK_TIMEOUT|ACTOR_\w+)$/.test(code)) onFailed(partition, error.message)
     else if (++led.transientFailures === TRANSIENT_FAILURES_MAX)
       onFailed(partition, `uploads keep failing, so the records stay on the replicas' disks: ${error.message}`)
@@ -128,7 +128,7 @@ export class Uploader {
     const isTiered = config.cleanup !== 'compact'
     const survey = isTiered ? await binding.tasks.survey(tail, config.localRetention) : undefined
     led.lag = survey?.lag
-    // A copy of the cluster also keeps its local records, because the owner may have deleted their objects.
+    // A cluster that does not own the store keeps its local records, because the owner may have deleted their objects.
     if (!this.#ownership.mayWrite) return RETRY_MS_MAX
     const local = Math.min(entry.next, Math.max(survey?.localFirst ?? 0, step.firstHere))
     const isReleaseDue = local > catalog.localFirst(partition) && this.#canAllRead()

@@ -124,14 +124,14 @@ export class ReplicaLog {
         last.offsetEnd = batchBaseOffset(region, at) + batchRecordCount(region, at)
       },
     })
-    // The files predate the mark, or have records that were synced only in the WAL.
+    // Raise the mark if it lags: the files may be older than the mark, or have records that were synced only in the WAL.
     if (this.next > (acknowledged ?? 0) && this.foreignTail === undefined) this.#mark?.raise(this.next)
     this.#hasSyncFailed = false
     this.#appender.restartAt(this.#syncer.start(this.#log))
     const state = loadState(fs, directory)
     this.#epochFenced = state.epochFenced
     this.#first = Math.max(this.#log.offsetFirst, state.offsetFirst)
-    // See `beginPartition`. A trim leaves a file of that name only after a segment of one record.
+    // `beginPartition` writes this file. A trim leaves a file with the same name only if the last removed segment had a single record.
     const hasStartedOver = this.#first > 0 && fs.exists(path.join(directory, producersFileName(this.#first - 1)))
     this.#startedOverAt = hasStartedOver ? this.#first : undefined
     this.#purged = state.offsetPurged ?? 0
@@ -218,7 +218,7 @@ export class ReplicaLog {
     return this.#appender.pointBelow(offset)
   }
 
-  /** Whether `done` of the last `sync` is still to be called. */
+  /** Whether the last `sync` has yet to call its `done`. */
   get isSyncing(): boolean {
     return this.#syncer.isWaiting()
   }
@@ -298,7 +298,7 @@ export class ReplicaLog {
     if (offset >= this.next) return
     const { fs, directory, now } = this.#options
     const point = offset < this.first ? undefined : batchEndBelow(fs, directory, this.#baseOf(offset), offset)
-    // A trim or a compaction has already relied on records that an operator has since discarded.
+    // Records that an operator has discarded were already trimmed or compacted here, so the log cannot be truncated at that offset.
     if (point?.offset !== offset || offset < this.#purged) {
       const message = `${directory} cannot be truncated at offset ${offset}, where the other replicas end; keep the files`
       throw new WalrusError('SEGMENT_CORRUPT', message, { offset })

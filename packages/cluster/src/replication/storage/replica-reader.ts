@@ -90,7 +90,6 @@ export class ReplicaReader {
     return { end, next: end === bytes ? next.offset : batchBaseOffset(window, end) }
   }
 
-  /** Records where a write ended. */
   noteEnd(end: ReadPosition): void {
     if (this.#ends.push(end) > ENDS_MAX) this.#ends.shift()
   }

@@ -19,7 +19,7 @@ import { ReplicaWatermark, WatermarkFile } from './replica-watermark.js'
 /** After this much time in blocking syncs, the thread yields to its event loop. */
 const BLOCKING_MS_MAX = 5
 
-/** Shared waits before a replica enters the WAL: as many as the syncs that entering and leaving cost, as cluster rounds are slow. */
+/** A replica enters the WAL once this many of its syncs have overlapped with others. Entering and leaving cost about as many syncs. */
 const SCORE_TO_ENTER = 4
 /** A nominal value that a simulation lowers through `Machine.sooner`. */
 const WAL_PACE = 1000

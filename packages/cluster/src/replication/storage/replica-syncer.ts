@@ -64,7 +64,6 @@ export class ReplicaSyncer implements WalOwner {
     return this.durable?.offset ?? 0
   }
 
-  /** Whether `done` of the last `sync` has yet to be called. */
   isWaiting(): boolean {
     return this.#request !== undefined
   }

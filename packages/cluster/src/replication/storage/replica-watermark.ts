@@ -40,7 +40,7 @@ export class ReplicaWatermark {
     encodeWatermarkKey(this.#region, place.key)
   }
 
-  /** The committed offset at node startup, unless an earlier replica has since lowered it by removing or replacing its files. */
+  /** The committed offset at node startup, or a lower one if the replica's files have since been removed or replaced. */
   recall(): number {
     const { at, synced } = this.#slot
     return synced === 0 ? 0 : Math.min(synced, this.#file.offsetAt(at) ?? synced)
