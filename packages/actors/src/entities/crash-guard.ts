@@ -25,11 +25,11 @@ import type { CrashMarks } from './storage/states.js'
 
 /** A message that takes longer than this to crash its thread is not detected. */
 const WATCH_MS = 60_000
-/** One crash while other messages were running, and two while running alone. */
+/** A message is refused after three crashes: one while other messages were running, and two while it ran alone. */
 const CRASHES_MAX = 3
 /** Limits the size of the marks, which are rewritten for each turn's messages. Further messages wait. */
 const RUNNING_MAX = 1_000
-/** How long a suspect waits for running messages, and later messages for the suspect. Also limits the wait at `RUNNING_MAX`. */
+/** The longest wait of a suspect for running messages, of later messages for a suspect, and of a message held by `RUNNING_MAX`. */
 const HOLD_MS = 5_000
 /** Replaces `HOLD_MS` in a suspect's first run, because a thousand slow messages may have become suspects together. */
 const FIRST_HOLD_MS = 50
@@ -99,7 +99,7 @@ export class CrashGuard {
   readonly #loads = new Set<() => void>()
   readonly #refusedLoads = new Map<string, { error: Error; untilMs: number }>()
   #watch: Alarm | undefined
-  /** Limits the current wait: that of the first message in `#queue`, or that of all messages for `#alone`. */
+  /** Ends the current wait, in which either the head of `#queue` waits for its turn, or all messages wait for `#alone`. */
   #deadline: Alarm | undefined
   #hasWaited = false
   #isChanged = false
@@ -252,7 +252,7 @@ export class CrashGuard {
     for (const held of this.#queue) {
       const crashes = this.#crashesOf(held)
       const isSuspect = crashes > 0 && crashes < CRASHES_MAX
-      // The thread was reserved for a suspect that has since been admitted ahead of a nested message.
+      // Release the thread if it was reserved for a suspect that is no longer next in the queue.
       if (thread.holder === this && this.#alone === undefined && !isSuspect) this.#release()
       if (this.#isRecording && this.#mustWait(held, isSuspect)) return undefined
       this.#admit(held)
@@ -303,7 +303,7 @@ export class CrashGuard {
       this.#starting.push(held)
       return
     }
-    // A retry runs alone and may cause one more crash. A load would be retried immediately, so it stays refused.
+    // Let a retry of the message run alone once more. A load stays refused, because it would be retried immediately.
     if (message.method !== LOAD_METHOD) this.#crashes.set(token, CRASHES_MAX - 1)
     this.#isChanged = true
     const error = crashError(message.method)

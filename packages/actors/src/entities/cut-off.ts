@@ -33,7 +33,7 @@ const ALONE_MS_MAX = 5_000
  */
 export class CutOffRetries {
   readonly #kernel: Pick<KernelParts, 'setAlarm'>
-  /** Resolves when the last record that is queued to be sent alone has finished. */
+  /** Resolves when all records that are waiting to be sent alone have finished. */
   #aloneQueue: Promise<void> | undefined
   /** The number of sends that were cut off by a thread crash. */
   #threadEnds = 0

@@ -107,7 +107,7 @@ export class Deadlocks {
   readonly #entry: Entry
   readonly #isReentrant: boolean
   readonly #cellOf: () => Cell | undefined
-  /** Both by ask number: the sender tokens of the messages in the mailbox, and the commands that have started. */
+  /** Keyed by ask number. `#waiting` has the sender tokens of queued messages, and `#running` has the commands that have started. */
   readonly #waiting = new Map<number, string>()
   readonly #running = new Map<number, Command>()
   #alarm: Alarm | undefined
@@ -154,7 +154,7 @@ export class Deadlocks {
     return (await Promise.all(commands.map((command) => command.awaited(seen)))).flat()
   }
 
-  /** The command that blocks the mailbox. Undefined while appends are in flight: it may be waiting for the disk and not for its ask. */
+  /** The command that blocks the mailbox. Undefined while appends are in flight, because the command may only be waiting for the disk. */
   get #blocker(): Command | undefined {
     const cell = this.#cellOf()
     return cell?.isBusy && this.#entry.appends === 0 ? this.#running.get(cell.current?.ask ?? 0) : undefined

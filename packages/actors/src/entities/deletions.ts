@@ -133,7 +133,7 @@ export class Deletions {
     const reminder = entry.memory!.reminders?.get(name)
     if (reminder === undefined) return this.#reply(deletion, undefined, false)
     const due = remindersOf(entry)?.isFiring(name) ? undefined : madeDue(reminder, thisClock.dateMs())
-    // Store the call number even if nothing changes. Otherwise a message that is resent after a crash would also consume the next period.
+    // Store the call number even if nothing changes. Otherwise a resend after a crash would run a periodic reminder a second time.
     const headers = {
       ...(due && { reminders: packChanges([due]) }),
       ...(message.call !== undefined && { id: message.call }),

@@ -1,6 +1,6 @@
 import type { KernelParts } from '../system/kernel/parts.js'
 
-/** A draining shard's unfinished messages: some from before the drain, only later ones, or none. */
+/** Whether a draining shard has unfinished messages from before the drain, only from after it began, or none. */
 export type OpenWork = 'earlier' | 'later' | 'none'
 
 export interface Drainable {

@@ -36,8 +36,8 @@ export type EntitiesOptions<Args = unknown> = {
    */
   keepBytes?: number | undefined
   /**
-   * How many milliseconds a deleted entity remembers which subscription records it has handled. After that it is removed completely, and a
-   * group that is reset would redeliver those records. Default: forever.
+   * For how many milliseconds a deleted entity remembers the subscription records that it has handled. After that it is removed completely,
+   * and would handle those records again if their group were reset. Default: forever.
    */
   keepDeletedMs?: number | undefined
   /** What happens when an entity fails. A stopped entity is activated again by its next message. */
@@ -63,7 +63,7 @@ export type EntitiesOptions<Args = unknown> = {
 /** Leaves room for the prefixes and suffixes of the derived topic and actor names. */
 const TOPIC_LENGTH_MAX = 170
 const THREADS_MAX = 256
-/** Outlasts a caller's retries during a failover. A higher value would enlarge the state of every entity with over 8 ids a second. */
+/** Longer than a caller's retries during a failover. A higher value would enlarge the state of busy entities. */
 const IDS_MS = 120_000
 
 const entitiesOptions = z.later(() => {

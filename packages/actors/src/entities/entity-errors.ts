@@ -51,7 +51,7 @@ export function encodedAnswer(
   }
 }
 
-/** The errors of all its reminders then add at most 500 KB to an entity's state. */
+/** Limits a reminder's error text, so that the errors of all reminders add at most 500 KB to an entity's state. */
 const ERROR_BYTES_MAX = 500
 
 /** The error text that is stored with a failed reminder: the handler's own error and its cause. */

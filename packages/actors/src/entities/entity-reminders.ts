@@ -1,7 +1,7 @@
-// The reminders of one active entity. Tracks each change until it is durable, and each firing until it is spent.
+// The reminders of one active entity. Tracks each change until it is durable, and each firing until its outcome is written.
 //
-// A change is stored in the headers of its command's events, or in a control record if there are no events. So is the removal of the
-// reminder that fired. A reminder's events therefore take effect exactly once.
+// A change is stored in the headers of its command's events, or in a control record if there are no events. The removal of a reminder that
+// has fired is stored in the same way, so a reminder's events take effect exactly once.
 
 import { WalrusError } from '@walrus-log/core'
 import type { Cause, Decision, ReminderStore, ReminderTime } from '../journal/journal-store.js'
@@ -40,7 +40,7 @@ export class Firing extends Message {
   readonly reminder: Reminder
   /** `error` is set if the handler failed. */
   readonly onOver: (firing: Firing, error: Error | undefined) => void
-  /** True once its removal or next period has been written, or it turned out to be obsolete. */
+  /** True once the reminder's removal or next due time has been written, or the firing has turned out to be obsolete. */
   isSpent = false
 
   constructor(key: string, reminder: Reminder, onOver: Firing['onOver']) {
@@ -112,7 +112,7 @@ export class EntityReminders implements ReminderStore {
 
   set(cause: Cause | undefined, name: string, time: ReminderTime, method: string, args: unknown[]): void {
     const reminder = newReminder(name, time, method, encodeValue(args), thisClock.dateMs())
-    // Otherwise `onStart` would keep postponing the reminder that activated the entity.
+    // Keep an identical periodic reminder. Otherwise `onStart` would keep postponing the reminder that activated the entity.
     if (this.#owner.isStarting && isSamePeriodic(this.#decided(name), reminder)) return
     this.#checkRoom(reminder)
     this.#hold(cause, reminder)
@@ -234,7 +234,7 @@ export class EntityReminders implements ReminderStore {
   }
 
   #hold(cause: Cause | undefined, change: ReminderChange): void {
-    // A change without a cause, such as one after an `await` in a timer, has no message whose end would commit it.
+    // No message will commit a change that has no cause (one made after an `await` in a timer, say), so commit it in a microtask.
     if (cause === undefined && !this.#holdsFor(cause)) void Promise.resolve().then(() => this.commit(undefined))
     this.#held.push({ cause, change })
   }
@@ -259,7 +259,7 @@ export class EntityReminders implements ReminderStore {
     })
   }
 
-  /** Whether the reminder stays in the log unless this firing changes it. */
+  /** Whether the reminder that fired is still stored unchanged, with no change to it in flight. */
   #isPending({ isSpent, name, reminder }: Firing): boolean {
     return !isSpent && !this.#writing.has(name) && this.#stored(name) === reminder
   }
@@ -293,7 +293,7 @@ export class EntityReminders implements ReminderStore {
   }
 }
 
-/** Returns undefined for a message without an id, which is a cause only because its entity has reminders. */
+/** The event headers that identify the message. Undefined for a message without an id, which is tracked only for its reminders. */
 export function causeHeaders(
   cause: Cause | undefined,
   decision: Pick<Decision, 'isAtOnce' | 'events'>,

@@ -61,7 +61,7 @@ export function encodeInPool(value: unknown, bytesBeside: number): Uint8Array {
   return packed
 }
 
-/** Twice as fast as making a `Buffer` for each key. A leading byte order mark is part of the key. */
+/** Shared, to avoid creating a `Buffer` for each key. A leading byte order mark is kept, because it is part of the key. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
 export const keyText = (bytes: Uint8Array): string => shortText(bytes, 0, bytes.length) ?? decoder.decode(bytes)

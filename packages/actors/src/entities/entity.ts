@@ -80,7 +80,7 @@ export class Entity implements JournalStore, Guarded {
   /** Messages for the next incarnation. */
   #waiting: Message[] | undefined
   #open = 0
-  /** The part of `#open` that arrived while the shard was draining. */
+  /** How many of the `#open` messages arrived while the shard was draining. */
   #openLate = 0
   #openBytes = 0
   /** Deduplicated messages whose answers are not durable yet. There is usually at most one, which avoids allocating the map. */
@@ -109,7 +109,7 @@ export class Entity implements JournalStore, Guarded {
     )
   }
 
-  /** A timer's or a hook's promise counts as earlier work. */
+  /** A running timer or hook counts as work from before the drain. */
   get openWork(): OpenWork {
     if (this.#open > this.#openLate || this.#cell?.isBusy) return 'earlier'
     return this.#open > 0 ? 'later' : 'none'
@@ -334,7 +334,7 @@ export class Entity implements JournalStore, Guarded {
     )
   }
 
-  /** Replaces `ACTOR_STOPPED`, which would tell the sender that its message never started and must be resent to the next shard. */
+  /** Replaces an `ACTOR_STOPPED` error, which the sender would take to mean that its message never started and must be resent. */
   #refusalOf(method: string, error: Error): Error {
     if ((error as Partial<WalrusError>).code !== 'ACTOR_STOPPED') return error
     const { failure } = this.#shard
@@ -342,7 +342,7 @@ export class Entity implements JournalStore, Guarded {
   }
 
   #finish(handling: Handling, answer: unknown, error: Error | undefined, isStored = false): void {
-    // Its events may still be in flight, and a duplicate has to find them.
+    // A failed message's events may still be in flight. Wait for them, so that a duplicate finds them.
     if (error !== undefined && this.entry.appends > 0)
       return void this.#shard.store.eventsSettled().then(() => this.#finishNow(handling, answer, error, isStored))
     this.#finishNow(handling, answer, error, isStored)
@@ -384,7 +384,7 @@ export class Entity implements JournalStore, Guarded {
   }
 
   #close(message: Message): void {
-    // A message that was cut off by the shard's failure may still be a suspect.
+    // If the shard has failed, the message stays marked as running, because it may be the cause of a crash.
     if (message.envelope === undefined && this.#shard.failure === undefined) this.#shard.guard.onEnded(message)
     this.#openBytes -= message.bytes
     if (message.isLate) this.#openLate--
@@ -497,7 +497,7 @@ export class Entity implements JournalStore, Guarded {
 
   #refuseEvents(error: unknown): Error {
     this.#refusal = toError(error)
-    // The usual cause is a message argument that cannot be stored. A timer or a hook would fail again immediately.
+    // Count it as a refusal, since a bad message argument is the usual cause. A timer or hook would just fail again.
     if (this.#open > 0 && this.#cell?.state === RUNNING) this.onRefused()
     return this.#refusal
   }

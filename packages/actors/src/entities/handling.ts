@@ -36,7 +36,7 @@ export class Handling implements Asker, Cause {
     return this.message.trace
   }
 
-  /** An answer that is sent immediately is copied by the send, so it needs no earlier copy. */
+  /** True if the answer is sent immediately. Sending copies it, so the kernel need not. */
   get takesOriginal(): boolean {
     return this.id === undefined && this.message.envelope !== undefined
   }

@@ -22,7 +22,7 @@ type RunnerRef = ActorRef<RunnerProtocol>
 
 const RUNNER = new URL('./runner.actor.js', import.meta.url)
 
-/** Runners restart indefinitely, because all keys depend on them, and not only the key that crashed the thread. */
+/** Runners restart indefinitely, because one key that crashes the thread must not stop all other keys. */
 const supervision = { restartsMax: Number.POSITIVE_INFINITY, pauseMsMax: 1_000 }
 
 /** The entity types that one thread sends to, through one `Walrus`. */
@@ -33,7 +33,7 @@ export class EntityTypes {
   readonly #routes = new Map<string, Routes>()
   /** Runners in this thread, whose entities may send through these routes. */
   readonly #ownRunners = new Set<RunnerRef>()
-  /** By topic: the code that this thread last started the entities with, or warned about. */
+  /** By topic: the code version that this thread last started, or last warned about. */
   readonly #versions = new Map<string, Version>()
 
   constructor(walrus: Walrus, kernel: Kernel) {
@@ -83,7 +83,7 @@ export class EntityTypes {
     const starts = await Promise.allSettled(Array.from({ length: threads }, (_, index) => start(index)))
     try {
       for (const result of starts) if (result.status === 'rejected') throw result.reason
-      // Twice, because a partition that one runner releases is assigned to another only afterwards.
+      // Open twice, because a partition that one runner releases in the first pass is reassigned only afterwards.
       await unlessAborted(signal, openAll(started))
       if (started.length > 1) await unlessAborted(signal, openAll(started))
     } catch (error) {

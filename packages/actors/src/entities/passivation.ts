@@ -32,7 +32,7 @@ export class Passivation {
   #sweeps = 0
   /** The clock of `touchedAt`. */
   #touches = 0
-  /** Moving an entity writes to three others, which are rarely in the CPU cache. Only `awakeMax` requires a move for every message. */
+  /** Whether each message moves its entity to the end of the list. Only `awakeMax` needs that, and it causes CPU cache misses. */
   #isSorted = false
   #alarm: Alarm | undefined
 

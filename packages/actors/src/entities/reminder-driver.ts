@@ -44,7 +44,6 @@ export class ReminderDriver {
     this.#shard = shard
   }
 
-  /** Called once the partition is open. */
   start(): void {
     this.#shard.store.entries.due.onChange = () => this.#arm()
     this.#arm()
@@ -88,7 +87,7 @@ export class ReminderDriver {
   #checkState(number: number): Promise<void> | undefined {
     const { store } = this.#shard
     const check = (key: string | undefined): Promise<void> | undefined => {
-      // Either a newer state has replaced this one and its item, or the item is retried later.
+      // If a newer state has replaced this one, it has its own item. Otherwise this item is retried later.
       if (key === undefined) return undefined
       store.entries.due.setState(number, Number.POSITIVE_INFINITY)
       store.entries.due.lowerKey(key, thisClock.dateMs() + RETRY_MS)

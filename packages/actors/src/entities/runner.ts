@@ -80,7 +80,7 @@ class Runner {
   #commitFailure: string | undefined
   #mayOpen = false
   #isOver = false
-  /** Set once it finds a partition of a newer version. It then leaves the group to the members that run that version. */
+  /** Set once the runner finds a partition that a newer version has written. It then leaves the group. */
   #isSuperseded = false
   #adjusting: Promise<void> | undefined
   #draining: Promise<void> | undefined
@@ -175,7 +175,10 @@ class Runner {
     this.#adjust()
   }
 
-  /** A process that starts during a rollout can still send messages. On one host an older version means a rollback, which is refused. */
+  /**
+   * Gives up the entities because a newer version has written them. In a cluster this thread can still send messages, as a rolling upgrade
+   * requires. On one host this is a rollback, so a pending `open` fails.
+   */
   #supersede(error: Error): void {
     const { name, isShared } = this.#kind.log
     if (!isShared && this.#waiting.length > 0) this.#answerOpen(error)
@@ -242,7 +245,7 @@ class Runner {
     }
   }
 
-  /** A member that was evicted because its process was unresponsive loses all partitions, and rejoins. */
+  /** Returns the assigned partitions. On failure, as after an eviction, kills all shards and leaves the group in order to rejoin it. */
   async #fetchAssignment(): Promise<readonly AssignedPartition[]> {
     try {
       const assignment = await (await this.#membership()).share()

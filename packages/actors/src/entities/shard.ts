@@ -105,7 +105,7 @@ class Shard implements MessageRouter, ShardContext, Drainable {
       overlapMax,
       children: kind.options.children,
     })
-    // Tracing is needed to mark the inbox messages that an entity has sent.
+    // Tracing reveals which inbox messages are sent by entities.
     if (kind.log.isShared) tracing.isOn = true
     const { supervision } = kind.settings
     this.#options = fillOptions({ supervision, mailbox: { bytes: ENTITY_MAILBOX_BYTES } }, OPTIONS_OF_DEFINITIONS)

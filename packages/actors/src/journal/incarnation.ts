@@ -19,8 +19,8 @@ type Table = Record<string, unknown>
 type Then = (state: unknown) => unknown
 type Handler = (this: unknown, ...args: unknown[]) => unknown
 
-// Reasons for a pause: a command has failed while earlier ones are unanswered, or the user called `pause`. Answers that wait for the
-// disk need no pause, because the kernel limits them as in any reentrant actor.
+// Reasons for a pause: a command has failed while earlier ones are unanswered, or the user called `pause`. Waiting for the disk needs no
+// pause, because the kernel already limits a reentrant actor's unanswered messages.
 const FAILING = 1
 const USER = 2
 
@@ -35,7 +35,6 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
   #hooks: Table | undefined
   /** The last result of `persist` in the current command. If the handler returns it, it serves directly as the answer. */
   #lastPersisted: LaterAnswer | undefined
-  /** Counts the calls of `state()`. */
   #stateReads = 0
   #isOver = false
   /** A bit set of the reasons for the current pause. */
@@ -171,7 +170,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
   #causeNow(): Cause | undefined {
     const cause = tracing.isOn ? traces.getStore()?.cause : undefined
     if (cause?.store !== this.#store) return undefined
-    // An async handler that was rerun for its answer has continued, but it persisted different events than the first time.
+    // Stop an async handler that was rerun to recover its answer, if it persisted different events than the first time.
     if (cause.unanswered?.isFound === false && !this.#commits!.isCollecting) throw ended()
     return cause.isOver ? undefined : cause
   }
@@ -286,7 +285,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
       if (isAlone) commits.abort(toError(error))
       throw error
     }
-    // Nothing is released before the command has ended.
+    // The waiter is not released before the command has ended.
     const persisted = new LaterAnswer()
     const command = then && tracing.isOn ? traces.getStore()?.command : undefined
     commits.wait(new Persisting(this, persisted, then, cause, command))
@@ -380,7 +379,7 @@ class Persisting implements Waiter<unknown> {
     inContext(this.#context, () => this.#incarnation.onDurable(this, state))
   }
 
-  /** The actor is already failing because of its command or its append, so an unhandled rejection is ignored. */
+  /** The actor is already failing with this error, so the rejection is not reported as unhandled. */
   fail(error: Error): void {
     LaterAnswer.refuse(this.answer, error, ignore)
   }

@@ -68,7 +68,7 @@ export interface ReminderStore {
   /** Holds the change until the command next persists events, or ends. */
   set(cause: Cause | undefined, name: string, time: ReminderTime, method: string, args: unknown[]): void
   cancel(cause: Cause | undefined, name: string): void
-  /** Called when a command returns, unless it returns a promise of its own. Stores the changes that no event has carried. */
+  /** Stores the held changes that no event has carried. Called when a command returns, unless it returns a promise of its own. */
   commit(cause: Cause | undefined): void
   /** Discards the held changes. */
   abort(cause: Cause | undefined): void

@@ -59,10 +59,7 @@ export interface JournaledOptions<P extends object, State, Event, Args> {
   version?: number | undefined
   /** Converts the states and events of earlier versions. Required if `version` is above 1. */
   migrate?: Migrations<NoInfer<Event>> | undefined
-  /**
-   * With false, a command begins only when the one before it has been answered, even if that one awaits. Default: true, so
-   * other commands run while a handler awaits.
-   */
+  /** If false, a command begins only after the previous one is answered. Default: true, so other commands run while one awaits. */
   reentrant?: boolean | undefined
 }
 

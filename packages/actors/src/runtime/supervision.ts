@@ -58,7 +58,7 @@ export interface Failure {
   /** The times of earlier restarts, oldest first. */
   readonly history: readonly number[]
   readonly nowMs: number
-  /** In [0, 1). */
+  /** A random number in [0, 1). */
   readonly random: number
   /** Whether there is state to resume with. False if the actor had not started, or its thread has ended. */
   readonly hasState: boolean

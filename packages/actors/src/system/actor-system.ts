@@ -125,7 +125,7 @@ export class ActorSystem {
     return this.#held(() => this.#role.inspect())
   }
 
-  /** Keeps the process alive, or this worker thread, until `unref` or `close`. */
+  /** Keeps the process (or this worker thread) alive until `unref` or `close`. */
   ref(): this {
     if (!this.#isHeld && !this.#role.part.isClosed) {
       this.#isHeld = true

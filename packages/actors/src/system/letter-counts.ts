@@ -6,7 +6,7 @@ import { HEADER_THREADS_AT, THREAD_LETTERS_AT, threadAt } from './transport/layo
 export interface SystemLetters {
   /** How many messages were not handled. */
   total: number
-  /** The number for each reason. */
+  /** The number of dead letters for each reason. */
   byReason: Record<DeadLetterReason, number>
 }
 

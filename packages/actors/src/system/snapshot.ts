@@ -100,7 +100,6 @@ export interface ThreadAnswer {
   answer: PartSnapshot | undefined
 }
 
-/** Merges the threads' snapshots. */
 export function systemSnapshot(
   answers: readonly ThreadAnswer[],
   deadLetters: SystemLetters,

@@ -29,7 +29,7 @@ import { ActorMemory } from './transport/actor-memory.js'
 
 /** How long a thread has to return its snapshot before it is shown as silent. */
 const INSPECT_MS = 1_000
-/** The same limit during a close in which some actors did not stop. */
+/** Replaces `INSPECT_MS` when a close lists the actors that did not stop. */
 const INSPECT_LATE_MS = 200
 /** The minimum time that threads without actors get to exit cleanly. */
 const THREAD_END_MS = 1_000

@@ -136,7 +136,7 @@ export function kernelMaker(hooks: {
       onEvent: hooks.onEvent,
       onUnnoticed(what, path, error) {
         const words = what === 'failed' ? 'has failed' : 'has stopped after a failure'
-        // An entity that is active when its log closes fails with it.
+        // Do not warn about an entity that failed only because its log was closed.
         if (path.startsWith('/entities:') && systemErrorCode(error) === 'CLOSED') return
         if (path !== '' && !(error && reportedErrors.has(error))) warnings.warn(what, `actor ${path} ${words}`, error)
       },

@@ -23,7 +23,7 @@ export function copySent<Value>(value: Value, onRef: OnRef, path: string): Value
   }
 }
 
-/** An empty `path` stays empty. */
+/** With an empty `path`, no paths are built for nested values. */
 function copy(value: unknown, onRef: OnRef, path: string, depth: number): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') throw notSent(value, path)
   // A lone surrogate has no UTF-8 encoding, and is replaced.

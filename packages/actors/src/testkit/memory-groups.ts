@@ -31,7 +31,7 @@ interface Group {
 
 interface Member {
   readonly of: Group
-  /** The state from its latest call. Earlier calls resolve to undefined. */
+  /** The state from the member's latest call. Its earlier calls resolve to undefined. */
   state: DistantMember
   wake: () => void
 }

@@ -3,7 +3,6 @@ import type { KernelServices } from '../system/kernel/contract.js'
 
 /** The operations on simulated threads that `Placement` needs. */
 export interface PlacedThreads {
-  /** Whether the thread is alive. */
   has(thread: number): boolean
   start(thread: number): void
   end(thread: number, reason: 'killed' | 'stopped'): void

@@ -41,7 +41,6 @@ export interface SimulatedThreads {
   thread(number: number): SimulatedThread | undefined
   /** Called when a message was sent to a thread that has ended. */
   onLost(from: number): void
-  /** Returns a unique number. */
   nextReceipt(): number
   load(url: string): Promise<unknown>
   readonly placement: Placement
@@ -66,7 +65,7 @@ export class SimulatedThread implements KernelServices, Outbox {
   readonly kernel: Kernel
   /** The latest time by which `run` must be called. */
   runAtMs: number | undefined
-  /** True if it has run and promises have not settled since. */
+  /** True if the thread has run and promises have not settled since. */
   isTurnOver = false
   /** Once set, nothing leaves the thread, even if its handlers are still running. */
   isEnded = false

@@ -7,7 +7,7 @@ export type TestKitOptions = {
   seed?: number | undefined
   /** The date at which the clock starts, as a `Date` or in milliseconds. Default: 1 January 2030, 00:00 UTC. */
   now?: Date | number | undefined
-  /** After this many steps at one instant, a call that runs the clock reports an endless loop. A record takes about 5. Default: 20,000. */
+  /** After this many steps at one instant, the kit reports an endless loop. One record takes about 5 steps. Default: 20,000. */
   eventsMax?: number | undefined
   /** Called with the events of the log and its actors, as with `Walrus.open`. */
   onEvent?: OpenOptions['onEvent'] | undefined

@@ -47,7 +47,6 @@ const SETTLE_PROBABILITY = 1 / 4
 const STALL_PROBABILITY = 1 / 32
 const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 
-/** An hour. */
 const UNTIL_MS = 3_600_000
 const STEPS_MAX = 10_000_000
 /** More threads than any test starts. */

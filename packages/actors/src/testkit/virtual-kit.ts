@@ -9,7 +9,6 @@ import { seededRandom } from './random.js'
 import type { TestKit, TestKitOptions } from './test-kit.js'
 
 const START_MS = Date.UTC(2030, 0, 1)
-/** An hour. */
 const UNTIL_MS = 3_600_000
 /** This many events take about half a second, so an endless loop is reported before a test runner's usual timeout of 5 s. */
 const EVENTS_MAX = 20_000

@@ -96,7 +96,7 @@ export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measu
   for (const { thread, name, actors, busyMs, asksInFlight, isSilent } of snapshot.threads) {
     const labels = { thread, name }
     add('walrus_actor_thread_silent', isSilent ? 1 : 0, labels)
-    // Omit the rest: a counter that dropped to 0 and recovered would be counted twice.
+    // Omit a silent thread's other metrics. A counter that dropped to 0 and recovered would be counted twice.
     if (isSilent) continue
     add('walrus_actors', actors, labels)
     add('walrus_actor_thread_busy_seconds_total', busyMs / 1000, labels)

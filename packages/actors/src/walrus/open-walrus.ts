@@ -63,7 +63,7 @@ const DATA_DIRECTORY_DEFAULT = './data'
 const importWholeLog = () => import('../log/whole-log.js')
 let wholeLog: ReturnType<typeof importWholeLog> | undefined
 
-/** The opener imports it eagerly (`load`), so that it need not check for free file descriptors later. */
+/** The opener passes a `load` that imports the module eagerly, so that it need not check for free file descriptors later. */
 function loadWholeLog(load = () => loadLater(importWholeLog)): ReturnType<typeof importWholeLog> {
   if (wholeLog === undefined) {
     const loading = load()
@@ -249,7 +249,7 @@ export class OpenWalrus extends Walrus {
       if (!configs.some((config) => config.name === name)) throw unknownTopicError(name)
     }
     const place = await unlessAborted(signal, control.openTopic(name, {}, false))
-    // A `Topic` does not refer to a later topic with the same name.
+    // A `Topic` object is invalid once its topic is deleted, even if a new topic has the same name.
     if (topic instanceof Topic && place.config.createdMs !== topic.config.createdMs) throw deletedTopicError(name)
     return scanTopic(this.#client, place, { fileSystem: this.#fileSystem, pools }, module, options)
   }
@@ -462,7 +462,7 @@ function leaveOpenLogs(): void {
   for (const walrus of openLogs) walrus.leave()
 }
 
-/** Settles the sent records of a process that exits without `close`, which keeps it alive a moment longer. */
+/** Settles the sent records when the process is about to exit without `close`. This delays the exit briefly. */
 function settleOpenLogs(): void {
   for (const walrus of openLogs) walrus.settle()
 }

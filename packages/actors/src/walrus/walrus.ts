@@ -85,9 +85,9 @@ export abstract class Walrus {
   }
 
   /**
-   * Opens a topic, and creates it if necessary unless `create` is false. Rejects with `TOPIC_MISMATCH` if it exists with a different
-   * codec, or with a different number of partitions, other than one from before `topic.alter` added some.
-   * Values have the codec's type, unless you name one: `topic<Trip>(…)`.
+   * Opens a topic, and creates it if necessary unless `create` is false. Rejects with `TOPIC_MISMATCH` if it exists with a different codec
+   * or partition count. A count from before `topic.alter` added partitions is accepted. Values have the codec's type, unless you name one:
+   * `topic<Trip>(…)`.
    */
   abstract topic<Name extends keyof CodecValues>(
     name: string,
@@ -217,7 +217,7 @@ export abstract class Walrus {
     options: SubscribeOptions & HandlerOf<P>,
   ): Promise<Subscription<Value>>
 
-  /** Keeps the process alive, or this worker thread, until `unref` or `close`. */
+  /** Keeps the process (or this worker thread) alive until `unref` or `close`. */
   abstract ref(): this
 
   /** Undoes `ref`. */

@@ -164,7 +164,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     const { partition, offset, timestamp, key } = record
     if (key === null || !isUtf8(key)) throw noKey(this.#topic.name, record)
     const signal = this.#hasTimeout ? context.signal : partitionSignalOf(context)
-    // Each send decodes the record again, so the entity may keep it.
+    // The entity may keep the record without a copy, because each send decodes it again.
     const ownBytes = this.#areValuesViews ? undefined : record.storedBytes + RECORD_OVERHEAD_BYTES
     const sendOptions = { timeout: Number.POSITIVE_INFINITY, signal, ownBytes }
     // Filled lazily, because the topic may gain partitions.

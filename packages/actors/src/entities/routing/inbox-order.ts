@@ -10,7 +10,7 @@ const SENDERS_MAX = 50_000
 export class InboxOrder {
   /** The number of the last admitted message, by sender. */
   #last = new Map<number, number>()
-  /** The previous `#last`, from before it filled up. Forgetting a busy sender would block its unanswered messages forever. */
+  /** The previous generation of `#last`. It is kept because forgetting a busy sender would block its unanswered messages forever. */
   #older: Map<number, number> | undefined
 
   /** Returns false for a duplicate, and for a message that will be resent after its predecessor. */

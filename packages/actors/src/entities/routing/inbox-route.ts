@@ -46,7 +46,7 @@ export class InboxRoute extends Route {
   readonly #id: string
   /** By number, in send order. */
   readonly #calls = new Map<number, InboxCall>()
-  /** Counts open calls other than subscription records. Maintained only once a record could skip the inbox, because it slows down asks. */
+  /** Open calls by key, excluding subscription records. Counting slows down asks, so it starts only when a record could skip the inbox. */
   #othersByKey: Map<string, number> | undefined
   #writer: SharedWriter | undefined
   #epoch = -1
@@ -116,7 +116,7 @@ export class InboxRoute extends Route {
     const epoch = this.#epoch
     if (this.#isBroken || (call.sentIn === epoch && !this.#mayRepeat)) return
     const headers: InboxHeaders = { epoch, call: call.number, sender: this.#sender }
-    // Its predecessor no longer matters if no other call is open.
+    // Name the preceding call only if other calls are still open.
     if (this.#appendedLast !== undefined && this.#calls.size > 1) headers.after = this.#appendedLast
     if (call.isNested) headers.isNested = true
     if (call.origin !== undefined) Object.assign(headers, call.origin)
@@ -169,13 +169,13 @@ export class InboxRoute extends Route {
     }
     if (code === 'NO_QUORUM') {
       if (call.sentIn === epoch) call.sentIn = undefined
-      // `NO_QUORUM` guarantees that nothing was done, so report it only if no other append can have stored the call.
+      // This error tells the caller that nothing was done, so report it only if no other append can have stored the call.
       if (--call.appends > 0 || call.hasNoDeadline) return
     } else if (code === 'UNKNOWN_OUTCOME' && (this.#mayRepeat || epoch !== this.#epoch)) return
     this.kernel.asks.reject(call.ask, error)
   }
 
-  /** The next round begins when all appends of the broken one have settled. */
+  /** After a failed append, the next round begins once all appends in flight have settled. */
   readonly #onSettled = (): void => {
     if (--this.#appending > 0 || !this.#isBroken) return
     this.kernel.setAlarm(RETRY_MS, () => {
@@ -184,7 +184,7 @@ export class InboxRoute extends Route {
     })
   }
 
-  /** Begins a round. */
+  /** Begins a round, in which all open calls are appended in order. */
   #appendAll(): void {
     this.#appendedLast = undefined
     for (const call of this.#calls.values()) this.#append(call)
@@ -242,7 +242,7 @@ export class InboxRoute extends Route {
     else this.kernel.asks.resolve(call.ask, record.value)
   }
 
-  /** A denial guarantees that nothing was done, which is not true of a message that may already be in the inbox. */
+  /** A denial tells the caller that nothing was done. If the message may already be in the inbox, report that doubt instead. */
   #deny({ ask, appends }: InboxCall, denial: WalrusError): void {
     this.kernel.asks.reject(ask, appends > 0 ? deniedInDoubt('the message', denial) : denial)
   }

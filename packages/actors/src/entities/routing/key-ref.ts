@@ -92,7 +92,7 @@ export class KeyRef implements EntityRef<object> {
       resolve: () => {},
       reject: (error) => {
         const { code, field } = error as Partial<WalrusError>
-        // The entity's thread has already counted a message that has no handler.
+        // Neither is a new dead letter: the entity's thread counts unknown messages, and an unsendable answer means it was handled.
         if (code === 'UNKNOWN_MESSAGE' || field === 'answer') return
         const { topic, routes } = this.#senders
         routes.kernel.deadLetters.add('stopped', method)

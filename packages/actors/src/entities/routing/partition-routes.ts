@@ -8,7 +8,7 @@ import { partitionId } from './local-inbox.js'
 import { LocalRoute } from './local-route.js'
 import type { Route } from './route.js'
 
-/** A close keeps waiting while a backlog is shrinking, but not for a few slow handlers. */
+/** A close keeps waiting while this many messages finish per interval, so it waits for a backlog but not for a few slow handlers. */
 const DRAIN_PROGRESS = 1_000
 
 /** One thread's routes to the partitions of an entity type. */

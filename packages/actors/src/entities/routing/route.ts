@@ -56,7 +56,7 @@ export abstract class Route {
   readonly kernel: Kernel
   readonly #here: Address
   #numberNext: number
-  /** Maintained only while many messages are open, because it would cost a tenth of an ask's time. */
+  /** Maintained only while many messages are open, because it slows down asks. */
   #openByKey: Map<string, number> | undefined
   /** Callers that are waiting for room, by key. */
   readonly #waiters = new Map<string, (() => void)[]>()

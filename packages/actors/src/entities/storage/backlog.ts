@@ -19,7 +19,7 @@ const INITIAL_BYTES = 4096
 
 /**
  * The records after the checkpoint, read when the partition is opened and indexed by key until an entry takes them. They share one buffer,
- * because an object per key and record would take twenty times the memory and most of the time to open. Pure.
+ * because an object per key and record would use far more memory and slow down opening. Pure.
  *
  * Invariants: `#newest` points to each key's last record, and each record to the previous one; keys with the same hash share a chain.
  */

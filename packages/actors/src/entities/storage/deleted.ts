@@ -14,7 +14,7 @@ export function isDeletion(event: StoredRecord): boolean {
   return answersForgotten(event) !== undefined
 }
 
-/** `below` comes from the key's last deletion. Answers without an id are kept, because they complete messages that have stored events. */
+/** Whether a deletion, which set `below`, covers this answer. Answers without an id are kept: they mark messages as finished. */
 export function isForgotten(answer: StoredRecord, below: number | undefined): boolean {
   return below !== undefined && answer.offset < below && answer.headers?.['id'] !== undefined
 }

@@ -58,7 +58,7 @@ export class DueKeys {
     this.setState(item.id, dueMs)
   }
 
-  /** Moves the key's item earlier but never later. For a key that is not loaded, and so may have earlier reminders. */
+  /** Moves the key's item earlier, but never later. Use it for a key that is not loaded, which may have earlier reminders. */
   lowerKey(key: string, dueMs: number): void {
     const item = this.#byKey.get(key)
     this.setKey(key, Math.min(dueMs, item === undefined ? dueMs : this.#index.get(item.id)!))

@@ -134,7 +134,7 @@ export class EntityLoader {
     entry.memory = memory
     entry.isChanged = isChanged
     if (!isChanged) markSaved(entry)
-    // Claimed last, so that a version whose migrations all fail can still be rolled back. Nothing is written while an entry is loading.
+    // Claim the version last, so that a rollback stays possible if all migrations fail. Loading itself writes nothing.
     return this.#claimVersion()
   }
 }

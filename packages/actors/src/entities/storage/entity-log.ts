@@ -52,7 +52,7 @@ export interface InboxCursor {
 }
 
 export interface LogPartition {
-  /** For error messages. */
+  /** The name to use in error messages. */
   readonly name: string
   /** The first offset, and the offset after all records that were acknowledged before the call. */
   ends(): Promise<{ first: number; next: number }>

@@ -47,8 +47,8 @@ export type StateHeaders = VersionHeaders & {
   /** `StoredDone`, packed separately because opening a partition needs only `at`. */
   done?: Uint8Array
   /**
-   * When the first reminder is due, or when a deleted entity expires. With a failing reminder, no later than the time of writing.
-   * It is the first header, so that it can be found without decoding when the partition is opened.
+   * When the first reminder is due, or when a deleted entity expires. If a reminder is failing, this is at most the time of the write. It
+   * is the first header, so that it can be found without decoding when the partition is opened.
    */
   due?: number
   reminders?: Uint8Array
@@ -71,13 +71,13 @@ interface StoredDone {
   sources: [string, number, SourceMark[]?][]
 }
 
-/** A sender that is still waiting for an answer after a crash resends its message within this time. */
+/** How long a message with events but no answer is remembered. A sender that is still waiting after a crash resends it within this time. */
 const BEGUN_MS = 24 * 3_600_000
-/** Like `BEGUN_MS`, for an id that a deletion would forget. Shorter, because a message that failed after storing events looks the same. */
+/** Replaces `BEGUN_MS` for the ids of a deleted entity. It is shorter, because such an id may also belong to a message that failed. */
 const RESENT_ID_MS = 10 * 60_000
 /** Limit on the past states that are embedded in one state record. */
 const PAST_BYTES_MAX = 1024 * 1024
-/** The most ids of messages that failed after storing events that `idsMs` can keep. */
+/** Limit on the ids that `idsMs` keeps for messages that failed after storing events. */
 const FAILED_IDS_MAX = 10_000
 
 /**
@@ -90,7 +90,7 @@ export class EntityState {
   reminders: ReminderSet | undefined
   /** True from a deletion until the next event or reminder. */
   isDeleted = false
-  /** When a deleted entity forgets its subscriptions' records too. See `keepDeletedMs`. */
+  /** The time at which a deleted entity forgets which subscription records it has handled. See `keepDeletedMs`. */
   expiresMs: number | undefined
   /** Lets `store` leave out the ids that have expired since the last answer. */
   idLimits: IdLimits | undefined

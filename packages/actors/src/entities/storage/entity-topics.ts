@@ -25,9 +25,9 @@ import type {
   StoredBatch,
 } from './entity-log.js'
 
-/** The default. More partitions need more syncs, and fewer leave cores idle. */
+/** The default number of partitions. More partitions need more syncs, and fewer leave cores idle. */
 const PARTITIONS = 4
-/** For all topics except the events. Only sealed segments are compacted or trimmed, and opening a partition reads all remaining states. */
+/** The segment size of all topics except the events. Small, because only sealed segments are compacted or trimmed. */
 const SEGMENT_BYTES = 8 * 1024 * 1024
 /** Small, because looking up one state reads and checksums its whole batch. */
 const STATES_BATCH_BYTES = 2048

@@ -18,7 +18,7 @@ import type { TurnWriter } from './turn-writer.js'
 
 /** How many entities a checkpoint loads and saves at once. Messages are handled between these steps. */
 const SAVES_AT_ONCE = 512
-/** A small `replayMax` gives smaller steps, so that small partitions exercise the same path as large ones. */
+/** A checkpoint takes at least this many steps per `replayMax`, so that small partitions exercise the same code as large ones. */
 const STEPS_MIN = 16
 
 /** The current position of the partition's store. */
@@ -47,7 +47,7 @@ export class EntryTable {
   #loader!: EntityLoader
   /** The records that followed the checkpoint when the partition was opened. Kept until the next checkpoint. */
   #backlog: Record<keyof Position, Backlog> | undefined
-  /** States that share this object encode their headers only once. */
+  /** Shared by states that need no other headers, so that it is encoded only once. */
   #plainHeaders: StateHeaders | undefined
 
   constructor(type: EntityType, log: EntityPartition, progress: StoreProgress) {
@@ -197,7 +197,7 @@ export class EntryTable {
     this.#entries.delete(entry.key)
     if (entry.memory === undefined || !this.#progress.checkpoint().hasControl) return
     this.#noteFailing(entry)
-    // The item of its stored state replaces the item of the key.
+    // Track the due time by the stored state from now on, instead of by the key.
     this.#index.setDue(entry.keyBytes, entry.memory.dueMs())
     this.due.setKey(entry.key, Number.POSITIVE_INFINITY)
   }
@@ -208,7 +208,7 @@ export class EntryTable {
     if (this.#progress.failure() !== undefined || entry.memory === undefined) return
     const { keyBytes } = entry
     const { keepDeletedMs } = this.#type.settings
-    // Correct them now: wrong times are detected on open by the state's future timestamp, and the new state will not have one.
+    // Correct reminder times before saving. On open, wrong times are noticed only in states with a future timestamp.
     this.#correctReminders(entry)
     if (entry.memory.isDeleted && keepDeletedMs !== undefined)
       entry.memory.expiresMs ??= thisClock.dateMs() + keepDeletedMs
@@ -247,7 +247,7 @@ export class EntryTable {
   async saveChanged(): Promise<void> {
     await this.#saveAll(this.#entriesOfBacklog())
     this.#backlog = undefined
-    // Second, because an entity that was activated in the meantime has taken its own records from the backlog.
+    // These come second, because an entity that was activated in the meantime has taken its records out of the backlog.
     await this.#saveAll([...this.#entries.values()].filter(isUnsaved))
   }
 

@@ -125,7 +125,7 @@ export class PartitionStore {
     guard?.open(found.checkpoint.marks)
     for (const [key, from] of found.checkpoint.behind) {
       Object.assign(this.entries.entryOf(key), { behindFrom: from, unreadTo: found.checkpoint })
-      // Only its unread events show whether it has reminders.
+      // Check the key immediately, because its unread events may contain reminders.
       if (found.checkpoint.hasControl) this.entries.due.lowerKey(key, 0)
     }
     const forgotten = new Map<string, number>()
@@ -134,7 +134,7 @@ export class PartitionStore {
     await Promise.all([...found.deleted].map((key) => this.#deleteAgain(this.entries.entryOf(key))))
   }
 
-  /** Repeats a deletion whose tombstone is ahead of the events, which the log has lost. The new tombstone prevents another repeat. */
+  /** Repeats a deletion whose control record was lost but whose tombstone survived. A new tombstone prevents further repeats. */
   async #deleteAgain(entry: Entry): Promise<void> {
     const error = await this.appendDeletion(entry, undefined)
     if (error !== undefined) throw error
@@ -180,7 +180,7 @@ export class PartitionStore {
 
   #noteReplayed(key: Uint8Array, record: StoredRecord, forgotten: Map<string, number>): void {
     const headers: EventHeaders | null = record.headers
-    // The checkpoint has the version too, but the states may have been deleted, or may be older than the events, as in a backup.
+    // The checkpoint's version is not enough: the states may have been deleted, or may be older than the events, as in a backup.
     requireKnownVersion(this.#type.options, versionOf(headers), this.#log.events.name)
     if (headers?.reminders === undefined && headers?.deleted === undefined) return
     this.#claimControl()
@@ -204,7 +204,7 @@ export class PartitionStore {
     return this.#claiming
   }
 
-  /** Earlier releases would lose reminders and deletions, so such records wait for a checkpoint that those releases cannot open. */
+  /** Before the first reminder or deletion, writes a checkpoint that earlier releases cannot open, because they would lose such records. */
   #claimControl(): void {
     if (this.#checkpoint.hasControl) return
     this.#checkpoint = { ...this.#checkpoint, hasControl: true }
@@ -295,7 +295,7 @@ export class PartitionStore {
     })
   }
 
-  /** Notes that the shard has read this inbox record. Its answer, or the epoch announcement instead, starts a checkpoint if one is due. */
+  /** Notes that the shard has read this inbox record. If that makes a checkpoint due, the next append to the answers starts it. */
   noteMessage(offset: number, key: Uint8Array | null, bytes: Uint8Array | null): void {
     this.inboxEnd = offset + 1
     this.#trimmer.inbox.add(key, bytes, this.inboxEnd)
@@ -328,7 +328,7 @@ export class PartitionStore {
     return this.#eventsEnd - this.#checkpoint.events + this.#answersEnd - this.#checkpoint.answers
   }
 
-  /** Checkpoints at half of `replayMax`, because more records arrive while the states are written, or earlier to trim large records. */
+  /** Starts a checkpoint at half of `replayMax`, since more records arrive while states are written, or when the trimmer needs one. */
   #maybeMoveCheckpoint(): void {
     if (2 * this.#recordsToReplay() >= this.#type.settings.replayMax || this.#trimmer.wantsCheckpoint)
       this.#moveCheckpointSoon()
@@ -361,7 +361,7 @@ export class PartitionStore {
     const [events, answers] = [this.#eventsEnd, this.#answersEnd]
     const mark = this.#trimmer.mark(this.inboxEnd)
     await this.entries.saveChanged()
-    // Set before the append: if a key falls behind while the record is in flight, its state already includes everything up to here.
+    // Set it before the append. A key that falls behind during the append has already been saved up to this position.
     this.#checkpoint = { ...this.#checkpoint, events, answers, behind: this.entries.behind() }
     await this.#appendCheckpoint()
     this.#trimmer.trim(this.#checkpoint, mark, this.#services.nowMs())

@@ -94,7 +94,7 @@ export function newReminder(
 export function afterSuccess(reminder: Reminder, nowMs: number): ReminderChange {
   const [name, atMs, everyMs, method, args] = reminder
   if (everyMs === 0) return [name]
-  // It ran early, so the next call is more than a period away and must not be corrected.
+  // The reminder ran early, so its next call is more than a period away. Omit `WITHIN_PERIOD`, or that time would be corrected.
   if (dueMsOf(reminder) < atMs && nowMs < atMs) return [name, atMs + everyMs, everyMs, method, args]
   const periods = Math.max(Math.floor((nowMs - atMs) / everyMs), 0) + 1
   return [name, atMs + periods * everyMs, everyMs, method, args, undefined, undefined, WITHIN_PERIOD]
@@ -129,7 +129,7 @@ export function pendingOf(reminder: Reminder): PendingReminder {
   }
 }
 
-/** Pulls back a next period or retry that is further away than a correct clock could have set it. A periodic reminder keeps its phase. */
+/** Moves a due time or retry time earlier if it must have been set while the clock was ahead. A periodic reminder keeps its phase. */
 function corrected(reminder: Reminder, nowMs: number): Reminder {
   if (reminder.length <= 5) return reminder
   const [name, atMs, everyMs, method, args, failures, retryMs, flags = 0, error] = reminder

@@ -12,7 +12,7 @@ export interface SourcePosition {
   /** The lease epoch of its batch. */
   readonly epoch?: number | undefined
   readonly timeMs?: number | undefined
-  /** The latest timestamp up to this record. Its event stores this value, so that earlier records without an event stay covered. */
+  /** The partition's latest timestamp up to this record. It makes the mark also cover earlier records that produced no event. */
   readonly latestMs?: number | undefined
 }
 

@@ -21,7 +21,7 @@ const WRITTEN = 2 ** 52
  * assigned, so that a wrong offset cannot make an older state of the key pass for the newest.
  */
 export class StateIndex {
-  /** Its state items always refer to each key's newest state. */
+  /** Items that refer to a state always refer to the key's newest state. */
   readonly due = new DueKeys()
   #dueStates: DueStates | undefined
   readonly #table: KeyTable
@@ -65,7 +65,7 @@ export class StateIndex {
     this.#table.delete(key)
   }
 
-  /** Sets the item of the key's newest state, if it has a state. */
+  /** Sets the due time of the key's newest state, if it has one. */
   setDue(key: Uint8Array, dueMs: number): void {
     if (dueMs === Number.POSITIVE_INFINITY && this.due.isEmpty) return
     const number = this.#table.get(key)

@@ -98,7 +98,7 @@ async function appendChange(
   ])
   const events = new TurnWriter(log.events, eventsWriter, eventsEnd, () => {})
   const states = new TurnWriter(log.states, statesWriter, statesEnd, () => {})
-  // This repairs states that are ahead of the events, as after a restore. They would hide the new record.
+  // Reading the states also repairs any that are ahead of the events, as after a restore. Such states would hide the new record.
   let { checkpoint, deleted } = await readStates(log.states, states, eventsEnd, answers, random, ANY_VERSION)
   /** Mirrors `PartitionStore.appendControl`. */
   const appendControl = async (of: string, given: EventHeaders, version: number | undefined): Promise<void> => {

@@ -41,7 +41,7 @@ type Change = (change: EntityChange) => Promise<boolean>
 
 interface Query {
   isWanted(key: string): boolean
-  /** `reminders` skips states without reminders, so only the reminders in the result are complete. */
+  /** With `'reminders'`, states without reminders are skipped, so the other fields of the result are incomplete. */
   detail: 'reminders' | 'counts' | 'values'
   signal: AbortSignal | undefined
 }
@@ -74,7 +74,7 @@ export async function openStoredEntities(
   }))
   return storedEntitiesOf(name, partitions, change, (what) => {
     events.parts.client.requireWritable(what)
-    // A change opens the topics as entity topics, so check that they are. Earlier releases recorded no owner.
+    // A change would open these as entity topics, so check that they are. Topics from earlier releases have no `owner`.
     if (events.config.owner === 'events' || names.has(`${name}.inbox`)) return
     const message = `topic ${name} has no entities, because there is no topic ${name}.inbox; name the topic that is passed to walrus.entities`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
@@ -137,7 +137,7 @@ export function storedEntitiesOf(
     },
     async delete(key, options = {}): Promise<boolean> {
       const deletion = checkedChange('delete', key, undefined, options)
-      // A shard cannot distinguish a new key from one that is in the initial state.
+      // Check for existence here, because a shard cannot tell an unknown key from one in its initial state.
       const found = await readKey(partitions[deletion.partition], key, 'counts', deletion.signal)
       return found !== undefined && change(deletion)
     },
@@ -261,7 +261,7 @@ async function readStatesOf(
           continue
         }
         if (due?.has(record.offset) === false) {
-          // Its `at` is not needed, because reapplying reminder changes in order gives the same set.
+          // The state's `at` is not needed, because reapplying reminder changes in order gives the same set.
           if (found.size > 0) found.delete(keyText(record.key))
           continue
         }

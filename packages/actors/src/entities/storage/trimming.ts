@@ -23,7 +23,7 @@ export class TrimDelay {
   readonly #keepBytes: number
   /** Oldest first. */
   readonly #releases: Release[] = []
-  /** Offsets that no release has passed yet, oldest first. They provide trim points between checkpoints that are far apart. */
+  /** Offsets after the last release, oldest first. They allow trimming in smaller steps when checkpoints are far apart. */
   readonly #steps: Omit<Release, 'timeMs'>[] = []
   #releasedBytes = 0
   #steppedBytes = 0
@@ -82,8 +82,8 @@ export class Trimmer {
   }
 
   /**
-   * Trimming the inbox also needs a checkpoint, although the inbox is never replayed. The checkpoint proves that no later shard owns the
-   * partition, so these cannot be that shard's unread messages.
+   * Whether trimming needs a checkpoint. The inbox is never replayed, but it needs one too: a successful checkpoint proves that no later
+   * shard owns the partition, so none of that shard's unread messages is trimmed.
    */
   get wantsCheckpoint(): boolean {
     return this.answers.isDue || this.inbox.isDue

@@ -61,9 +61,9 @@ export function isSleeping(words: Int32Array, at: number): boolean {
 }
 
 /**
- * Spins for about 125 µs, checking for work. A thread that has just replied often gets the next request at once, and waking it would cost
- * the caller 30 to 75 µs. Spinning half as long is worse than not spinning: it ends before the caller has received the reply (30 to 50 µs)
- * and sent again (the same), and it delays a caller on the same core. Only for threads that may block.
+ * Spins for about 125 µs, checking for work. A thread that has just replied often gets the next request at once, and waking it is slow. The
+ * spin has to outlast the caller's wake-up and its next send (30 to 50 µs each), or it only delays a caller on the same core. Only for
+ * threads that may block.
  */
 export function spinForWork(hasWork: () => boolean): boolean {
   assert(!isMainThread, 'the main thread never blocks')

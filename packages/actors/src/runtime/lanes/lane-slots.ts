@@ -38,9 +38,8 @@ export interface LaneOwner {
 
 const KIB = 1024
 /**
- * Ring sizes by the number of existing lanes. Rings above 1 MiB overflow the cache that both cores share (4 MiB measured 12 % slower). Even
- * with a thousand lanes written in turn, each ring must give the writer tens of KiB at a time: a record cost the writer twice as much with
- * 32 KiB rings as with 128 KiB.
+ * Ring sizes by the number of existing lanes. Rings above 1 MiB overflow the cache that both cores share. Rings below 128 KiB slow down the
+ * writer, because it gets too few bytes from each lane at a time.
  */
 const RING_BYTES_BELOW_LANE = [
   { lane: 32, ringBytes: 1024 * KIB },
@@ -73,8 +72,7 @@ export function claimLaneSlot(memory: SharedMemory, owner: LaneOwner, lanesMax =
       'the memory for lanes is used up; close unused producers, or open the log with a larger laneBytesMax',
     )
   }
-  // Positions and counts continue from the slot's previous use, which was fully settled. A thread that still holds an old count therefore
-  // finds nothing to do.
+  // Positions and counts are not reset, so a thread that still holds a count from the slot's previous use finds nothing to do.
   words[at + LANE_CLIENT_AT] = owner.client
   words[at + LANE_RING_AT] = ringAt
   words[at + LANE_RING_BYTES_AT] = ringBytes

@@ -39,7 +39,6 @@ export class Arena {
     for (let index = 0; index < Math.ceil(count / WORD_BITS); index++) Atomics.store(this.#words, word + index, 0)
   }
 
-  /** The usable size. */
   get bytes(): number {
     return this.#chunks * ARENA_CHUNK_BYTES
   }

@@ -144,7 +144,7 @@ export const PARTITION_SYNC_WANTED_AT = 2
  */
 export const PARTITION_CUT_WANTED_AT = 3
 export const CUT_WANTED = 1
-/** An additional flag: a sync failed while the sync thread did not hold the sync state. Set before it clears `SYNC_BUSY`. */
+/** A flag in `CUT_WANTED`: a sync failed while the sync thread did not hold the sync state. Set before that thread clears `SYNC_BUSY`. */
 export const CUT_AFTER_FAILED_SYNC = 2
 /**
  * 1: the sync thread is using the partition's files without the sync state, for a scheduled sync or a late seal. It sets this before it
@@ -194,7 +194,7 @@ export const PARTITION_DELETED_AT = 3 * LINE_WORDS + 6
 /** How often a cluster has refused to report the partition's end, and the last reason (`shared-denials.ts`). Written by the forwarding thread. */
 export const PARTITION_DENIALS_AT = 3 * LINE_WORDS + 7
 export const PARTITION_DENIAL_AT = 3 * LINE_WORDS + 8
-/** The slot that currently uses these words, divided by `PARTITIONS_OPEN_MAX`; see `log/host/partition-slots.ts`. Written by the host. */
+/** How often these words have been reused: the slot number over `PARTITIONS_OPEN_MAX` (`partition-slots.ts`). Written by the host. */
 export const PARTITION_LIFE_AT = 3 * LINE_WORDS + 9
 /**
  * The slot (plus one; 0 for none) and the writer of the next partition added to the topic. Written once, by the host. Producers read the
@@ -219,7 +219,7 @@ export const LANE_RING_AT = 5
 export const LANE_RING_BYTES_AT = 6
 export const LANE_ACKS_AT = 7
 export const LANE_ACKS_COUNT_AT = 8
-/** 64 bits, a double. */
+/** The producer's id, stored as a double in two words. */
 export const LANE_PRODUCER_ID_AT = 10
 /** Written by the producer: the end of the published data in 8-byte units, and the number of published batches. */
 export const LANE_TAIL_AT = LINE_WORDS

@@ -50,7 +50,6 @@ export class SlotBits {
   }
 }
 
-/** Sets one bit of the bitmap that starts at `at`. */
 export function setBit(words: Int32Array, at: number, index: number): void {
   const word = at + ((index & INDEX_MASK) >>> 5)
   const bit = 1 << (index & 31)

@@ -2,14 +2,14 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { setExtractor } from './packr.js'
 
-/** Node 20 copies shared memory before a native addon may read it. */
+/** Earlier versions of Node copy shared memory before a native addon can read it, which cancels the gain. */
 const NODE_MIN = 22
 
 let isWanted = true
 
 /**
- * Loads msgpackr's native addon, which decodes strings in two thirds of the time. It costs 1 MB per thread, so only reading threads load
- * it. The platform's package is required directly, because npm warns about the install script of `msgpackr-extract`.
+ * Loads msgpackr's native addon, which decodes strings faster. It costs 1 MB per thread, so only reading threads load it. The platform's
+ * package is required directly, because npm warns about the install script of `msgpackr-extract`.
  */
 export function unpackNatively(): void {
   if (!isWanted) return

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs'
 
 /**
- * The entry file for one of the log's threads. The build bundles each entry module with its imports into `NAME.bundle.js`, because a
- * hundred separate modules take three times as long to load. Falls back to the module if there is no bundle.
+ * The entry file for one of the log's threads. The build bundles each entry module with its imports into `NAME.bundle.js`, which loads much
+ * faster than separate modules. Falls back to the module if there is no bundle.
  */
 export function bundleOf(module: URL): URL {
   const bundle = new URL(module.href.replace(/\.js$/, '.bundle.js'))

@@ -67,7 +67,7 @@ let hooked: Promise<void> | undefined
 
 async function addHooks(file: string): Promise<void> {
   const { VITEST, NODE_ENV } = process.env
-  // If Node strips the application's types, it strips the actors' too. Otherwise an enum would work until the tool is left out in production.
+  // If Node strips the application's types, use no transpiler for actors either. An enum would otherwise fail only in production.
   const mayUseTool = !STRIPS_TYPES || hasPreloads() || VITEST !== undefined || NODE_ENV === 'development'
   const tool = mayUseTool ? findTypeScriptTool(file) : undefined
   const hooks = new URL('./typescript-hooks.js', import.meta.url).href
@@ -92,7 +92,7 @@ function reasonOf(cause: unknown): string {
     return "this is not a file URL; pass new URL('./actor.js', import.meta.url)"
   }
   if (isErrorOf('SyntaxError', cause)) {
-    // Node prints the file's name only to the terminal.
+    // The error does not name the file; Node prints that only to the terminal.
     return `it, or something that it imports, cannot be parsed: ${cause.message}; run the file with node to see where`
   }
   return `it threw while loading: ${isError(cause) ? cause.message : String(cause)}`

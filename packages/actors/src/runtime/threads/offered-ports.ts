@@ -4,7 +4,7 @@ import { mainRealm, ownWords } from '@walrus-log/core'
 import { KeepAlive } from '../lanes/doorbell.js'
 import { simulation } from '../simulation.js'
 
-/** Sent with a port by a thread that joins another thread's log or system. It identifies the thread that has ended when the port closes. */
+/** Sent with a port by a thread that joins another thread's log or system. When the port closes, this tells which thread has ended. */
 export interface PortOffer {
   /** The name that was passed to `takePorts`. */
   to: number
@@ -38,7 +38,7 @@ function takers(): Takers {
     byName,
     receive(message) {
       const offer = message as PortOffer & { kind: string; port: MessagePort }
-      // Any thread may send anything.
+      // Ignore messages that are not offers, since application threads use this event too.
       if (ownWords(offer?.kind) !== KIND) return
       const take = byName.get(offer.to)
       if (take === undefined) return offer.port.close()

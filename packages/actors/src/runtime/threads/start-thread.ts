@@ -85,7 +85,7 @@ export function startThread(entry: URL, options: ThreadOptions): StartedThread {
   const ended = new Promise<ThreadEnd>((resolve) => {
     worker.once('exit', (exitCode) => {
       try {
-        // Node delivers only the messages of `parentPort` before this event.
+        // Before `exit`, Node delivers the remaining messages of `parentPort` only, so drain this port here.
         for (let left = receiveMessageOnPort(port); left !== undefined; left = receiveMessageOnPort(port))
           deliver(left.message)
       } finally {

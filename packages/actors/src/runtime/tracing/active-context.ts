@@ -11,8 +11,8 @@ export const propagation = { isOn: false }
 let storage: AsyncLocalStorage<Context> | undefined
 
 /**
- * Whether code may be running in a trace. Detects a newly registered SDK, which takes 10 ns, so it is called only once per kernel run and
- * by calls that create a promise anyway. Other code reads `propagation`.
+ * Whether code may be running in a trace. It checks for a newly registered SDK, which is too slow for every message. Hot paths therefore
+ * read `propagation`, and this is called only once per kernel run and by calls that create a promise anyway.
  */
 export function isTracing(): boolean {
   if (!propagation.isOn && findSdk() !== undefined) propagation.isOn = true

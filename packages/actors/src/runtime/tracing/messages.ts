@@ -1,5 +1,3 @@
-// Tracing for actor and entity messages.
-
 import { activeContext, activeTrace } from './active-context.js'
 import { type Attributes, contextOf, spanContextOf } from './open-telemetry.js'
 import { CONSUMER, Operation, PRODUCER } from './operation.js'

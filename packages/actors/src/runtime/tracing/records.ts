@@ -1,5 +1,3 @@
-// Tracing for records.
-
 import { invalidOption, isPlainObject, systemErrorCode } from '@walrus-log/core'
 import { activeContext, activeTrace, inContext, isTracing, outsideTrace, propagation } from './active-context.js'
 import { type Attributes, contextOf, EMPTY_CONTEXT, type Link, spanContextOf, traceOf } from './open-telemetry.js'

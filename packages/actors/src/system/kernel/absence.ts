@@ -14,7 +14,7 @@ export function absentError(
   if (isReturning) {
     return absent(`the actor is being restarted, and did not receive '${method}'; ask again in a moment`)
   }
-  // An actor in its parent's thread cannot be restarted after that thread ends.
+  // The check above is conclusive for a local parent. An actor that shared its parent's thread is never restarted elsewhere.
   if (parentThread === kernel.thread || parentThread === thread) {
     return stoppedError(method, kernel.watches.endOf(thread, slot, life).error)
   }

@@ -81,7 +81,7 @@ export class ActorTimers implements Timers {
   #put(timer: ActorTimer): void {
     timer.isWaiting = true
     if (this.#cell.isClosed) {
-      // Nothing may be queued after the stop, which may be waiting for a handler that waits for this timer.
+      // Bypass the closed mailbox, because the stop may be waiting for a handler that needs this timer.
       this.#kernel.runInTurn(this.#cell, () => timer.due.call?.())
       return
     }

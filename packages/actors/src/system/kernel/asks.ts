@@ -17,7 +17,7 @@ export interface Asker {
  *
  * Objects that live as long as an ask are class instances, not literals. If a collection finds most objects of a literal alive, as in a
  * burst of asks, V8 allocates that literal in the old generation from then on. Dead objects there retain their references until the next
- * full collection, and asks stay a third slower for the rest of the process.
+ * full collection, which slows down asks for the rest of the process.
  */
 export class PromiseAsker implements Asker {
   readonly resolve: (value: unknown) => void

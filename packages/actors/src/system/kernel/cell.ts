@@ -49,7 +49,7 @@ export class Extras {
   remoteParent: Address | undefined
   /** The remote parent's kernel knows this actor's address. True from the first start. */
   isKnownToParent = false
-  /** Set if the restart here did not complete: the parent's thread, whose kernel decides and reports whether the actor has ended. */
+  /** Set if a restart in this thread did not complete. It names the parent's thread, which then decides whether the actor has ended. */
   leftTo: number | undefined
   /** The remote parent's path. */
   parentPath = ''
@@ -74,7 +74,7 @@ export class Extras {
   roomWaiters: (() => void)[] | undefined
   /** The error that caused the pending restart. */
   restartError: Error | undefined
-  /** Its next failure only rejects a message, and restarting is cheap. The restart is immediate and is not counted. */
+  /** Set if the next failure is only a rejected message. The restart that follows is immediate and is not counted. */
   isRefusing = false
   /** Awaited on a stop request, while the actor and its children still run normally. Never rejects. */
   beforeStop: (() => Promise<void>) | undefined
@@ -188,7 +188,6 @@ export class Cell {
     return envelope !== null
   }
 
-  /** Appends to the mailbox. */
   put(envelope: Envelope): void {
     if (this.tail === null) this.head = envelope
     else this.tail.next = envelope
@@ -272,7 +271,7 @@ export class RemoteChild {
   lostBy: End | undefined
   /** A spawn or respawn is in flight. */
   isArriving = false
-  /** It was asked to end. It is ended as soon as it arrives, and is not restarted if its thread ends. */
+  /** The child was asked to end. It is ended as soon as its spawn completes, and is not restarted if its thread ends. */
   isUnwanted = false
   history: readonly number[] | null = null
   /** The total across all its threads. */

@@ -16,7 +16,7 @@ export function checkText(what: string, field: string, value: unknown): asserts 
   if (typeof value !== 'string' || value === '') throw invalidOption(field, 'a non-empty string', value, what)
 }
 
-/** Checks a name, such as a bulkhead's. */
+/** Checks a short name, such as that of a bulkhead. */
 export function checkShortText(what: string, field: string, value: unknown): void {
   if (typeof value === 'string' && value !== '' && value.length <= NAME_MAX) return
   throw invalidOption(field, `a string of 1 to ${NAME_MAX} characters`, value, what)
@@ -43,7 +43,7 @@ export function checkCount(what: string, field: string, value: unknown, min = 1)
   if (!isCount || (value as number) < min) throw invalidOption(field, `an integer of at least ${min}`, value, what)
 }
 
-/** Accepts zero. */
+/** Checks a duration in milliseconds, which may be zero. */
 export function checkMs(what: string, field: string, value: unknown): void {
   if (!(typeof value === 'number' && value >= 0)) throw invalidOption(field, 'a number of milliseconds', value, what)
 }

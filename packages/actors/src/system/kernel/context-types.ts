@@ -44,9 +44,9 @@ export interface Spawn {
  * timer.
  */
 export interface Timers {
-  /** Calls once, after `delayMs`. */
+  /** Calls the function once, after `delayMs`. */
   once(key: string, delayMs: number, call: () => unknown): void
-  /** Calls every `periodMs`. A call is skipped if the actor has not reached it by the time the next is due. */
+  /** Calls the function every `periodMs`. A call is skipped if the actor has not reached it by the time the next is due. */
   every(key: string, periodMs: number, call: () => unknown): void
   /** Cancels the timer of that key, if there is one. */
   cancel(key: string): void
@@ -115,7 +115,7 @@ export interface ActorContext<P extends object, Args> extends ContextParts {
   stash(): void
   /** Puts all stashed messages back, at the front of the mailbox. */
   unstashAll(): void
-  /** Handles no messages or timers until `resume`. Other notifications still arrive. A `stop` waits with the messages. */
+  /** Handles no messages or timers until `resume`. Other notifications still arrive. A `stop` is queued after the waiting messages. */
   pause(): void
   /** Undoes `pause`. */
   resume(): void

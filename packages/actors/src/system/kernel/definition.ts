@@ -40,10 +40,7 @@ export interface SpawnOptions<Args = unknown> {
   placement?: 'pinned' | 'shared' | undefined
   /** With `placement: 'shared'`: place it in any shared thread, instead of its parent's. */
   spread?: boolean | undefined
-  /**
-   * Names a thread that is shared only by actors with the same bulkhead, so blocking or overloading it harms no others.
-   * Implies `'shared'`.
-   */
+  /** The name of a thread that only actors with the same bulkhead share, so blocking it harms no others. Implies `placement: 'shared'`. */
   bulkhead?: string | undefined
   /**
    * Limit on waiting messages from each sending thread. An empty mailbox also accepts a larger message. Default: 262,144

@@ -15,7 +15,7 @@ const TURN_MESSAGES = 64
 
 /** The maximum number of consecutive first turns of new actors, before another actor gets a turn. */
 const FIRST_TURNS = 16
-/** If more actors than this are waiting, first turns alternate with theirs. Otherwise the results of new actors would pile up unprocessed. */
+/** If more actors than this are waiting, they alternate with new actors. Otherwise the results of new actors would pile up unprocessed. */
 const WAITING_FEW = 16
 
 const HOOKS: ReadonlySet<string> = new Set(['onStart', 'onRestart', 'onStop', 'onEnded', 'onReceiveTimeout'])
@@ -51,7 +51,6 @@ export class Dispatcher {
     return this.#first !== null || this.#firstNew !== null
   }
 
-  /** Queues the actor for a turn. */
   schedule(cell: Cell): void {
     if (cell.isQueued) return
     cell.isQueued = true
@@ -101,7 +100,7 @@ export class Dispatcher {
   turn(cell: Cell, messagesMax: number, untilMs: number): number {
     this.#hasMore = false
     const handled = this.#work(cell, Math.min(messagesMax, TURN_MESSAGES), untilMs)
-    // The actor counts as queued during its turn, because the turn also covers any work that it schedules for itself.
+    // Cleared only now, so that an actor that gives itself more work during its turn is not queued twice.
     cell.isQueued = false
     if (this.#hasMore) this.schedule(cell)
     return handled
@@ -130,7 +129,7 @@ export class Dispatcher {
       }
       if (cell.head === null) break
       if (handled >= checkAt) {
-        // A router counts each message of a batch, so its children handle them while they are still in the CPU cache.
+        // A router's turn counts every message in its batches. Its children then get them while they are still in the CPU cache.
         if (Math.max(handled, cell.handled - handledBefore) >= messagesMax || services.nowMs() >= untilMs) {
           this.#hasMore = true
           break

@@ -38,11 +38,11 @@ interface DeadLettersEvent {
   count: number
   /** The number of dead letters since the thread started. */
   total: number
-  /** The reason for one of them, as a sample. */
+  /** The reason for one of these dead letters, as a sample. */
   reason: DeadLetterReason
-  /** The method of the sample. */
+  /** The method of the sample message. */
   method: string
-  /** The path of its intended receiver, if known. */
+  /** The path of the sample's intended receiver, if known. */
   path: string | undefined
 }
 

@@ -73,7 +73,7 @@ export class Kernel implements Inbox, KernelParts {
   busyMs = 0
   readonly #onEvent: OnActorEvent | undefined
   readonly #onUnnoticed: KernelOptions['onUnnoticed']
-  /** Set if this thread's pinned actor failed to restart: the thread of its parent, which may retry. */
+  /** Set if this thread's pinned actor failed to restart. It names the thread of the parent, which may retry the restart. */
   #leftTo: number | undefined
   #isRunning = false
   #isRunWanted = false
@@ -271,7 +271,6 @@ export class Kernel implements Inbox, KernelParts {
     if (!this.#isRunning) this.#wantRun()
   }
 
-  /** Schedules the first turn of a new actor. */
   scheduleNew(cell: Cell): void {
     if (this.#isRunning) this.dispatcher.scheduleNew(cell)
     else this.schedule(cell)
@@ -415,7 +414,7 @@ export class Kernel implements Inbox, KernelParts {
     this.services.wantRun()
   }
 
-  /** Only an earlier time is passed on. A later one is requested at the end of the earlier run. */
+  /** Requests a run at `timeMs`, unless an earlier run is already requested. That run will then request the later one. */
   wantRunAt(timeMs: number): void {
     if (timeMs >= this.#wantedAtMs) return
     this.#wantedAtMs = timeMs

@@ -69,7 +69,7 @@ export class Lifecycle {
     if (this.#settleStart(cell, error)) return
     if (!isAnswered) kernel.reportUnnoticed('failed', cell, error)
     if (cell.state === STARTING && cell.isClosed) {
-      // It was asked to stop, but would keep restarting without ever reaching the stop.
+      // The actor was asked to stop, but cannot start. Kill it, or it would keep restarting and never reach the stop.
       this.kill(cell, error)
       return
     }

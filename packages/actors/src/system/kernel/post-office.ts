@@ -332,7 +332,7 @@ export class PostOffice implements Post {
   }
 
   #sendOut(to: Address, method: string, args: unknown[], ask: number, trace: Trace): boolean {
-    // A dead letter must be counted under its unmarked method name.
+    // A message to a thread that has ended is sent untraced, so that the dead letter has its plain method name.
     if (trace === undefined || this.#outbox.isGone(to.thread)) return this.#outbox.tell(to, method, args, ask)
     return this.#outbox.tell(to, markAsTraced(method), [...args, trace], ask)
   }

@@ -38,7 +38,7 @@ interface RouterPool {
   of: string | ActorDefinition<any, any>
   /** The number of actors. */
   size: number
-  /** The spawn options of each. */
+  /** The spawn options for each actor. */
   options?: SpawnOptions<unknown> | undefined
 }
 

@@ -31,7 +31,7 @@ export interface ActorSnapshot {
 interface LetterSums {
   /** The number of dead letters. */
   total: number
-  /** The number for each reason. */
+  /** The number of dead letters for each reason. */
   byReason: Record<DeadLetterReason, number>
 }
 

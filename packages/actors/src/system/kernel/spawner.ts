@@ -182,7 +182,7 @@ export class Spawner {
     }
     if (child.isUnwanted || !child.parent.isParentOf(child)) {
       kernel.sendControl(from, control(KILL_ACTOR, slot, life, undefined))
-      // It runs until the kill arrives. A respawned actor remains a child, and its end will be reported as usual.
+      // The child runs until the kill arrives. A respawned actor remains a child, and its end will be reported as usual.
       pending.settle(isRespawned ? undefined : stoppedError('spawn'))
       return
     }
@@ -231,7 +231,7 @@ export class Spawner {
       }
       await new Promise<void>((resolve, reject) => {
         this.#send(child, (error) => {
-          // A child that never arrived is about to be removed. Until then it counts as arriving, so no stop is sent to it.
+          // A child whose spawn failed is about to be removed. Keep `isArriving` set until then, so that no stop is sent to it.
           child.isArriving = child.address === undefined
           if (error === undefined) resolve()
           else reject(error)

@@ -7,7 +7,7 @@ import type { End } from './definition.js'
 import { errorToSend } from './errors.js'
 import type { KernelParts } from './parts.js'
 
-/** Applies the rules of supervision.ts to the children of this thread's actors. */
+/** Applies the rules of `runtime/supervision.ts` to the children of this thread's actors. */
 export class Supervisor {
   readonly #kernel: KernelParts
   /** The errors of children that escalated a failure and have no state to resume with. */

@@ -42,7 +42,7 @@ export interface ThreadRuntime {
   loop: Loop
 }
 
-/** Connects a thread's kernel, transport and loop. `threads` takes the transport because all other threads use it to call thread 0. */
+/** Connects a thread's kernel, transport and loop. `threads` receives the transport, through which other threads call thread 0. */
 export function wireThread(
   memory: ActorMemory,
   thread: number,

@@ -3,16 +3,16 @@ const STEPS_PER_MS = 75_000
 const CREDIT_STEPS_MAX = 2 * STEPS_PER_MS
 /** The thread sleeps after this many steps without finding work. */
 const IDLE_STEPS_MAX = 0.5 * STEPS_PER_MS
-/** Steps earned per millisecond of work and of sleep, which bound the overhead of polling. */
+/** Polling steps earned per millisecond of work, and per millisecond of sleep. These rates limit the overhead of polling. */
 const WORK_SHARE = STEPS_PER_MS
 const SLEEP_SHARE = 0.05 * STEPS_PER_MS
 /** After a sleep shorter than this, polling would have been cheaper. */
 const SHORT_SLEEP_MS = 0.3
 
 /**
- * Decides whether an idle thread polls for work before it sleeps, and for how long. A wake-up costs both sides about 30 µs. Linux also
- * keeps two threads that wake each other in turn on one core, even if another is idle, and their messages then take four times as long. It
- * migrates one only if both stay runnable for a while.
+ * Decides whether an idle thread polls for work before it sleeps, and for how long. A wake-up is expensive for both sides. Linux also keeps
+ * two threads that wake each other in turn on one core, even if another is idle, which slows down their messages. It migrates one of them
+ * only if both stay runnable for a while.
  *
  * So a thread starts polling after its first short sleep, like KVM's `halt_poll_ns`, and stops once polling finds nothing. The budget is in
  * steps instead of time, because a thread that shares a core with its peer spends most of the time descheduled. The caller supplies all

@@ -12,7 +12,6 @@ export interface Threads {
   replace(thread: number): Promise<void>
 }
 
-/** `KernelServices` for a real thread. */
 export class ThreadServices implements KernelServices {
   readonly outbox: LaneTransport
   readonly #loop: Loop

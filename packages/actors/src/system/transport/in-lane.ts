@@ -101,7 +101,7 @@ export class InLane {
     let at = this.#heldAt < 0 ? this.#lane.next() : this.#heldAt
     for (; at >= 0; at = this.#lane.next()) {
       const word = at >>> 2
-      // Read the length first, because taking a ring's last entry returns it to the sender.
+      // Read the length first, because taking a ring's last entry returns the ring to the sender.
       left -= u32[word + ENTRY_LENGTH]
       if (!this.#take(at, word)) break
       if (left <= 0) break
@@ -210,7 +210,7 @@ export class InLane {
   }
 
   #restart(at: number, life: number): boolean {
-    // An incarnation in between may have ended without sending on this lane.
+    // Compare with `>=`, because a later incarnation may have ended too, without ever sending on this lane.
     const isEnded = ((this.#endedLife - this.senderLife) | 0) >= 0
     if (this.senderLife !== 0 && this.senderLife !== life && !isEnded) {
       this.#heldAt = at

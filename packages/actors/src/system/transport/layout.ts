@@ -120,7 +120,7 @@ export const KIND_TELL = 1
 export const KIND_CONTROL = 2
 /** A part of a split payload. The last part carries the message's real kind. */
 export const KIND_PART = 3
-/** A refused message, sent only for the structures that it defines. */
+/** A refused message that is sent only because it defines msgpackr structures that later messages need. */
 export const KIND_STRUCTURES = 4
 /** A message between transports. */
 export const KIND_SYSTEM = 5

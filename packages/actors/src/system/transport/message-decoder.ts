@@ -32,7 +32,6 @@ const SCRATCH_BYTES = 64 * 1024
 const scratch = Buffer.from(new ArrayBuffer(SCRATCH_BYTES))
 const scratchWords = new Uint32Array(scratch.buffer)
 
-/** Decodes the messages of one lane. */
 export class MessageDecoder {
   #unpackr = new Unpackr({ ...packingOptions(), structures: [] })
   readonly #objects = new ObjectDecoder()

@@ -28,7 +28,6 @@ interface PackedBuffer extends Buffer {
 const EMPTY = new Uint8Array(0)
 const EMPTY_WORDS = new Uint32Array(0)
 
-/** Encodes the messages of one lane. */
 export class MessageEncoder {
   /** The result of the last `encode`: its size, and the encoding bits for the kind word. */
   bytes = 0
@@ -92,8 +91,8 @@ export class MessageEncoder {
   }
 
   #encodeBytes(value: Uint8Array): boolean {
-    // Read a property first, so that V8 can constant-fold `getPrototypeOf` instead of calling its runtime.
-    // Use `length`, because `byteLength` is a function call in compiled code and takes five times as long.
+    // Read a property first, so that V8 can constant-fold `getPrototypeOf` instead of calling its runtime. Use `length`, because
+    // `byteLength` is a function call even in compiled code.
     const { length } = value
     const prototype = Object.getPrototypeOf(value)
     const isBuffer = prototype === bufferPrototype
@@ -170,7 +169,7 @@ export class MessageEncoder {
     this.#start = packed.start
     this.#packedBytes = packed.end - packed.start
     const { structures } = this.#packr as unknown as { structures: unknown[] & { nextId: number } }
-    // Structure ids wrap around, so an unchanged `nextId` proves nothing. After a full cycle, the last structure differs.
+    // Structure ids wrap around, so `nextId` can be unchanged after a full cycle. Compare the last structure too.
     const last = structures[structures.nextId - STRUCTURES_FROM - 1]
     this.hasNewStructures = structures.nextId !== this.#nextStructure || last !== this.#lastStructure
     this.#nextStructure = structures.nextId

@@ -146,7 +146,6 @@ export class ObjectEncoder {
     region.put(at + end + 4, keys)
   }
 
-  /** Forgets all shapes. */
   forget(): void {
     this.#root = new Step(null, '')
     this.#steps = 0

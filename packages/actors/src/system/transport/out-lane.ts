@@ -60,8 +60,8 @@ const FULL_COUNT_MAX = 2
 /** Limit on method names that are sent once per lane. Further names are sent with every message. */
 const METHODS_MAX = 4096
 /**
- * Entries are published no later than at this count or size. Writing a message takes up to a microsecond, and a faster receiver polls for
- * about 20 µs. Larger batches would let it fall asleep, and it would need a ring.
+ * Entries are published as soon as they reach this count or size. With larger batches, a fast receiver would stop polling (after about 20
+ * µs) and would have to be woken.
  */
 const PUBLISH_ENTRIES = 16
 const PUBLISH_BYTES = 2048
@@ -195,7 +195,7 @@ export class OutLane {
     this.#put((KIND_STRUCTURES << KIND_SHIFT) | this.#encoder.encoding, 0, 0, 0, 0, true)
   }
 
-  /** Drops an encoded message that is too large even to send for its structures. If it defined any, both ends reset. */
+  /** Drops an encoded message without sending its structures, because it is too large. If it defined any, both ends reset. */
   discardEncoded(): void {
     if (this.#encoder.hasNewStructures) this.#encoder.reset()
   }
