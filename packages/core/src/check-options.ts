@@ -11,7 +11,7 @@ interface Issue {
   errors?: Issue[][]
 }
 
-/** The parts of a zod schema that say what it accepts. A description overrides them. */
+/** The parts of a zod schema from which to describe the valid values. If the schema has a description, that is used instead. */
 interface Schema {
   description?: string | undefined
   _zod: { def: Definition }
@@ -37,7 +37,7 @@ interface Parser<Filled> {
 interface Wording {
   /** What to call the value, if it is a single argument instead of an object of options. */
   name?: string
-  /** Options whose values no message may quote. */
+  /** Options whose values must never appear in an error message. */
   confidential?: readonly string[]
 }
 

@@ -10,7 +10,7 @@ export interface MissingNodes {
 }
 
 /**
- * The error for a cluster operation that exceeded the client's time limit. `isInDoubt` means that a node may have received it.
+ * The error for a cluster operation that exceeded the client's time limit. `isInDoubt` means that a node may have received the request.
  * `remedy` says what to do once the nodes are back.
  */
 export function clusterTimeoutError(

@@ -4,7 +4,7 @@ import { isError } from './is-error.js'
 import { printableLines } from './shown.js'
 
 const WINDOW_MS = 60_000
-/** Per kind and window. A full disk fails every partition, and a few warnings are enough. */
+/** The limit for each kind of warning in one time window. A full disk fails every partition, and a few warnings are enough. */
 const WARNINGS_MAX = 5
 /** A chain of causes may be a cycle. */
 const CAUSES_MAX = 5
@@ -28,8 +28,8 @@ interface Window {
 }
 
 /**
- * Emits at most `WARNINGS_MAX` different warnings of each kind a minute. The next warning of that kind counts the omitted ones.
- * It has no timer, so it needs no closing.
+ * Emits at most `WARNINGS_MAX` different warnings of each kind per minute. The next warning of that kind reports how many were omitted.
+ * This class has no timer, so it needs no closing.
  */
 export class FailureWarnings {
   readonly #options: Required<FailureWarningsOptions>

@@ -32,8 +32,8 @@ export const OFFSET_MAX = Number.MAX_SAFE_INTEGER
 export const INDEX_INTERVAL_BYTES = 64 * 1024
 
 /**
- * An open segment's index is written each time the segment grows by this much. A reader scans this much in 2 ms, and writing
- * the entries costs about 50 times as much as collecting them in memory.
+ * An open segment's index is written each time the segment grows by this much. Writing it more often would be costly, and a reader scans
+ * this much in about 2 ms.
  */
 export const INDEX_PART_INTERVAL_BYTES = 8 * 1024 * 1024
 
@@ -45,8 +45,8 @@ export const INDEX_BYTES_MAX =
 export const GAPS_MAX = 1 << 20
 
 /**
- * The open segment is preallocated, so that a sync need not journal a new file size. It grows by its current size, or by that of its
- * full predecessor, within these bounds. The maximum is kept low because crash recovery reads all preallocated space in every partition.
+ * The open segment is preallocated, so that a sync need not journal a new file size. Each step adds the segment's current size (or that of
+ * a full predecessor), within these bounds. The maximum is low because crash recovery reads all preallocated space.
  */
 export const PREALLOCATE_BYTES_MIN = 256 * 1024
 export const PREALLOCATE_BYTES_MAX = 64 * 1024 * 1024
@@ -55,8 +55,8 @@ export const PREALLOCATE_BYTES_MAX = 64 * 1024 * 1024
 export const READ_CHUNK_BYTES = 1024 * 1024
 
 /**
- * The block size of a compressed segment. A seek must read and decompress one block. Larger blocks did not compress flight records
- * any better, and smaller ones need more calls.
+ * The block size of a compressed segment. A seek must read and decompress one block. Larger blocks did not compress the sample data any
+ * better, and smaller ones need more calls.
  */
 export const BLOCK_BYTES_MAX = 128 * 1024
 

@@ -2,9 +2,9 @@
 const STEPS = 8
 const STEP_MS_MIN = 20
 const STEP_MS_MAX = 1000
-/** A check that is later than this means that this process was stopped, suspended or blocked, and could not read responses. */
+/** If a check is later than this, the process was suspended or blocked, and could not read responses. */
 const LATE_MS = 500
-/** After this many attempts that made progress and then failed, progress no longer counts, since the same bytes are being resent. */
+/** Progress is ignored after this many attempts have made progress and then failed, since they keep resending the same bytes. */
 const SETBACKS_MAX = 3
 
 /**

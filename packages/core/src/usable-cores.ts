@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
 import { posix } from 'node:path'
 
-/** A core may get a writer, two sync threads, a reader and an actor thread. Each takes 10 to 15 MiB when idle, and more under load. */
+/** Each core may get five threads: a writer, two for syncs, a reader and one for actors. Each needs at least 10 to 15 MiB. */
 const BYTES_PER_CORE = 128 * 2 ** 20
 const CGROUPS = '/sys/fs/cgroup'
 
@@ -28,7 +28,7 @@ export function coresWithin(hostCores: number, memoryBytes: number, read: ReadTe
   return Math.max(1, Math.min(hostCores, Math.ceil(cpuQuota(read)), Math.round(memoryBytes / BYTES_PER_CORE)))
 }
 
-/** In cores. Node 20's `availableParallelism` ignores it. */
+/** The process's CPU quota, in cores. Node 20's `availableParallelism` ignores this quota. */
 function cpuQuota(read: ReadText): number {
   const [, path] = /^0::(\/.*)$/m.exec(read('/proc/self/cgroup')) ?? []
   const ofVersion1 = (name: string): string => read(`${CGROUPS}/cpu/cpu.cfs_${name}_us`)

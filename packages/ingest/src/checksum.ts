@@ -27,7 +27,7 @@ export function exportedHash(
   return crc32(`${timestamp} ${isTombstone} ${headers && toJson(headers)}`, hash)
 }
 
-/** Extends a chain by one record. From the same chain, different hashes give different results. */
+/** Adds a record's hash to a chain checksum. For a given `chain`, different hashes give different results. */
 export function chainNext(chain: number, hash: number): number {
   return Math.imul(((chain << 5) | (chain >>> 27)) ^ hash, CHAIN_FACTOR) >>> 0
 }

@@ -19,7 +19,7 @@ export const HAS_JSON_VALUES: Record<Codec, boolean> = { json: true, msgpack: tr
 export const isCodec = (name: unknown): name is Codec =>
   typeof name === 'string' && Object.hasOwn(HAS_JSON_VALUES, name)
 
-/** A spreadsheet that expects another separator also begins a cell after a semicolon, a tab or a line break, even within quotes. */
+/** Matches where a formula could begin. A spreadsheet may also start a cell after a semicolon, tab or line break, even in quotes. */
 const UNSAFE = /(?<=^|[;\t\r\n])(?='|[\p{Zs}\ufeff"]*[=+\-@＝＋－＠])|^(?=\p{Zs}*[\t\r\n]|$)/gu
 const GUARD = /(?<=^|[;\t\r\n])'/g
 
@@ -92,7 +92,7 @@ export function headerEntries(packed: Uint8Array): HeaderEntry[] {
   return Array.from({ length: count }, (_, at) => [flat[at * 2], flat[at * 2 + 1]])
 }
 
-/** Replaces `walrus-redriven` where that would hide an ingested record from all groups but one. */
+/** Replaces the header `walrus-redriven` if that header would hide an ingested record from all consumer groups but one. */
 const WAS_REDRIVEN_HEADER = 'walrus-was-redriven'
 
 /** The headers that an exported record gets in `topic`. */
@@ -103,7 +103,7 @@ export function ingestedHeaders(packed: Uint8Array, topic: string): HeaderEntry[
   })
 }
 
-/** Encodes as its name. Unlike string keys, several instances with the same name can be in one `Map`. */
+/** A `Map` key that is encoded as a string. Unlike a string, it lets one `Map` hold the same header name several times. */
 class HeaderName {
   readonly #name: unknown
 

@@ -69,7 +69,7 @@ export async function ingest(options: IngestOptions, hooks: IngestHooks, connect
   const files: (OpenInput | PackedLog)[] = []
   try {
     for (const input of found) {
-      // A run opens at least one file, to determine the codec.
+      // Never skip all files, because at least one is needed to determine the codec.
       const maySkip = filled.resume && (input !== found.at(-1) || !files.every(isPacked))
       const packed = maySkip ? await packedLogOf(input) : undefined
       files.push(packed ?? (await openInput(input, topicName, filled, hooks.signal)))
@@ -98,7 +98,7 @@ async function ingestInputs(
   if (!options.resume) codecOfAll(inputs, options)
   checkRecords(inputs, options)
   const { dir, store, durability, namespace, cluster, timeoutMs, token, tokenFile, secret, secretFile, tls } = options
-  // It is not known yet how much new data the gzip files contain.
+  // An unopened gzip file may contain any amount of new data, so the input does not count as small.
   const isSmall = producersFor(inputs) === 0 && inputs.length === files.length
   const walrus =
     options.walrus ??
@@ -170,7 +170,7 @@ function checkRecords(inputs: readonly OpenInput[], { resume, columns, skipLines
   )
 }
 
-/** During log rotation, a shell glob may list `app.log.1` first. Such a run continues in the topic of `app.log`. */
+/** A shell glob may list `app.log.1` first during log rotation. A resumed run then still uses the existing topic of `app.log`. */
 async function nameOfTopic(
   walrus: Walrus,
   name: string,
@@ -299,7 +299,7 @@ class IngestRun {
     const stats = before ? statsSince(before, this.#stats()) : this.#stats()
     const verifyResult = this.#options.verify && !signal?.aborted ? await this.#verify(flushed) : null
     const { cleanup } = this.#options
-    // Not after an interruption, because the resuming run verifies these records too.
+    // Do not enable compaction after an interruption, because the resuming run still has to verify these records.
     if (cleanup === 'compact' && !signal?.aborted) await this.#walrus.topic(this.#target.topic.name, { cleanup })
     return buildSummary({
       options: this.#options,
@@ -429,7 +429,7 @@ class IngestRun {
       return { problems, seconds: (nowMs() - startMs) / 1000, records: recordsTotal }
     } catch (error) {
       if (signal?.aborted) return null
-      // The records are stored. A rejection with FORBIDDEN would say that nothing was done, and invite a second run.
+      // The records are stored. Rejecting with `FORBIDDEN` would suggest that they are not, and the user might ingest them again.
       if (!isWalrusError(error) || error.code !== 'FORBIDDEN') throw error
       const problem = `the records are stored, so do not ingest them again, but they cannot be read back: ${error.message}`
       return { problems: [problem], seconds: 0, records: 0 }

@@ -84,7 +84,7 @@ function refused(message: string): WalrusError {
   return new WalrusError('INVALID_ARGUMENT', `${message}; nothing was written`, { field: 'files' })
 }
 
-/** The flights of the npm package `vega-datasets`, which a clone of this repository installs. */
+/** The sample flight data from the npm package `vega-datasets`, which is installed in a clone of this repository. */
 export function flightsInput(): Input {
   const file = 'data/flights-200k.json'
   try {

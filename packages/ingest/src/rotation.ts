@@ -1,6 +1,6 @@
 import { basename, dirname, join } from 'node:path'
 
-/** `app.log`, `syslog`, `access_log`; and as logrotate and others rename them: `app.log.1`, `app.log-20240131`, `app.log.2.gz`. */
+/** Matches log names such as `app.log`, `syslog` and `access_log`, and rotated ones such as `app.log-20240131` and `app.log.2.gz`. */
 const LOG = /^(.*log)(?:[.-](\d[\d.-]*))?(\.gz)?$/i
 
 /** The path of a log file before rotation. Undefined if the file is not a log. */

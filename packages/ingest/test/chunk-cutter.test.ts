@@ -14,7 +14,7 @@ const ndjson = '{"a":1}\n{"b":"é😀"}\r\n\n  [3]  \n"4"\n\r\n5'
 const ndjsonValues = ['{"a":1}', '{"b":"é😀"}', '[3]', '"4"', '5']
 
 describe('lines', () => {
-  it.each([1, 2, 7, 8, 64])('are intact wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
+  it.each([1, 2, 7, 8, 64])('are parsed wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
     for (const isStarved of [false, true]) {
       for (const outcome of everyCut(ndjson, { format: 'ndjson', chunkBytes, isStarved })) {
         expect(outcome.values).toEqual(ndjsonValues)
@@ -24,13 +24,13 @@ describe('lines', () => {
     }
   })
 
-  it('need no final newline, and do not include it', () => {
+  it('are returned without their newline, and the last line may lack one', () => {
     expect(cutAndParse('one\ntwo', { format: 'lines' }).values).toEqual(['one', 'two'])
     expect(cutAndParse('one\ntwo\n', { format: 'lines' }).values).toEqual(['one', 'two'])
     expect(cutAndParse('', { format: 'lines' }).values).toEqual([])
   })
 
-  it('at the end share one chunk, with or without a final newline', () => {
+  it('stay in one chunk whether or not the input ends with a newline', () => {
     for (const end of ['', '\n']) {
       const { chunksCount, position } = cutAndParse(`one\ntwo\nthree${end}`, { format: 'lines', chunkBytes: 64 })
       expect([chunksCount, position.line]).toEqual([1, 3])
@@ -39,12 +39,12 @@ describe('lines', () => {
     expect([chunksCount, values]).toEqual([1, ['{"a":1}', '{"a":2}']])
   })
 
-  it('lose only the carriage return of CRLF, and are skipped if empty', () => {
+  it('have their CRLF ending removed, keep other carriage returns, and are skipped if empty', () => {
     const { values } = cutAndParse('one\r\n\r\n two \n\n\rthree\r\r\n', { format: 'lines' })
     expect(values).toEqual(['one', ' two ', '\rthree\r'])
   })
 
-  it('over the limit are rejected with their line numbers, and parsing continues', () => {
+  it('that exceed the size limit are rejected with their line numbers, and parsing continues', () => {
     const long = 'x'.repeat(1000)
     for (const source of [`a\n\n${long}\nb\n${long}`, `a\n\n${long}\r\nb\n${long}\n`]) {
       for (const outcome of everyCut(source, { format: 'lines', chunkBytes: 16, recordBytesMax: 100 })) {
@@ -56,7 +56,7 @@ describe('lines', () => {
     }
   })
 
-  it('up to the limit are accepted, however small the buffer is', () => {
+  it('within the size limit are accepted, however small the buffer is', () => {
     const long = 'x'.repeat(100)
     const { values, rejects } = cutAndParse(`${long}\n${long}`, { format: 'lines', recordBytesMax: 100, reads: [3] })
     expect(values).toEqual([long, long])
@@ -64,8 +64,8 @@ describe('lines', () => {
   })
 })
 
-describe('the beginning of a source', () => {
-  it('may be a byte order mark', () => {
+describe('an input', () => {
+  it('may begin with a byte order mark', () => {
     const source = `\ufeff${ndjson}`
     for (const outcome of everyCut(source, { format: 'ndjson', isStarved: true })) {
       expect(outcome.values).toEqual(ndjsonValues)
@@ -80,7 +80,7 @@ describe('CSV rows', () => {
   const csv = 'a,b\r\n1,"x,""y""\r\nz"\r\n\r\n"",2\n3,"é"'
   const csvValues = ['{"a":"1","b":"x,\\"y\\"\\r\\nz"}', '{"a":"","b":"2"}', '{"a":"3","b":"é"}']
 
-  it.each([1, 8, 64])('are intact wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
+  it.each([1, 8, 64])('are parsed correctly wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
     for (const outcome of everyCut(csv, { format: 'csv', chunkBytes, isStarved: true })) {
       expect(outcome.values).toEqual(csvValues)
       expect(outcome.rejects).toEqual([])
@@ -95,7 +95,7 @@ describe('an unclosed quote', () => {
     row.replace(/(.*),(.*)/, '{"a":"$1","b":"$2"}'),
   )
 
-  it('rejects only its own line, wherever the reads are split', () => {
+  it('causes only its own line to be rejected, wherever the reads are split', () => {
     for (const outcome of everyCut(source, { format: 'csv', chunkBytes: 8, isStarved: true })) {
       expect(outcome.values).toEqual(values)
       expect(outcome.rejects.map(({ line }) => line)).toEqual([2, 7])
@@ -109,7 +109,7 @@ describe('an unclosed quote', () => {
     }
   })
 
-  it('rejects only its own line if no other quote follows within the record size limit', () => {
+  it('causes only its own line to be rejected if no other quote follows within the record size limit', () => {
     const rows = Array.from({ length: 100 }, (_, n) => `${n},x`)
     const outcome = cutAndParse(`a,b\n1,"open\n${rows.join('\n')}\n`, {
       format: 'csv',
@@ -150,7 +150,7 @@ describe('a JSON array', () => {
     }
   })
 
-  it('that is unterminated is rejected from its last element on, and the earlier elements are kept', () => {
+  it('without a closing bracket yields all elements but the last, which is rejected', () => {
     for (const source of ['[1,2,\n3', '[1,2,\n{"a":[3]', '[1,2,\n']) {
       for (const { values, rejects } of everyCut(source, { format: 'json', isStarved: true })) {
         expect(values).toEqual(['1', '2'])
@@ -166,7 +166,7 @@ describe('a JSON array', () => {
     }
   })
 
-  it('followed by text is kept, and the text is rejected', () => {
+  it('followed by stray text yields its elements, and only the text is rejected', () => {
     for (const outcome of everyCut('[1,2]\n\nx[3]\n', { format: 'json' })) {
       expect(outcome.values).toEqual(['1', '2'])
       expect(outcome.rejects).toEqual([{ line: 3, reason: expect.stringContaining('--format ndjson') }])
@@ -185,7 +185,7 @@ describe('a JSON array', () => {
     }
   })
 
-  it('continues after an element that is over the limit', () => {
+  it('yields the elements that follow an oversized one', () => {
     const source = `[1,\n"${'x'.repeat(500)}",\n2]`
     for (const { values, rejects } of everyCut(source, { format: 'json', chunkBytes: 16, recordBytesMax: 100 })) {
       expect(values).toEqual(['1', '2'])
@@ -205,7 +205,7 @@ describe('JSON that is not an array', () => {
     }
   })
 
-  it('has its unterminated last value rejected', () => {
+  it('yields its complete values, and a truncated last value is rejected', () => {
     for (const { values, rejects } of everyCut('{"a":1}\n{"a":', { format: 'json', isStarved: true })) {
       expect(values).toEqual(['{"a":1}'])
       expect(rejects.map(({ line }) => line)).toEqual([2])

@@ -3,7 +3,7 @@ import { formatOfContent } from '#ingest/detect/format-of-content.js'
 import { formatOfName } from '#ingest/format.js'
 import { topicOf } from '#ingest/options.js'
 
-describe('the format detected from the name', () => {
+describe('format detection by file name', () => {
   it.each([
     ['a.ndjson', 'ndjson'],
     ['dir.csv/a.JSONL', 'ndjson'],
@@ -15,12 +15,12 @@ describe('the format detected from the name', () => {
     ['data', undefined],
     ['a.json.gz', 'json'],
     ['a.gz', undefined],
-  ])('%s is %s', (name, format) => {
+  ])('classifies %s as %s', (name, format) => {
     expect(formatOfName(name)).toBe(format)
   })
 })
 
-describe('the format detected from the content', () => {
+describe('format detection by content', () => {
   it.each([
     ['{"a":1}\n{"a"', 'ndjson'],
     ['\n {"a":1}\n', 'ndjson'],
@@ -40,7 +40,7 @@ describe('the format detected from the content', () => {
     ['{"a":1}', undefined],
     ['[1,2', undefined],
     ['[1,2]\n', undefined],
-  ])('%j is %s', (text, format) => {
+  ])('classifies %j as %s', (text, format) => {
     expect(formatOfContent(Buffer.from(text), false)).toBe(format)
   })
 
@@ -50,7 +50,7 @@ describe('the format detected from the content', () => {
     ['[1,2', 'json'],
     ['[1,2]\n', 'json'],
     ['[error] no room', 'lines'],
-  ])('%j at the end of the input is %s', (text, format) => {
+  ])('classifies the complete input %j as %s', (text, format) => {
     expect(formatOfContent(Buffer.from(text), true)).toBe(format)
   })
 })
@@ -62,12 +62,12 @@ it.each([
   ['trips.2026.json', 'trips.2026'],
   ['trips.csv.gz', 'trips'],
   ['-', 'stdin'],
-])('the topic of %s is %s', (file, topic) => {
+])('the topic name derived from %s is %s', (file, topic) => {
   expect(topicOf(file)).toBe(topic)
 })
 
 it.each(['ü.json', 'данные.csv', '数据.ndjson'])(
-  'no topic name is derived from %s, because it would collide with other files',
+  'no topic name is derived from %s, because other file names would map to the same topic',
   (file) => {
     expect(() => topicOf(file)).toThrow('--topic')
   },

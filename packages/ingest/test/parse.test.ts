@@ -22,7 +22,7 @@ describe('an invalid line', () => {
     }
   })
 
-  it('of plain text is rejected if it is not UTF-8', () => {
+  it('is rejected in plain text input if it is not UTF-8', () => {
     const { values, rejects } = cutAndParse(bytes('é\n', notUtf8, '\nok'), { format: 'lines', chunkBytes: 1000 })
     expect(values).toEqual(['é', 'ok'])
     expect(rejects).toEqual([{ line: 2, reason: 'not valid UTF-8' }])
@@ -54,7 +54,7 @@ describe('an invalid CSV row', () => {
 })
 
 describe('a CSV header', () => {
-  it.each([['a,"b\n1,2', 'line 1 has a quote that is not closed']])('%j is rejected', (source, reason) => {
+  it.each([['a,"b\n1,2', 'line 1 has a quote that is not closed']])('is rejected if it is %j', (source, reason) => {
     expect(() => cutAndParse(source, { format: 'csv' })).toThrow(reason)
   })
 
@@ -73,7 +73,7 @@ describe('a CSV header', () => {
 })
 
 describe('a key', () => {
-  it('is text, or a number or boolean as JSON writes it', () => {
+  it('is taken from a string field unchanged, and from a number or boolean as JSON text', () => {
     const source = '{"k":"x"}\n{"k":""}\n{"k":1.50}\n{"k":true}\n'
     expect(cutAndParse(source, { format: 'ndjson', keyField: 'k' }).keys).toEqual(['x', '', '1.5', 'true'])
   })
@@ -97,7 +97,7 @@ describe('a key', () => {
   })
 })
 
-describe('rejects', () => {
+describe('rejected records', () => {
   it('are all counted, but only the first ones are described', () => {
     const rejects = new ChunkRejects()
     for (let line = 0; line < 100; line++) rejects.add(Buffer.from('\n'.repeat(line)), line, 'bad')

@@ -18,7 +18,7 @@ async function openFullOnce(): Promise<{ topic: Topic<string>; fillDisk: () => v
 
 const PLACE = { stream: 0, partition: 0, producerId: 'source' }
 
-it('a sender that cannot be resumed stops at a full disk, and does not send the remaining records', async () => {
+it('a sender of non-resumable input stops at a full disk, and does not send the remaining records', async () => {
   const { topic, fillDisk } = await openFullOnce()
   const sender = await RecordSender.open(topic, [{ stream: 0, partition: 0, producerId: undefined }])
   fillDisk()

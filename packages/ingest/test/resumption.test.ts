@@ -30,7 +30,7 @@ function setUp() {
   return { write, open }
 }
 
-it("a source's records are searched from the log's current end if the log has lost its tail", async () => {
+it("a resumed run looks for a file's records from the log's current end if the log has lost its tail", async () => {
   const { write, open } = setUp()
   write('a.ndjson', '1\n2\n')
   const first = await open(['a.ndjson'], false)
@@ -60,7 +60,7 @@ it('records that a resumed run reads from a rotated copy are remembered by later
   expect(await next.begin([3], [3])).toEqual([[[0, 2]], [[2, 3]]])
 })
 
-describe('a run over several files that was killed', () => {
+describe('a killed run over several files', () => {
   it('has its records attributed to the right files, wherever it stopped and even if the files were renamed', async () => {
     for (const [sent, there] of [
       [0, [[], []]],

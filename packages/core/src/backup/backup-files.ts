@@ -21,7 +21,7 @@ export function* copyBytes(fs: FileSystem, from: string, to: string, bytesMax = 
   }
 }
 
-/** Copies the producer snapshot for the start of the log, which belongs to a segment that has been deleted. */
+/** Copies the producer snapshot of the last deleted segment, which holds the producers' state at the start of the log. */
 export function copyProducers(fs: FileSystem, from: string, to: string, begin: number): void {
   const base = basesWithSuffix(fs.list(from), PRODUCERS_SUFFIX).findLast((other) => other < begin)
   if (base === undefined) return

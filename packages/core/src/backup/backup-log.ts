@@ -59,7 +59,7 @@ export interface BackupReport extends BackupTally {
   partitions: number
   /** Records in the backup. */
   records: number
-  /** Why the backup may not be a consistent cut. Set only if the source is a stopped node's files or an incomplete backup. */
+  /** A warning that the backup may not be a consistent cut. Set only if the source is a stopped node or an incomplete backup. */
   warning?: string
 }
 
@@ -76,7 +76,7 @@ interface Planned {
   others: Map<string, Uint8Array>
 }
 
-/** Each round copies only what the previous one missed, so the second round can nearly always pin all of its files. */
+/** A generous limit. Each round copies only what the previous one missed, so two rounds are nearly always enough. */
 const ROUNDS_MAX = 32
 
 /**
@@ -110,7 +110,7 @@ function* copyLog(options: BackupOptions): Generator<BackupProgress, BackupRepor
     const cut = cutLog({ fs, directory, filesMax, copyOf: (...segment) => copyOfSegment(options, ...segment) })
     try {
       const isComplete = yield* copyCut(options, cut, progress, tally)
-      // Later rounds would count the segments that this round copied as kept.
+      // Keep the first round's count, because later rounds also count the segments that earlier rounds copied.
       kept ??= tally.kept
       if (!isComplete) continue
       if (isNodeFolder(fs, directory)) finishNodeCopy(options, cut)
@@ -206,8 +206,8 @@ function* copyPartition(
 }
 
 /**
- * Adds the producer registry and history that a node does not store. Removes the folders of partitions that the node lacks, which would
- * look empty.
+ * Completes the backup of a node by adding the producer registry and the epoch history, which a node does not store. Also removes the
+ * folders of partitions that the node lacks, since they would look like empty partitions.
  */
 function finishNodeCopy({ fs, directory, target, nowMs }: BackupOptions, { topics }: Cut): void {
   for (const { config, partitions, registry } of topics) {
@@ -225,8 +225,8 @@ function finishNodeCopy({ fs, directory, target, nowMs }: BackupOptions, { topic
 }
 
 /**
- * Throws if the target is a backup of another log. A recreated topic replaces the old one only in a backup of the same log: if the log
- * itself was lost and recreated, the backup may be the only copy left.
+ * Throws if the target is a backup of another log. If the log was lost and then recreated, that backup may be the only copy of the old
+ * topics, so the recreated ones must not replace them.
  */
 function requireOwnCopy({ fs, directory, target }: BackupOptions): void {
   if (fs.exists(path.join(target, STORE_NOTE))) throw anotherLog(target, 'it is mirrored to an object store')
@@ -308,8 +308,8 @@ function prepareTopic({ fs, target, nowMs }: BackupOptions, { view }: Planned): 
 }
 
 /**
- * Copies the topic's settings, producer registry and other files. They go before the records, because a producer that is missing from the
- * registry does harm, while a registered producer without records does not.
+ * Copies the topic's settings, producer registry and other files. Call it before copying the records: a registered producer without records
+ * is harmless, but records of an unregistered producer are not.
  */
 function publishTopic(options: BackupOptions, { view, settings, others }: Planned, isBefore: boolean): void {
   const { fs, target } = options

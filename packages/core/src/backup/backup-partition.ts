@@ -92,7 +92,7 @@ export function requireEarlierBackup({ fs, view, target }: Pick<PartitionBackup,
   requireSameLog({ fs, view, target }, segmentBases(fs.list(target)), bases, first.offsetFirst)
 }
 
-/** The source's segments that contain records of the view, and its first offset. */
+/** Returns the source's first offset, and those of its segments that contain records to back up. */
 function liveSegments(
   fs: FileSystem,
   { directory, readable }: PartitionView,
@@ -112,7 +112,7 @@ function* copyNewSegments(backup: PartitionBackup, tally: BackupTally): Copying 
   settleTicket(fs, target, 'strict')
   const before = segmentBases(fs.list(target))
   requireSameLog(backup, before, bases, offsetFirst)
-  // If the source has deleted all records that the backup has, keeping them would leave a hole before the new segments.
+  // If the source has deleted every record in the backup, keeping those records would leave a hole before the new segments.
   const isLeftBehind = before.length > 0 && endOf(fs, target, before[before.length - 1]) < offsetFirst
   if (isLeftBehind) trimBackup(fs, target, first, bases)
   copyProducers(fs, directory, target, bases[0] ?? first.offsetFirst)
@@ -120,7 +120,7 @@ function* copyNewSegments(backup: PartitionBackup, tally: BackupTally): Copying 
     try {
       yield* copySegment(backup, base, bases[place + 1], tally)
     } catch (error) {
-      // Corruption below the first offset prevents neither opening the log nor backing it up.
+      // Corruption below the first offset does not prevent a log from opening, so it must not prevent a backup.
       const isTrimmed = (bases[place + 1] ?? readable.offset) <= offsetFirst
       if (!isTrimmed || !isWalrusError(error) || error.code !== 'SEGMENT_CORRUPT') throw error
     }
@@ -135,7 +135,7 @@ function* copyNewSegments(backup: PartitionBackup, tally: BackupTally): Copying 
 function trimBackup(fs: FileSystem, target: string, first: PartitionBegin, bases: readonly number[]): void {
   const { offsetFirst, producersSince } = first
   const known = loadState(fs, target)
-  // The first offset can also fall: a power failure may undo the unsynced end of a log, along with a trim.
+  // The first offset can also decrease, because a power failure may undo both the unsynced end of a log and a trim.
   if (offsetFirst !== known.offsetFirst || producersSince > known.producersSince) {
     writeState(fs, target, {
       offsetFirst,
@@ -294,8 +294,8 @@ function hasMore(fs: FileSystem, directory: string, target: string, base: number
 }
 
 /**
- * Whether the first `bytes` of two copies of a segment have the same ending. A log that lost its tail in a power failure may have grown
- * back to the same length with different records.
+ * Whether two copies of a segment match just before position `bytes`. Equal length is not enough: a log that lost its tail in a power
+ * failure may have grown back with different records.
  */
 function endsAlike(fs: FileSystem, left: string, right: string, bytes: number): boolean {
   const from = Math.max(bytes - READ_CHUNK_BYTES, 0)
@@ -327,7 +327,7 @@ function dataBytes(fs: FileSystem, directory: string, base: number, end: number)
   }
 }
 
-/** If the copy of a stub is damaged, reads the stub too, whose error names the object in the store. */
+/** Checks the copy. If it is corrupt and the source is a stub, also reads the stub, so that the error names the stored object. */
 function* checkCopy(fs: FileSystem, stage: string, directory: string, base: number, end: number): Copying {
   try {
     yield* requireIntact(fs, stage, directory, base, end)
@@ -370,8 +370,8 @@ function requireSameLog(
     if (base >= view.readable.offset)
       throw anotherLog(target, `it has records from offset ${base} on, which are not in the log`)
     if (!inSource.includes(base)) {
-      // The source may have deleted this segment in a trim. Otherwise it lost its tail and continued with different segments, one of which
-      // would overlap this one.
+      // The source lacks this segment. Unless it was trimmed, the source has lost its tail and written different segments since, and one of
+      // those would overlap this one.
       const place = inSource.findLastIndex((own) => own < base)
       const isTrimmed = place === -1 || inSource[place + 1] <= offsetFirst
       if (!isTrimmed) throw anotherLog(target, `its segment of offset ${base} is not in the log`)

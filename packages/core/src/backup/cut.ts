@@ -30,7 +30,7 @@ export interface CutOptions {
   fs: FileSystem
   /** The namespace's directory. Another process may be writing to it. */
   directory: string
-  /** Returns the folder of an existing copy of this sealed segment, which then need not be held open. */
+  /** Returns the folder of an existing copy of this sealed segment, if any. Such a segment need not be held open. */
   copyOf?: (topic: string, partition: number, base: number) => string | undefined
   /** Limit on the files that are held open. */
   filesMax?: number
@@ -115,7 +115,7 @@ function maybeCut(options: CutOptions, pins: PinnedPartition[]): CutTopic[] | un
   return isDeepEqual(names, topicNames(fs, directory)) ? topics : undefined
 }
 
-/** The cursor topic comes first, so that it gets part of the file budget: it is trimmed constantly. */
+/** Lists the cursor topic first. It is trimmed constantly, so its files must be pinned before the file budget runs out. */
 function topicNames(fs: FileSystem, directory: string): string[] {
   const names = fs.list(directory).filter((name) => isName(name) && fs.exists(path.join(directory, name, CONFIG_FILE)))
   return names.sort().sort((left, right) => Number(right === CURSOR_TOPIC) - Number(left === CURSOR_TOPIC))
@@ -134,8 +134,8 @@ function steadyWatermarks(fs: FileSystem, directory: string): Region | undefined
 /** Sets the partition's end in the cut. Returns false if the cut has to start over. */
 function maybeEnd(watermarks: PublishedWatermarks, config: TopicConfig, partition: CutPartition): boolean {
   const { watermark, isLive } = watermarks.of(config, partition.partition)
-  // Without a writer, the end that was read from the files is still valid. Not every system reports who holds a lock, so a watermark that
-  // has moved also counts as a sign of a writer.
+  // If no writer is running, the end that was read from the files is still valid. Some systems do not report who holds a lock, so also
+  // check that the watermark has not moved.
   if (!isLive && isDeepEqual(watermark, partition.watermark)) return true
   if (watermark === undefined) return false
   const { pinned, directory } = partition

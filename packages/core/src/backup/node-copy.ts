@@ -12,7 +12,7 @@ const IDENTITY_FILE = 'node.json'
 const IDENTITY_BYTES_MAX = 64 * 1024
 
 export interface NodeFolder {
-  /** Its cluster has no other node, so it leads all partitions. */
+  /** Whether the node is the only one in its cluster, and so leads all partitions. */
   isAlone: boolean
   /** The object store that may hold the node's older records. */
   storeUrl?: string | undefined
@@ -22,7 +22,7 @@ export interface NodeFolder {
 export function nodeFolderOf(fs: FileSystem, directory: string): NodeFolder | undefined {
   const file = path.join(directory, IDENTITY_FILE)
   if (!isNodeFolder(fs, directory)) return undefined
-  // An adopted log whose node has not started yet.
+  // The folder holds a log that a cluster has adopted, but its node has not started yet.
   if (!fs.exists(file)) return { isAlone: true }
   const text = Buffer.from(readWholeFile(fs, file, IDENTITY_BYTES_MAX)).toString()
   try {
@@ -43,8 +43,8 @@ export function writeTopicConfig(fs: FileSystem, directory: string, config: Topi
 }
 
 /**
- * Writes a producer registry for a topic that was copied from a cluster, so that idempotent producers keep their sequences on a single
- * host, where the registry assigns the epochs. `ends` is indexed by partition.
+ * Writes a producer registry for a topic that was copied from a cluster. A single host needs the registry so that idempotent producers keep
+ * their sequences. `ends` is indexed by partition.
  */
 export function registerClusterProducers(fs: FileSystem, topicDirectory: string, ends: readonly number[]): void {
   let epochMax = 0

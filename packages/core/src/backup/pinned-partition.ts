@@ -99,7 +99,7 @@ export class PinnedPartition {
     return typeof file === 'string' ? this.#fs.open(file, 'read') : readOnly(file)
   }
 
-  /** Whether compaction has rewritten a segment that was not held open, perhaps because of records after the cut. */
+  /** Whether compaction has rewritten a segment that was not held open. Records of the cut may then be missing from it. */
   isRewritten(): boolean {
     if (this.#unpinned.size === 0) return false
     try {

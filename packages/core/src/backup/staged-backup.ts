@@ -85,7 +85,7 @@ export class StagedBackup implements FileSystem {
     replaceByCopy(fs, file, staged)
   }
 
-  /** Syncs the removal marker, or a power failure could expose the previous file in place of a staged one that was removed. */
+  /** Marks the file as removed. The marker is synced, or a power failure could bring back the previous backup's file. */
   #hide(file: string, staged: string): void {
     if (!this.#isKept(file)) return
     const directory = path.dirname(staged)
@@ -159,7 +159,7 @@ export class StagedBackup implements FileSystem {
     removeIfExists(fs, path.join(this.#stage, BASE_FILE))
     fs.syncDirectory(this.#stage)
     this.#moveBeside(this.#stage, this.#target, NEXT_PREFIX)
-    // Opening the backup as a log leaves this file. If it exists after this point, the backup has been opened again.
+    // Opening the backup as a log creates this file. Remove it now, so that its presence later shows a new open.
     removeIfExists(fs, path.join(this.#target, WATERMARKS_FILE))
     fs.syncDirectory(this.#target)
     publishFile(fs, this.#stage, READY_FILE, new Uint8Array())

@@ -204,6 +204,6 @@ function rewriteBelow(
   pass.dueMs = Math.max(pass.dueMs, nowMs + deleteGraceMs * GRACE_SHARE_MIN)
   state.tombstonesDueMs = pass.dueMs
   publishFile(fs, directory, COMPACTION_STATE_FILE, encodeCompactionState(state))
-  // If the pass got stuck before `end`, another one would get stuck too.
+  // If this pass could not reach `end`, neither could the next one.
   return { ...pass, isMore: state.cleanedTo === end && end < endOf(indexes.at(-1)!) }
 }

@@ -95,7 +95,7 @@ export function thinBatch(region: Region, at: number, kept: readonly KeptRecord[
   return end
 }
 
-/** Writes a filler to `target`: a batch without records or a producer that spans the same offsets as the batch at `at`. */
+/** Writes a filler to `target`, covering the offsets of the batch at `at`. A filler is a batch with no records and no producer. */
 export function beginFiller(region: Region, at: number, target: Region): void {
   fill(target, batchRecordCount(region, at), batchTimestampFirst(region, at))
   stampAs(region, at, target)

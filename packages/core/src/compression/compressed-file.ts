@@ -72,7 +72,7 @@ export class CompressedFile implements OpenFile {
     return this.#table
   }
 
-  /** The underlying file's stub, addressed by raw positions. */
+  /** The stub of the underlying file, if any. Its methods take positions in the uncompressed segment. */
   get stub(): OpenStub | undefined {
     const { stub } = this.#file
     if (stub === undefined) return undefined

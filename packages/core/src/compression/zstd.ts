@@ -23,7 +23,7 @@ interface Zstd extends BlockCodec {
 /** `ZSTD_error_dstSize_tooSmall`, as the library returns it. */
 const TARGET_TOO_SMALL = -70
 
-/** On blocks of flight records, level 1 compressed about as well as level 3, and was faster. */
+/** On the sample data, level 1 compressed about as well as level 3, and was faster. */
 const LEVEL = 1
 
 /** The Emscripten module of `@bokuweb/zstd-wasm`, which can be initialised synchronously. */

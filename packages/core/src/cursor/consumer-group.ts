@@ -11,7 +11,7 @@ import { type Grant, GroupAssignment } from './rebalance.js'
 /** A member's starting position, for partitions in which its group has no cursor. */
 export interface GroupStart {
   from: 'start' | 'end' | number | Date
-  /** With 'end': the end of each partition when the consumer was created. */
+  /** For `from: 'end'`: the end offset of each partition when the consumer was created. */
   ends?: readonly number[] | undefined
   identity?: MemberIdentity | undefined
 }
@@ -55,13 +55,13 @@ export interface ConsumerGroupOptions<Member> {
   log: Cursors
   key: Omit<CursorKey, 'partition'>
   partitions: number
-  /** The result is no older than the call. */
+  /** Returns the partition's offsets as of the call or later. */
   endsOf: (partition: number) => Ends | Promise<Ends>
   /** Offset of the first record at or after that time, or the end if there is none. Required only if a member starts at a time. */
   offsetOfTime?: (partition: number, timestampMs: number) => Promise<number>
   /**
-   * Set if members from before this object was created may still be running. Resolves once they have had time to reconnect and `claim`.
-   * Until then, no partition that had an owner is granted.
+   * Set if members of a previous coordinator may still be running. Resolves once they have had time to reconnect and `claim`. Until then,
+   * no partition that had an owner is granted.
    */
   claimed?: Promise<void> | undefined
   /** Notifies a member that it should fetch its assignment. */
@@ -86,9 +86,9 @@ export class ConsumerGroup<Member extends GroupStart> {
   readonly #inOrder = inOrder()
   /** The number of unfinished actions in `#inOrder`. */
   #pending = 0
-  /** A change has passed its check that no partition is owned, but is not in the table yet. */
+  /** A change has verified that no partition is owned, but its cursors are not in the table yet. */
   #isChanging = false
-  /** The error of the last advance. It is retried when a member asks for its assignment. */
+  /** The error of the last attempt to grant partitions. The grants are retried when a member asks for its assignment. */
   #failure: unknown
   #end: WalrusError | undefined
 
@@ -120,10 +120,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     })
   }
 
-  /**
-   * Readmits a member that joined before this object was created. It keeps those of its partitions that have not been granted to another
-   * member since.
-   */
+  /** Readmits a member of a previous coordinator. The member keeps its partitions, except any that were reassigned since. */
   async claim(number: number, member: Member, holdings: readonly Holding[]): Promise<void> {
     // Bypass the queue if possible, because a queued join may be waiting for this claim.
     if (this.#isChanging) await this.#run(async () => this.#claim(number, member, holdings))
@@ -198,7 +195,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (!this.#assignment!.isVacant) throw groupIsFinishing(this.#options.key)
   }
 
-  /** An offset that was trimmed since the caller's plan is accepted, and the next grant reports it. */
+  /** Accepts an offset that was trimmed after the caller chose it. The next grant reports the trim. */
   async #requireOffsets({ cursors }: GroupChange): Promise<void> {
     const checks = cursors.map(async ({ partition, offset }) => {
       if (offset === null) return
@@ -320,7 +317,7 @@ export class ConsumerGroup<Member extends GroupStart> {
 
   /** The group's starting offset in a partition in which it has no cursor. */
   async #startOf(partition: number, { from, ends }: Member, hasBegun: boolean): Promise<number> {
-    // `from` was meant for the partitions that the topic had when the group began, or when the consumer was created.
+    // `from` does not apply to partitions that were added later. Those are read from their first record.
     const isAdded = hasBegun || (from === 'end' && ends !== undefined && partition >= ends.length)
     if (isAdded) return (await this.#options.endsOf(partition)).first
     if (isDate(from)) return this.#options.offsetOfTime!(partition, from.getTime())
@@ -342,8 +339,8 @@ export class ConsumerGroup<Member extends GroupStart> {
   }
 
   /**
-   * A group's first member is granted all partitions at once. A partition without a cursor after that was either added later, or never
-   * committed by the Kafka clients that created the group.
+   * Whether the group has any cursor. Its first member is granted all partitions at once, so a partition that still has no cursor was
+   * either added later, or never committed by the Kafka clients that created the group.
    */
   get #hasBegun(): boolean {
     for (let partition = 0; partition < this.#partitionCount; partition++)

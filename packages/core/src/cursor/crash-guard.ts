@@ -1,10 +1,10 @@
-// Finds the record that crashes its consumer's process, without a commit per record while nothing crashes.
+// Finds the record that crashes a consumer's process. As long as nothing crashes, this needs no commit per record.
 
 import { type CursorMarks, HAS_CRASHED, RUNS_ALONE } from './marks.js'
 import { type Delivery, INTERRUPTED, type OpenRecords } from './open-records.js'
 import type { ReadyQueues } from './ready-queues.js'
 
-/** Tracks the first calls in a newly assigned partition. A record that crashed the previous owner is among them, or soon will be. */
+/** Tracks the first handler calls in a newly assigned partition. Any record that crashed the previous owner is likely among them. */
 interface Watch {
   /** The calls run one at a time. */
   isIsolating: boolean
@@ -44,7 +44,7 @@ export class CrashGuard<Item> {
   #suspect: Delivery<Item> | undefined
   #isAdmitted = false
 
-  /** `repeatsMax` is how many attempts a crash can repeat. One more call is watched, because a retry may run before the bad record. */
+  /** `repeatsMax` is how many attempts a crash can repeat. One extra call is watched, since a retry may precede the bad record. */
   constructor(repeatsMax: number) {
     this.#watchedCalls = repeatsMax + 1
   }
@@ -63,7 +63,7 @@ export class CrashGuard<Item> {
         isInterrupted = true
       } else open.suspect(delivery, HAS_CRASHED)
     }
-    // Otherwise a second bad record could crash every owner before it has reported the first.
+    // Run calls one at a time, or a second bad record could crash every owner before the first bad record is reported.
     isIsolating ||= isInterrupted
     this.#watches.set(open, { isIsolating, startsLeft: this.#watchedCalls, running: 0, numberMax: 0 })
   }
@@ -78,8 +78,8 @@ export class CrashGuard<Item> {
   }
 
   /**
-   * The record that would be blamed for the next crash. It starts after `admit`, and is returned here until its outcome is durable, so that
-   * the caller can hold back the other consumers in its process.
+   * The record that would be blamed for the next crash, until its outcome is durable. It starts only after `admit`, so that the caller can
+   * first hold back the other consumers in its process.
    */
   get suspect(): Delivery<Item> | undefined {
     return this.#suspect
@@ -111,7 +111,7 @@ export class CrashGuard<Item> {
     return delivery
   }
 
-  /** One commit serves all partitions that have records. */
+  /** Marks all partitions that have records as watched, so that one commit covers them all. */
   #beginWatches(): void {
     for (const open of this.#watches.keys()) if (open.loaded > 0) open.watch(true)
   }
@@ -158,7 +158,7 @@ export class CrashGuard<Item> {
     return next
   }
 
-  /** Clears the marks for the final commit before an orderly release. If calls were running alone, the next owner continues that. */
+  /** Clears the marks for the final commit before an orderly release. If calls were running one at a time, `isWatched` stays set. */
   release(open: OpenRecords<Item>): void {
     for (const delivery of open.suspects()) unmark(delivery)
     if (this.#watches.get(open)?.isIsolating === false) open.watch(false)

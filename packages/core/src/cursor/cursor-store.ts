@@ -122,14 +122,14 @@ export function trimCursorLog(fs: FileSystem, directory: string, before: number)
   const names = new Set(fs.list(directory))
   const bases = segmentBases([...names])
   let count = 0
-  // Stop at a segment that the sync thread is still sealing. The next trim removes it.
+  // Stop at a segment that the sync thread is still sealing. The next trim removes that segment.
   while (count + 1 < bases.length && bases[count + 1] <= before && names.has(indexFileName(bases[count]))) count++
   if (count === 0) return 0
   // Store the new first offset first, as every trim does. Missing segments above the stored offset count as data loss.
   writeState(fs, directory, { offsetFirst: Math.max(loadState(fs, directory).offsetFirst, bases[count]) })
   for (const base of bases.slice(0, count)) {
-    // A crash may leave either file alone. Recovery treats an index before the first segment as left over from a trim, and seals a segment
-    // that has no index.
+    // A crash may leave only the segment or only its index. Recovery handles both: it seals a segment without an index, and treats an index
+    // before the first segment as left over from a trim.
     fs.remove(path.join(directory, segmentFileName(base)))
     fs.remove(path.join(directory, indexFileName(base)))
     fs.syncDirectory(directory)

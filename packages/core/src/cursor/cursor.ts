@@ -52,7 +52,7 @@ export function groupDataEntry(
   return { ...groupDataKey(group, kind), offset: 0, generation: 0, ...(data === null ? { isDeleted: true } : { data }) }
 }
 
-/** A pause applies to a group in one topic, so both together serve as the group id. The entry has data while the group is paused. */
+/** The key of a group's pause state in one topic. Its group id combines both names, and its entry has data while paused. */
 export const pauseKey = (key: Omit<CursorKey, 'partition'>): CursorKey => groupDataKey(groupKeyText(key), 'pause')
 
 export const isPaused = (table: CursorTable, key: Omit<CursorKey, 'partition'>): boolean =>
@@ -194,11 +194,11 @@ function notACursor(offset: number): WalrusError {
 }
 
 /**
- * A tombstone is dropped once the cursor log has grown by this many records. That is more than two segments hold, so a trim removes it
- * together with any late commit or copy that it overrides.
+ * A tombstone is dropped once the cursor log has grown by this many records. That is more than two segments, so a trim removes the
+ * tombstone together with any late commit or copy that it overrides.
  */
 export const TOMBSTONE_RECORDS = 65_536
-/** No topic has this name, so earlier releases drop the entry. */
+/** The key of the entry that replaces dropped tombstones. Its topic cannot exist, so earlier releases discard the entry. */
 const DROPPED: CursorKey = { group: 'tombstones', topic: '.dropped', createdMs: 0, partition: 0 }
 
 /**

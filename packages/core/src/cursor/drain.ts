@@ -1,6 +1,6 @@
-/** A drain halts its partition for at least this long, so that ordinary calls end within it. */
+/** A draining partition starts no new calls for at least this long, which gives ordinary calls time to finish. */
 export const DRAIN_HALT_MS = 1000
-/** Later halts last this many mean call durations. If durations are exponentially distributed, 98 % of calls end in time. */
+/** Later halts last this many times the mean call duration. That covers 98 % of calls if durations are exponentially distributed. */
 const HALT_CALLS = 4
 
 /**
@@ -17,7 +17,7 @@ const HALT_CALLS = 4
 export class Drain<Call> {
   /** Calls that could start if the partition were not halted. */
   readonly parked: Call[] = []
-  /** The group is paused, so no halt expires. */
+  /** Set while the group is paused, so that the halt never expires. */
   #isFinal = false
   #haltMs = DRAIN_HALT_MS
   /** When the current halt began. Unset until the first `maybeResume`. */
@@ -28,7 +28,7 @@ export class Drain<Call> {
   #overdueNumberMax = 0
   /** Calls that have ended since the last halt began. */
   #ended = 0
-  /** The last of the overdue calls has ended since the last `maybeResume`. */
+  /** Whether all overdue calls have ended since the last `maybeResume`. */
   #isRoundOver = false
 
   get isHalted(): boolean {
@@ -42,7 +42,7 @@ export class Drain<Call> {
       : Number.POSITIVE_INFINITY
   }
 
-  /** Returns whether this starts a halt. */
+  /** Returns true if this halts the partition. */
   setFinal(isFinal: boolean): boolean {
     const wasHalted = this.isHalted
     this.#isFinal = isFinal

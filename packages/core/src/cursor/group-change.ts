@@ -46,7 +46,7 @@ export function changedCursors(table: CursorTable, change: GroupChange): Omit<Cu
   const existing = [...table.entries()].filter(
     (entry) => !entry.isDeleted && entry.group === group && entry.topic === topic && entry.createdMs === createdMs,
   )
-  // A reset must not create a group: the partitions that it omits would look newly added, and ignore the first consumer's `from`.
+  // A reset must not create a group. Any partition that it omits would look newly added, so `from` would not apply to it.
   if (existing.length === 0 && cursors.some(({ offset }) => offset !== null)) throw unknownGroup(change)
   if (isWhole && existing.some(({ partition }) => !named.has(partition))) throw changedConcurrently(change)
   const entries = cursors.map(({ partition, generation, offset }) => {
@@ -85,7 +85,7 @@ export const mayBeOfEntities = (group: string): boolean => group === ENTITIES_GR
 export const isOfEntities = (group: string, owner: TopicOwner | undefined): boolean =>
   owner === 'inbox' && mayBeOfEntities(group)
 
-/** Throws `INVALID_ARGUMENT` for the group that entities run on. */
+/** Throws `INVALID_ARGUMENT` if this is the internal consumer group of an entity type. */
 export function requireNotOfEntities({ group, topic }: GroupName, owner: TopicOwner | undefined): void {
   if (!isOfEntities(group, owner)) return
   throw new WalrusError(

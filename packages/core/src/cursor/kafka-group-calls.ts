@@ -41,7 +41,7 @@ export type KafkaMember = readonly { topic: string; partitions: readonly number[
  */
 export type GroupRefusal = 'active' | 'busy' | 'reserved' | 'invalid'
 
-/** `unchecked`: the commit would take a topic over from native consumers, which may have redriven dead letters waiting. */
+/** `unchecked`: native consumers last read the topic, and the caller has not checked for redriven dead letters that await them. */
 export type CommitRefusal = GroupRefusal | 'unchecked'
 
 export interface GroupListing {
@@ -57,7 +57,7 @@ export interface KafkaGroupCalls {
   recorded(): Promise<string[]>
   /** The group's last saved record, or null. */
   load(group: string): Promise<Uint8Array | null>
-  /** Whether the group's record is from before the log was opened, or the whole cluster started. The log may have been rolled back since. */
+  /** Whether the group's record predates this open of the log (or start of the cluster). If so, the log may have been rolled back. */
   isFromEarlierRun(group: string): Promise<boolean>
   /** Resolves once the record is durable. null deletes it, but keeps the cursors. Rejects if a limit above is exceeded. */
   save(group: string, record: Uint8Array | null): Promise<void>
@@ -79,14 +79,11 @@ export interface KafkaGroupCalls {
   /** Deletes a group that `idle` returned, unless it has been used since. Keeps native consumers' cursors. Resolves to whether it did. */
   expire(group: string): Promise<boolean>
   /**
-   * Resolves once the cursors are durable, with null or a refusal for each. An offset of -1 deletes the cursor. `isChecked` means that the
-   * caller has claimed the topics, and then found no redriven letters after the cursors from `beforeRedriven`.
+   * Resolves once the cursors are durable, with null or a refusal for each. An offset of -1 deletes the cursor. Set `isChecked` after
+   * claiming the topics and finding no redriven dead letters after the cursors from `beforeRedriven`.
    */
   commit(group: string, cursors: readonly KafkaCursor[], isChecked?: boolean): Promise<(CommitRefusal | null)[]>
-  /**
-   * The cursors that native consumers left in these topics, after which redriven letters may be waiting. Empty if no dead letters were ever
-   * redriven.
-   */
+  /** The native consumers' cursors in these topics. Redriven dead letters may follow them. Empty if none were ever redriven. */
   beforeRedriven(group: string, topics: readonly string[]): Promise<KafkaCursor[]>
   /** The cursors in these partitions, or in all if null. Reflects every commit that was acknowledged before the call. */
   fetch(group: string, partitions: readonly PartitionKey[] | null): Promise<KafkaCursor[]>

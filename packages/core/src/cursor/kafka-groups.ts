@@ -34,7 +34,7 @@ import {
 import { KafkaUsage } from './kafka-usage.js'
 import { type NewEntry, SharedWrites } from './shared-writes.js'
 
-/** A cluster's group for the text protocol's `GET`. One host reserves it too, because a cluster may adopt its log. */
+/** The group that a cluster uses for the text protocol's `GET`. A single host reserves it too, in case a cluster adopts its log. */
 const GET_GROUP = '__get'
 
 type GroupName = Pick<CursorKey, 'group' | 'topic'>
@@ -128,8 +128,8 @@ export class KafkaGroups implements KafkaGroupCalls {
   }
 
   /**
-   * Called when native members take over. Otherwise the next coordinator would honour the lapsed claim and refuse them, and a Kafka member
-   * listed in the record could return and overwrite their commits.
+   * Forgets a group's former Kafka members when native members take over. Otherwise the next coordinator would honour the expired claim and
+   * refuse the native members, or a former Kafka member could return and overwrite their commits.
    */
   #forgetFormerMembers(group: string): NewEntry[] {
     return this.#hasFormerMembers(group) ? [...this.#setClaim(group), groupDataEntry(group, 'record', null)] : []
@@ -192,7 +192,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     return [...this.#entering].some(({ group, topic }) => group === name.group && topic === name.topic) ? 'busy' : null
   }
 
-  /** Kafka fetches do not name a group, so a pause cannot hold them back. */
+  /** A pause cannot stop Kafka clients from fetching, because their fetch requests do not name a group. */
   #isPaused({ group, topic }: GroupName): boolean {
     const { table } = this.#options.log
     return table.entriesOf(group).some((entry) => entry.topic === topic && isPaused(table, entry))

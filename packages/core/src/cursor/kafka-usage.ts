@@ -9,7 +9,7 @@ import type { NewEntry } from './shared-writes.js'
 /** Stored as JSON. */
 interface Usage {
   topics: string[]
-  /** `version` is the highest version, at `sinceMs`, of the group's record and its cursors in `topics`. */
+  /** `version` is the highest version of the group's record and its Kafka cursors, as of `sinceMs`. */
   idle?: { sinceMs: number; version: number }
 }
 
@@ -40,7 +40,7 @@ export class KafkaUsage {
   add(group: string, topics: readonly string[]): NewEntry[] {
     const known = this.topicsOf(group)
     if (topics.every((topic) => known?.has(topic))) return []
-    // Drop deleted topics. Keep those that are not stored yet, whose first cursor is part of the same write.
+    // Drop deleted topics. A topic that is not stored yet is kept, because its first cursor is part of this write.
     const gone = new Set(this.#stored(group)?.topics)
     for (const { topic } of this.#table.entriesOf(group)) gone.delete(topic)
     const kept = [...(known ?? [])].filter((topic) => !gone.has(topic))

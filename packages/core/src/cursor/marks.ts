@@ -18,13 +18,13 @@ export interface CursorMarks {
   dead: number
   /** Pairs `offset, suspicion`, where the suspicion combines the flags `RUNS_ALONE` and `HAS_CRASHED`. See `CrashGuard`. */
   suspects?: number[] | undefined
-  /** The partition's owner has not finished its first calls. See `CrashGuard`. */
+  /** The partition's owner has not yet finished its first few handler calls. See `CrashGuard`. */
   isWatched?: boolean | undefined
 }
 
-/** An attempt for this record is running with no other call in parallel. */
+/** An attempt to handle this record is running, and no other call is. */
 export const RUNS_ALONE = 1
-/** The record's last attempt ran alone, and ended with a crash. */
+/** The record's last attempt crashed the process while no other call was running. */
 export const HAS_CRASHED = 2
 
 /** A group's position in a partition. */
@@ -153,7 +153,7 @@ export const OPEN_RECORDS_MAX = 10_000
 
 const MARKS_BYTES_MAX = 5 * (1 + OPEN_RECORDS_MAX) * NUMBER_BYTES_MAX
 
-/** Limit on the spans of marks whose open records are not held in memory. This many fit into `MARKS_BYTES_MAX`. */
+/** Limit on the ranges of unhandled offsets in a cursor whose records are not in memory. Chosen to fit `MARKS_BYTES_MAX`. */
 export const OPEN_SPANS_MAX = 49_000
 
 /** Returns undefined if the bytes are not valid marks for a cursor at `offset`. `isUnbounded` lifts the limit on open records. */

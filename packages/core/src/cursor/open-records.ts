@@ -2,7 +2,7 @@ import { assert } from '../errors.js'
 import type { Drain } from './drain.js'
 import { type Cursor, type CursorMarks, HAS_CRASHED, RUNS_ALONE } from './marks.js'
 
-/** A suspicion flag that is not stored: the record's `RUNS_ALONE` was left by an owner that crashed. */
+/** Means that the record's `RUNS_ALONE` flag was left by an owner that crashed. This flag is never stored. */
 export const INTERRUPTED = 4
 
 /** A record that is not handled yet. */
@@ -18,7 +18,7 @@ export class Delivery<Item> {
   follower: Delivery<Item> | undefined = undefined
   /** The record's position in read order, across all partitions. */
   arrival = 0
-  /** The number of its latest attempt, among all attempts of the consumer in starting order. */
+  /** The sequence number of its latest attempt. A consumer numbers all its attempts in the order in which they start. */
   number = 0
   /** How often it has failed, and when its next attempt is due. */
   tries = 0
@@ -65,13 +65,13 @@ export class OpenRecords<Item> {
   /** Set once the partition is being revoked. */
   drain: Drain<Delivery<Item>> | undefined = undefined
   isGone = false
-  /** Counts changes to the cursor. The next two fields are its values as of the last started commit and the last durable one. */
+  /** Counts changes to the cursor. The next two fields hold the count at the last started commit and at the last durable commit. */
   changes = 0
   changesBegun = 0
   changesDurable = 0
   /** See `CursorMarks`. */
   isWatched = false
-  /** The value of `changes` that has to be durable before a call starts. */
+  /** No call starts until the cursor is durable up to this value of `changes`. */
   #changesAwaited = 0
   #first: Delivery<Item> | undefined
   #last: Delivery<Item> | undefined
@@ -245,7 +245,7 @@ export class OpenRecords<Item> {
 
   #remove(delivery: Delivery<Item>): void {
     const { before, after, tries } = delivery
-    // Unlink it, or an entry in V8's old generation would keep all later ones alive and get them promoted too.
+    // Clear the link. Otherwise a dead entry in V8's old generation would keep all later entries alive until they are promoted.
     delivery.after = undefined
     delivery.before = undefined
     if (before === undefined) this.#first = after

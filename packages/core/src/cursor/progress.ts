@@ -48,7 +48,7 @@ export class ConsumerProgress {
   #durable = 0
   /** A partition moved to another member with handled but uncommitted records. */
   #hasLost = false
-  /** A partition moved with records in flight. They count as lost if they are then handled, but not if they are put back. */
+  /** A partition was revoked with records in flight. If those are then handled rather than put back, `#hasLost` is set. */
   #hasLostInFlight = false
   /**
    * Set if records pass through streams, whose buffering means that a request for more does not imply that earlier records are handled.
@@ -155,12 +155,12 @@ export class ConsumerProgress {
     return Math.max(this.#checkpoint.every - (this.#handedOut - this.#durable), 0)
   }
 
-  /** The next nonzero value of `mayHandOut`, once all records in flight are handled and any required commits are durable. */
+  /** The value that `mayHandOut` will have once all records in flight are handled and the required commits are durable. */
   get mayHandOutNext(): number {
     if (typeof this.#checkpoint === 'string') return Number.POSITIVE_INFINITY
     const open = this.#handedOut - this.#durable
     if (open < this.#checkpoint.every) return this.#checkpoint.every - open
-    // A commit in flight frees only the records that it covers. A new commit covers all.
+    // A commit in flight makes room only for as many records as it covers. A new commit would cover them all.
     return this.#checkpoint.every - (this.#begun > this.#durable ? this.#handedOut - this.#begun : 0)
   }
 
@@ -171,7 +171,7 @@ export class ConsumerProgress {
     return open > 0 && (this.#checkpoint === 'each' || open >= Math.ceil(this.#checkpoint.every / 2))
   }
 
-  /** Returns and clears whether a partition moved to another member with records that were handed out and neither committed nor put back. */
+  /** Whether a partition was revoked with records that were handed out but neither committed nor put back. Resets the flag. */
   takeLost(): boolean {
     const hasLost = this.#hasLost || this.#hasLostInFlight
     this.#hasLost = false

@@ -1,8 +1,8 @@
-/** A start that is at most this late keeps the schedule. Timers fire a millisecond or two late, which would otherwise cap the rate. */
+/** A call that starts at most this late does not shift the schedule. Otherwise slightly late timers would lower the rate. */
 export const RATE_SLACK_MS = 10
 
 /**
- * Spaces starts evenly. Idle time earns no credit, so there are no bursts. Pure.
+ * Spaces the starts of calls evenly. Idle time earns no credit, so there are no bursts. Pure.
  *
  * Invariant: any period of t ms has at most 1 + (t + RATE_SLACK_MS) / #intervalMs starts.
  */

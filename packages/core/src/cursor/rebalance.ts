@@ -44,7 +44,7 @@ export class GroupAssignment {
     return this.#partitions.every(({ state }) => state === 'free')
   }
 
-  /** A reset has used this generation of a free partition. */
+  /** Records that a cursor reset has used this generation, so that the partition's next grant uses a higher one. */
   skipGeneration(partition: number, generation: number): void {
     const known = this.#partitions[partition]
     if (known !== undefined) known.generation = Math.max(known.generation, generation)
@@ -73,10 +73,7 @@ export class GroupAssignment {
     return true
   }
 
-  /**
-   * The member has owned the partition in that generation since before this state machine was created. Returns whether
-   * it keeps the partition, which it does unless another member has been granted it since.
-   */
+  /** Restores a member's ownership from before this state machine was created. Returns false if the partition was granted since. */
   claim(member: number, partition: number, generation: number): boolean {
     const held = this.#partitions[partition]
     if (held?.state !== 'free' || held.generation !== generation || !this.#members.has(member)) return false
@@ -90,7 +87,7 @@ export class GroupAssignment {
     return this.#partitions.some(({ state, generation }) => state === 'free' && generation > 0)
   }
 
-  /** Whether a member's assignment is complete: no move in progress can bring it a partition. */
+  /** Whether a member's assignment is complete, meaning that no partition is still on its way to that member. */
   hasShare(member: number): boolean {
     if (this.isPaused) return true
     const owned = this.#partitions.filter(({ state }) => state === 'owned')

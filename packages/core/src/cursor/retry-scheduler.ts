@@ -17,7 +17,7 @@ export interface DeliveryRules {
   parallel: number
   order: DeliveryOrder
   checkpoint: Checkpoint
-  /** Limit on starts. With it, the caller calls `wake` before each `start`. */
+  /** Limit on calls started per second. If it is set, call `wake` before each `start`. */
   ratePerSecond?: number | undefined
   /** Whether to detect records that crash the process. This needs commits, so it has no effect with `'manual'`. */
   countsCrashes?: boolean | undefined
@@ -32,7 +32,7 @@ export interface DeliveryRules {
 export interface DeliveryCounts {
   /** Calls in progress. */
   running: number
-  /** Prefetched records that wait for a free call, an earlier record, or their next attempt. */
+  /** Prefetched records that are waiting for a free slot, an earlier record, or their next attempt. */
   waiting: number
   /** Records that have failed and are not handled yet. */
   retrying: number
@@ -50,7 +50,7 @@ export interface DeliveryCounts {
 export const OPEN_BYTES_MAX = 16 * 1024 * 1024
 /** Records are prefetched in groups of this size, which share the promises and the wait of one read. */
 const READ_AHEAD = 1024
-/** Delay between background commits, for each open record in the last one. Limits cursor writes to about 1 MB/s. */
+/** The delay between background commits, per unhandled record in the last commit. Limits cursor writes to about 1 MB/s. */
 const COMMIT_PAUSE_MS_PER_RECORD = 0.01
 
 /**
@@ -131,7 +131,7 @@ export class RetryScheduler<Item> {
 
   /**
    * Prepares to release the partition. Returns true if none of its calls is running, in which case no more will start. Otherwise call
-   * `wake` soon, which times the `Drain`. With `isPaused`, no call starts however long the running ones take.
+   * `wake` soon, to start the timer of the `Drain`. With `isPaused`, no call starts however long the running ones take.
    */
   drain(partition: number, isPaused = false): boolean {
     const open = this.of(partition)
@@ -181,7 +181,7 @@ export class RetryScheduler<Item> {
     return open
   }
 
-  /** Prefetching starts at `isLow` and continues while `wantsMore`. The gap between the thresholds batches the reads. */
+  /** Prefetching starts when `isLow` is true, and continues while `wantsMore` is. Using two thresholds batches the reads. */
   get isLow(): boolean {
     return this.#ready < this.#parallel + READ_AHEAD / 4
   }

@@ -17,8 +17,8 @@ export const rewound = (entry: CursorEntry, end: number): NewEntry => ({
 })
 
 /**
- * Deletes the records of Kafka groups, but keeps their cursors. A member's position in memory may be past the end even if its last commit
- * is not. Once the member is unknown it cannot commit that position, so it rejoins and resumes at the cursor.
+ * Deletes the membership records of Kafka groups, but keeps their cursors. A member may have read past the new end of the log. Once
+ * forgotten, it cannot commit that position, and has to rejoin and resume at the cursor.
  */
 export function forgetKafkaMembers(table: CursorTable): NewEntry[] {
   return [...table.entries()]

@@ -17,7 +17,7 @@ interface Waiting {
 
 /** An append is closed once it reaches about this size. */
 const APPEND_BYTES = 1024 * 1024
-/** The fixed part of a record, and the numbers in its key. */
+/** The estimated size of an entry's fixed fields and the numbers in its key. */
 const ENTRY_BYTES = 80
 
 /** Writes one round at a time. The next round contains all writes added in the meantime, in call order. */

@@ -142,7 +142,7 @@ export function checkBatchHeader(region: Region, at: number, available: number):
     return 'bad-header'
   const length = u32[(at + BATCH_LENGTH_AT) >>> 2]
   if (length > BATCH_BYTES_MAX || (length & 7) !== 0) return 'bad-header'
-  // The count determines offsets, so reject one that cannot fit in the batch before the body's checksum is checked. This also rejects a
+  // Offsets are derived from the count, so reject an impossible count now, without waiting for the body's checksum. This also rejects a
   // length shorter than the header.
   const recordCount = u32[(at + BATCH_RECORD_COUNT_AT) >>> 2]
   if (recordCount === 0) return 'bad-header'

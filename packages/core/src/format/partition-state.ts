@@ -83,8 +83,8 @@ export interface StateUpdate {
   firstAt: number
   secondAt: number
   /**
-   * Written at `firstAt` to roll back a failed update. It holds the previous state with a lower sequence number than the other
-   * slot, which warns a reader that the rollback may not be durable.
+   * The slot to write at `firstAt` to roll back a failed update. It holds the previous state. Its sequence number is lower than the other
+   * slot's, which warns a reader that the rollback may not be durable.
    */
   slotBefore: Uint8Array
 }

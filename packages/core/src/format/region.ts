@@ -62,8 +62,7 @@ export class Region {
 
   /**
    * Copies `source` to `at`, where it must fit. Large copies into shared memory use `fill`, which calls `memcpy`. V8's own copy
-   * (`base::Relaxed_Memcpy`) goes byte by byte unless source and target have the same alignment, and takes five times as long for 760
-   * bytes. Calling `fill` costs about as much as copying 128 bytes that way.
+   * (`base::Relaxed_Memcpy`) goes byte by byte unless source and target have the same alignment, and is then several times slower.
    */
   put(at: number, source: Uint8Array): void {
     const { length } = source

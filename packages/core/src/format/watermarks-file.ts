@@ -16,7 +16,7 @@ export const WATERMARK_KEY_BYTES = 16
 
 /** Identifies the process that last opened the log for writing. */
 export interface WatermarksHeader {
-  /** A random non-zero id of this open. Entries repeat it, so that those left by earlier opens can be recognized. */
+  /** A random non-zero id for this open of the log. Each entry repeats it, so that entries from earlier opens can be recognized. */
   opening: number
   pid: number
   openedMs: number

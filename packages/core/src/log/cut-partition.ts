@@ -42,7 +42,7 @@ export function cutPartition(
     removeSegments(fs, directory, [durable.baseOffset])
     return
   }
-  // A background seal went past the durable point before the failure, so undo it.
+  // The segment was sealed in the background with data past the durable point, so undo the seal.
   if (index !== undefined) removeIndex(fs, directory, durable.baseOffset)
   const { baseOffset, offset: offsetEnd, position: dataBytes } = durable
   if (hasSyncFailed) rewriteFile(fs, name, dataBytes)

@@ -16,7 +16,7 @@ export interface Epoch {
   readonly offset: number
   /** The id of the last epoch that was merged into this one. */
   readonly idLast?: number
-  /** Set if records may have been lost just before this epoch. It is the lowest lease epoch of its batches, and serves as Kafka's leader epoch. */
+  /** Set if records may have been lost just before this epoch. Kafka's leader epoch: the lowest lease epoch of this epoch's batches. */
   readonly leaderEpoch?: number
 }
 
@@ -41,13 +41,13 @@ export const isDivergence = (epoch: Epoch): epoch is Divergence => epoch.leaderE
 const leaderEpochAt = (dateMs: number): number =>
   dateMs > LEADER_EPOCH_CLOCK_MS_MAX ? 0 : Math.floor((dateMs - LEADER_EPOCH_ORIGIN_MS) / 1000)
 
-/** The leader epoch of a single-host open with no known loss. The -1 gives a loss detected in the same second a higher epoch. */
+/** The leader epoch of a single-host open with no known loss. Subtracts 1 so that a loss in the same second gets a higher epoch. */
 export const leaderEpochOfOpening = (id: number): number => leaderEpochAt(id) - 1
 
 /**
- * Converts a single host's history for Kafka clients. Any open may follow a rollback to a snapshot, so each counts as a divergence, with a
- * leader epoch derived from the clock. The topic's initial epoch is omitted. So are a cluster's failovers, up to `clusterEpochId`,
- * because its clients know them by other numbers.
+ * Converts a single host's history for Kafka clients. Each open counts as a divergence, because the disk may have been rolled back to a
+ * snapshot. Its leader epoch is derived from the clock. The topic's initial epoch is omitted, as are the failovers of a former cluster (up
+ * to `clusterEpochId`), which clients know by other numbers.
  */
 export function asDivergences(history: History, createdMs: number, clusterEpochId = -1): Divergence[] {
   const isOpening = ({ id }: Epoch): boolean => id > clusterEpochId
@@ -60,7 +60,7 @@ export function asDivergences(history: History, createdMs: number, clusterEpochI
     })
 }
 
-/** Exceeds `last` and any epoch used in the lost part of the log. Kafka clients ignore a leader whose epoch has decreased. */
+/** A leader epoch above `last` and above any in the lost records. Kafka clients ignore a leader whose epoch has decreased. */
 export const leaderEpochAfterLoss = (last: number, nowMs: number): number => Math.max(last + 1, leaderEpochAt(nowMs))
 
 export function nextEpochId(history: History, nowMs: number): number {
@@ -97,8 +97,8 @@ export function isSameRecord(history: History, offset: number, id: number | null
 }
 
 /**
- * Returns the offset up to which the log matches what a reader has seen. The reader saw the records below `offset`, and `seen` lists
- * their last epochs. If none of those is in the history, their start times determine which epoch preceded them.
+ * Returns the offset up to which the log matches what a reader has seen. The reader saw the records below `offset`, and `seen` lists their
+ * most recent epochs. If the history has none of those epochs, the last one that started before them is used.
  */
 export function commonEnd(history: History, seen: readonly Epoch[], offset: number): number {
   const endOf = (index: number): number => history[index + 1]?.offset ?? Number.POSITIVE_INFINITY

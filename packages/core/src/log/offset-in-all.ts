@@ -1,8 +1,8 @@
 import { WalrusError } from '../errors.js'
 
 /**
- * Resolves an offset that applies to several partitions for one of them, which ends at `next`. An offset past `next` is clamped,
- * unless it is past the end of every partition. In that case it is returned unchanged, for the caller to reject.
+ * Adapts an offset that was given for several partitions to one partition, which ends at `next`. A greater offset is clamped to `next`. If
+ * it is past the end of every partition, it is returned unchanged, for the caller to reject.
  */
 export function offsetInAll(offset: number, next: number, nextOfEach: readonly number[]): number {
   return offset > next && nextOfEach.some((other) => offset <= other) ? next : offset

@@ -25,7 +25,7 @@ export interface PartitionLogOptions {
   partition: number
   /** The segment is rolled before a batch would take it past this size. */
   segmentBytes: number
-  /** The corresponding limit on records. A batch that exceeds either limit gets a segment of its own. */
+  /** The segment is rolled before it would exceed this many records. An oversized batch gets a segment of its own. */
   segmentEntries: number
   recovery: RecoveryMode
   /** Wall clock in milliseconds, for the dates in headers. */
@@ -48,8 +48,8 @@ export interface PartitionLogOptions {
   /** Called for each batch recovered after the known-good point, possibly twice. See `RecoveryOptions.onBatch`. */
   onRecovered?: (region: Region, at: number, position: number) => void
   /**
-   * Takes over the sealing of full segments. By default they are sealed and synced inline. The caller must not report
-   * anything in a later segment as durable until this segment is sealed.
+   * If set, the caller seals full segments, instead of the log doing so inline. Nothing in a later segment may be reported as durable until
+   * the rolled segment is sealed.
    */
   onRolled?: (rolled: RolledSegment) => void
   /** No idempotent producer has written below this offset. Omit it if none has ever been opened. */
@@ -283,7 +283,7 @@ export class PartitionLog {
     this.#open = undefined
     if (this.#options.onRolled) this.#options.onRolled(rolled)
     else sealIfRoom(this.#options.fs, this.directory, rolled, this.#options.now())
-    // Preallocate in one step if the partition fills its segments. Otherwise each file grows in eight steps, which wait for its syncs.
+    // If the last segment was over half full, preallocate in one step. Growing in several steps would wait for syncs each time.
     this.#openSegment(2 * rolled.dataBytes > this.#options.segmentBytes ? this.#options.segmentBytes : 0)
   }
 

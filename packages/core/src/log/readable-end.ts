@@ -31,7 +31,7 @@ export interface ReadableOptions {
   partition: number
   /** The watermark last published by the partition's writer, if any. */
   watermark: Watermark | undefined
-  /** Whether that writer is still running, which makes its watermark authoritative. */
+  /** Whether the writer is still running, which makes its watermark authoritative. */
   isLive: boolean
   /** Continue past damage, for readers that tolerate gaps. */
   skip: boolean

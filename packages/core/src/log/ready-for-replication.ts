@@ -45,7 +45,7 @@ export function readyForReplication(options: ReadyOptions): {
     writeState(fs, directory, {
       producersSince: Math.max(loadState(fs, directory).producersSince, Math.min(since, offsetFirst)),
     })
-    // Segments older than the first `producerId` have no snapshot. Removing the others makes recovery rebuild them all.
+    // Segments from before the first idempotent producer have no snapshot. Remove all snapshots, so that recovery writes them all.
     if (since > offsetFirst) removeTables(fs, directory)
     open(0)
   }

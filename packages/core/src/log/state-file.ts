@@ -95,8 +95,8 @@ export function writeState(fs: FileSystem, directory: string, change: Partial<Pa
 }
 
 /**
- * The partition's write-ahead log ticket. `isCurrent` is false if clearing it was interrupted: its entries are obsolete,
- * but the older slot still holds it. Throws like `loadState`.
+ * Reads the partition's write-ahead log ticket. `isCurrent` is false if the ticket remains only in the older slot, because clearing it was
+ * interrupted. Its WAL entries are then obsolete. Throws like `loadState`.
  */
 export function loadTicket(fs: FileSystem, directory: string): { ticket: number; isCurrent: boolean } | undefined {
   const name = path.join(directory, STATE_FILE)

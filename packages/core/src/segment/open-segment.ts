@@ -209,7 +209,7 @@ export class OpenSegment {
   /** Returns the input for `sealSegment`. Nothing may be staged afterwards. */
   rolled(sealedMs: number): RolledSegment {
     assert(this.positionWritten === this.positionStaged, 'positionWritten === positionStaged before a roll')
-    // `generation` is set if a compacted segment was reopened after all later ones were truncated.
+    // `generation` is set if this is a compacted segment that was reopened after a truncation.
     const { baseOffset, segmentId, generation } = this.header
     const dataBytes = this.positionWritten
     const offsetEnd = this.offsetStaged
@@ -233,7 +233,7 @@ export class OpenSegment {
   /** Closes a full segment, whose seal may be delayed. Releases the preallocated space now if it is more than half of the file. */
   end(): void {
     try {
-      // If the process exited before the seal, the next open would have to read all of that space.
+      // If the process exited before the seal, the next open would have to read all the preallocated space.
       if (this.#sizeBytes > 2 * this.positionWritten) this.#file.truncate(this.positionWritten)
     } catch {
       // The seal truncates the file anyway.

@@ -19,7 +19,7 @@ export type RecoveryAction =
   /** Refuse to open, and report the file and position. */
   | 'refuse'
 
-/** Covers every combination, as does `recovery.test.ts`. */
+/** The action for every combination of mode and damage. `recovery.test.ts` tests each one. */
 const DECISIONS: Record<RecoveryMode, Record<AfterDamage, RecoveryAction>> = {
   strict: { nothing: 'cut', unacknowledged: 'cut', acknowledged: 'refuse' },
   tail: { nothing: 'cut', unacknowledged: 'cut', acknowledged: 'cut' },

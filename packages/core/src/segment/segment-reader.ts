@@ -264,7 +264,7 @@ export class SegmentReader {
       }
       if (stub === undefined && unsynced === undefined && this.#knownGap(here) === undefined) {
         unsynced = this.#unsyncedWrites?.()
-        // Retry even if the list is empty, because the writes may have just been replayed.
+        // Retry even if there are no unsynced writes, because they may have just been replayed into the segment.
         if (unsynced !== undefined) continue
       }
       const skipped = this.#skipDamage(here, highWatermark, damage)
@@ -358,9 +358,8 @@ export class SegmentReader {
   }
 
   /**
-   * Opens the segment, in the position's generation if possible. If another generation is open, the file may have been replaced since.
-   * A reader at the start of a segment always gets the newest file, because an older one may hold deleted records whose tombstones
-   * have since been removed from a later segment.
+   * Opens the position's segment. Reopens it if the open file is of another generation, since compaction may have replaced it. At the start
+   * of a segment, always opens the newest file: an older one may hold deleted records whose tombstones are gone.
    */
   #openGeneration({ baseOffset, position, generation }: ReadPosition): OpenFile | undefined {
     if (position === SEGMENT_HEADER_BYTES) this.close()

@@ -89,9 +89,8 @@ class NodeFile implements OpenFile {
   }
 
   #requireName(): void {
-    // Syncing an unlinked file succeeds, although its data is unreachable. Check the path first, and avoid `fstat` if possible: it makes
-    // Linux 6.13 and later journal the file's times with the next write, whose sync then takes a third longer. The link count
-    // allows for a directory that was moved.
+    // Syncing a removed file succeeds, although its data is unreachable. The link count distinguishes that from a moved directory. Check
+    // the path first, because on Linux 6.13 and later `fstat` makes the next sync slower.
     if (!fs.existsSync(this.#path) && fs.fstatSync(this.#descriptor).nlink === 0) throw removed(this.#path)
   }
 

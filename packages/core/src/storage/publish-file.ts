@@ -68,7 +68,7 @@ export function removeIfExists(fs: FileSystem, name: string): void {
 /** Enough for the largest such file. A registry of 10,000 producers takes up to about 60 MB. */
 const WHOLE_FILE_BYTES_MAX = 256 * 1024 * 1024
 
-/** Reads a small file. Of a file above the limit, reads `bytesMax + 1` bytes, which is enough for its decoder to reject it. */
+/** Reads a small file. If the file is larger than `bytesMax`, reads `bytesMax + 1` bytes, so that its decoder rejects it. */
 export function readWholeFile(fs: FileSystem, file: string, bytesMax = WHOLE_FILE_BYTES_MAX): Uint8Array {
   const handle = fs.open(file, 'read')
   try {

@@ -47,7 +47,7 @@ export function repairPartition(
     // Files that the next open can rebuild or do without are simply moved aside.
     if (finding.kind === 'state') replaceState(fs, directory, aside)
     else if (isReplaceable(finding)) {
-      // Do this first: after a crash in between, the next repair would find nothing to do.
+      // Do this before moving the file. If a crash followed the move, the next repair would find nothing to do.
       discardProducerState(fs, directory)
       aside.move(path.basename(finding.file))
     } else if (finding.kind === 'compression') {
@@ -65,7 +65,7 @@ export function repairPartition(
     }
   }
   const losses = findings.filter((finding) => ['batches', 'tail', 'header', 'missing', 'gaps'].includes(finding.kind))
-  // Truncation invalidates the producers' sequences. Record that first: after a crash, the next repair would find nothing to do.
+  // Truncation invalidates the producers' state. Discard it first, because a later repair could not detect the truncation.
   const ends = mode === 'cut' ? losses : losses.filter(({ kind }) => kind === 'tail')
   if (ends.length > 0) discardProducerState(fs, directory, Math.min(...ends.map(baseOf)))
   if (mode === 'cut') cutAfterLoss(fs, directory, losses, aside)

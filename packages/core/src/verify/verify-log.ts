@@ -161,7 +161,7 @@ function verifyAtRest(fs: FileSystem, place: PartitionPlace, walCheck: WalCheck)
   if (problem === undefined) return report
   const { isLost, ...where } = problem
   const finding: Finding = { kind: 'wal', topic: place.topic, partition: place.partition, ...where, advice: ADVICE.wal }
-  // Until the replay, holes in the segments look like corruption, and the advice for that would discard recoverable records.
+  // Until the WAL is replayed, the segments look corrupt. Omit those findings, whose advice would discard recoverable records.
   report.findings = isLost ? [finding, ...report.findings] : [finding]
   return report
 }

@@ -16,8 +16,8 @@ export interface Boundaries {
   /** Position after the last record that ends in `bytes[from, to)`, or -1. Collects the records' spans for `takeSpans`. */
   last(bytes: Uint8Array, from: number, to: number): number
   /**
-   * Call when the current record has not ended and the caller cannot wait for more bytes. If its beginning may have been misread, returns a
-   * boundary within it, at which the next call continues.
+   * Call when the current record has no end yet and the caller cannot wait for more bytes. If the record may have been misread (as after an
+   * unclosed quote), returns an earlier boundary. The next call must continue from there.
    */
   giveUp(): number | undefined
   /** The bytes before `positionBytes` were removed from the buffer, so that position is now 0. */

@@ -31,7 +31,7 @@ export class CsvBoundaries implements Boundaries {
   /** The position after this row's first quoted newline. */
   #lineEnd = NONE
 
-  /** The byte that may precede an opening quote. A carriage return, which is always allowed, if there is no other. */
+  /** The byte to skip before an opening quote: a space with `isSpaced`, or else a carriage return, which is skipped anyway. */
   readonly #space: number
 
   /**

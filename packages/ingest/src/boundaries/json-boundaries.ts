@@ -84,7 +84,7 @@ export class JsonBoundaries implements Boundaries {
     }
     if (this.#phase === AFTER_LIST) return to
     if (this.#phase === AFTER_ARRAY) return this.#checkTail(bytes, found === -1 ? from : found, to)
-    // White space between values goes with the current chunk, so that it can be of any length.
+    // White space between values is added to the current chunk, so that it does not count towards the record size limit.
     return this.#phase === START || this.#phase === BETWEEN ? to : found
   }
 

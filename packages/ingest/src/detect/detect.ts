@@ -90,7 +90,7 @@ function likelyFormat(head: Head, { path = '', columns, resume }: Hints): Format
   const isByName = named === 'ndjson' ? beginsWithValue(head.bytes, head.isLast) : false
   if (isByName !== false) return isByName && named
   const found = formatOfContent(head.bytes, head.isLast)
-  // A bad line does not override the file name's format, but a value that spans several lines does.
+  // Trust an NDJSON file name even if some lines are invalid, but not if a value spans several lines.
   return named === 'ndjson' && found === 'lines' ? named : found
 }
 

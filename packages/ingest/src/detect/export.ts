@@ -11,7 +11,7 @@ import { ROWS_MAX, rowsOf } from './rows.js'
 /** How each line begins, unless a tool has sorted its fields. It shows the codec even if the line is longer than the head. */
 const LINE_START = new RegExp(`^\\s*\\{\\s*"${EXPORT_FIELD}"\\s*:\\s*"(\\w+)"`)
 
-/** Without one of these, records would silently lose a part. */
+/** If one of these columns were missing, part of each record would be silently lost. */
 const COLUMNS_NEEDED = ['timestamp', 'key', 'value', 'keyBase64', 'valueBase64']
 
 /** Keyed by lower-case name without punctuation, since a spreadsheet user may have respelled a column, as in `Key Base64`. */

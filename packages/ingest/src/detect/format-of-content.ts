@@ -66,7 +66,7 @@ export function hasObjectPerLine(bytes: Buffer, isEnd: boolean): boolean {
     .toString('utf8')
     .split('\n')
     .filter((line) => line.trim() !== '')
-  // The first line may be the end of an object, as after `tail -c`. If it does not look like JSON at all, it is refused later.
+  // The first line may be only the end of an object, as after `tail -c`. Input that is not JSON at all is refused later.
   if (lines.length < 2 || !(lines[0].trimStart().startsWith('{') || hasJson(lines[0]))) return false
   if (!isEnd && bytes.at(-1) !== NEWLINE) lines.pop()
   const begun = lines.slice(0, LINES_MAX).map((line) => line.trimStart().startsWith('{'))

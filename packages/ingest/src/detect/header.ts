@@ -52,7 +52,7 @@ function exampleNames(count: number): string {
   return [...names, ...(count > names.length ? ['…', `name${count}`] : [])].join(',')
 }
 
-/** The most cells that rows below this header may have. Allows only one unnamed column, because titles are often padded to the table's width. */
+/** The maximum number of cells in a row below this header. Allows only one unnamed column, since a title is often padded with many. */
 const roomOf = ({ cells, width }: Row): number => cells.length + (cells.length > 1 && width > cells.length ? 1 : 0)
 
 /** The index of a later row that looks like the real header, if any. */
@@ -101,7 +101,7 @@ function hasNames(rows: readonly Row[], index: number): boolean {
   return !cells.some(isValue) || hasSeries(rows.slice(index))
 }
 
-/** Whether the first row's value-like cells form a series from left to right, while those of most later rows do not. */
+/** Whether the first row's values form a series from left to right (see `isSeries`), while those of most later rows do not. */
 function hasSeries([first, ...below]: readonly Row[]): boolean {
   const columns = first.cells.flatMap((cell, column) => (isValue(cell) ? [column] : []))
   const isOne = ({ cells }: Row) => isSeries(columns.map((column) => cells[column] ?? ''))

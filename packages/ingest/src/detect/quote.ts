@@ -4,8 +4,8 @@ import { type Quote, RULES } from '../layout.js'
 import { hasOpenQuote, ROWS_MAX, rowSpans } from './rows.js'
 
 /**
- * In tab-separated files from databases a quote is an ordinary character, while in those from spreadsheets it encloses a field. If a line
- * has an unclosed quote, quotes count as ordinary characters provided that all lines have the same number of fields.
+ * Quotes enclose fields in tab-separated files from spreadsheets, but are ordinary characters in those from databases. A file counts as the
+ * latter if it has an unclosed quote and all its lines have the same number of fields.
  */
 export function quoteOf(bytes: Buffer, from: number, to: number, separator: string): Quote {
   if (separator !== '\t') return 'around'

@@ -5,19 +5,19 @@ import { CARRIAGE_RETURN, countNewlines, NEWLINE } from '../boundaries/boundarie
 import { boundariesOfTable } from '../boundaries/boundaries-of.js'
 import { type Quoting, RULES } from '../layout.js'
 
-/** Python on Windows ends a line with two carriage returns. */
+/** CSV that Python writes on Windows often has two carriage returns before each line feed. */
 const RECORD_DELIMITERS = ['\r\r\n', '\r\n', '\n']
 
 const QUOTE = 0x22
 
-/** A row of the head. */
+/** A row from the beginning of the input. */
 export interface Row {
   /** Excludes trailing empty cells, which `width` includes. */
   cells: string[]
   width: number
   /** Counted from 0. */
   line: number
-  /** Where it ends in the head. */
+  /** The byte position at which the row ends. */
   end: number
   isAfterBlank: boolean
 }

@@ -113,8 +113,8 @@ export class ChunkCutter {
   }
 
   /**
-   * Returns the remaining cuts at the end of the source. An unterminated last record stays in the same chunk as if it were terminated: a
-   * record's partition must not depend on a newline that the file may gain later.
+   * Returns the remaining cuts at the end of the source. The last record goes in the same chunk with or without a final newline, so that
+   * its partition does not change if the file grows later.
    */
   finish(): Cut[] {
     if (this.#isAtStart) this.filled(0)

@@ -14,8 +14,8 @@ const BEGINNING = /^\s*[{["]/
 const RENAMED_MS = 3_600_000
 
 /**
- * The length of the file, excluding a last line that appears to be still being written. That is an unterminated line that is either
- * incomplete JSON or part of a log file.
+ * The length of the file without a last line that seems to be still being written. A line counts as such if it has no newline, and is
+ * either incomplete JSON or in a log file.
  */
 export async function wholeLinesBytes(path: string, sizeBytes: number, format: Format): Promise<number> {
   const isLog = format === 'lines' && logOf(path) !== undefined

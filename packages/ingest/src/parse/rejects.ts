@@ -7,7 +7,7 @@ export interface ChunkReject {
   reason: string
 }
 
-/** Further rejects are only counted. */
+/** Rejects beyond this number are counted but not described. */
 export const REJECTS_DESCRIBED_MAX = 20
 
 const REASON_LENGTH_MAX = 200

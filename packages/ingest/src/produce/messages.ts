@@ -52,7 +52,7 @@ export type ProducerRequest =
       input: ParserInput
       /** The index of the chunk's file. */
       file: number
-      /** The stream for the chunk's records. With `packing`, only for those without a key. */
+      /** The stream for the chunk's records. With `packing`, it applies only to records without a key. */
       stream: number
       packing?: { partitions: number; isStrict: boolean }
     }
@@ -82,7 +82,7 @@ export interface ChunkReply {
 /** Everything that was sent is acknowledged. */
 export interface FlushReply {
   kind: 'flushed'
-  /** Chains over the records that this run skipped because earlier runs sent them, and over those that it sent itself. */
+  /** Checksum chains of the records that earlier runs had already sent, and of those that this run sent. */
   thereChains: Chain[]
   ownChains: Chain[]
   /** When the first record was sent and when the last one was acknowledged; null if there was none. */

@@ -22,7 +22,7 @@ import {
 } from './messages.js'
 import { startProducer } from './producer-service.js'
 
-/** One in progress and one queued. */
+/** Each thread has one chunk in progress and one queued. */
 const CHUNKS_PER_THREAD_MAX = 2
 
 /** Large records make large chunks, so the bytes in flight are limited too. One chunk may exceed the limit. */

@@ -102,7 +102,7 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
     const rejects = new ChunkRejects()
     const packer = new Packer(bytes, { stream, partitions: packing.partitions })
     for (const record of parseChunk(input, rejects)) {
-      // The parser reports a reject only when it yields the next valid record, which a strict run must not send.
+      // A reject is noticed only when the parser yields the next valid record. A strict run must not send that record.
       if (packing.isStrict && rejects.count > 0) break
       packer.add(record)
     }

@@ -9,7 +9,7 @@ interface Stream {
   producer: Producer
   /** `latest` is the stream that last sent to the partition. */
   partition: { number: number; latest: Stream | undefined }
-  /** Chains over the records of earlier runs, and over those of this run. */
+  /** Checksum chains of the records of earlier runs, and of those of this run. */
   thereChains: Chain[]
   ownChains: Chain[]
   /** By file: the sequence ranges that are already in the log. */
@@ -118,9 +118,8 @@ export class RecordSender {
   }
 
   /**
-   * A resuming run counts a stream's records in the log, so none may be stored after a gap. Each record carries its sequence, and is
-   * refused if an earlier one was, for example because the disk was full. Piped input cannot be resumed, but also stops at the first
-   * refusal.
+   * No record may be stored after a refused one (as on a full disk), because a resuming run counts each stream's records in the log. So
+   * each record carries its sequence, and the log refuses gaps. Piped input cannot be resumed, but also stops at the first refusal.
    */
   #send(stream: Stream, value: Uint8Array, key: Key | undefined, kept: Kept | undefined): boolean {
     const { producer, sequenceNext, partition, isNamed } = stream
@@ -189,7 +188,7 @@ function extendChain({ producer, partition }: Stream, chains: Chain[], sequence:
   chain.records++
 }
 
-/** Applies the log's own limit, since no earlier run can have stored a larger record. */
+/** Applies the log's own size limit, since no earlier run can have stored a larger record. */
 function checkSize(bytes: number): void {
   if (bytes <= RECORD_BYTES_MAX) return
   throw new WalrusError('RECORD_TOO_LARGE', `a record of ${bytes} bytes is over the limit of ${RECORD_BYTES_MAX}`)

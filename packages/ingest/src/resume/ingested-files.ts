@@ -12,7 +12,10 @@ export type Ranges = number[]
 /** The end of a range that a run is still writing. */
 const OPEN = Number.MAX_SAFE_INTEGER
 
-/** The settings that determine a file's records. Except in `key`, null means that an earlier version did not store the value. */
+/**
+ * The settings that determine how a file is split into records. Null means that an earlier version did not store the value, except that a
+ * null `key` means no key.
+ */
 export interface Reading extends Pick<Table, 'quote' | 'isSpaced' | 'rules'> {
   format: Format
   delimiter: string
@@ -40,7 +43,7 @@ export interface SourceFile extends Identity {
   /** Its last known path. */
   path: string
   reading: Reading
-  /** Its chunks are distributed over this many streams, the first chunk to `streamFirst`. */
+  /** The file's chunks are distributed over this many streams, starting with `streamFirst`. */
   streams: number
   streamFirst: number
   /** By partition: the offset before its first record. */
@@ -50,15 +53,15 @@ export interface SourceFile extends Identity {
 }
 
 /**
- * The records of several consecutive files whose boundaries were not stored, because the run was killed. A run that resumes one of the
- * files finds the boundaries by counting records.
+ * Consecutive files of a run that was killed before it stored which records belong to which file. A later run works that out by counting
+ * each file's records.
  */
 export interface Group {
   /** Indexes of the files, in reading order. */
   files: number[]
   /** By stream. */
   ranges: Ranges[]
-  /** Chunks were numbered continuously across the files, as in earlier versions, so `streamFirst` is valid only for the first file. */
+  /** Earlier versions numbered chunks continuously across files. If this is set, `streamFirst` is valid only for the first file. */
   isNumberedThrough: boolean
 }
 

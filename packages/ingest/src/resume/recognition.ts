@@ -46,7 +46,7 @@ async function match(
       }
     }
   }
-  // Of several files with the same bytes, each resumes its own entry.
+  // If several files have the same bytes, match each to its own entry, by inode and then by path.
   await take((file, source) => file.inode === source.inode)
   await take((file, source) => file.path === source.path)
   await take(async (file, source) => isSameLog(file, source) || !(await isInPlace(source)))
@@ -108,7 +108,7 @@ function longerCopy(file: FileIdentity, left: ReadonlySet<SourceFile>): SourceFi
   return [...left].find((source) => isSameLog(file, source) && source.bytes > file.bytes && file.beginsLike(source))
 }
 
-/** A log exists twice while it is being copied. */
+/** Throws if a rotated log is a copy of the beginning of the current log, as it is in the middle of a rotation. */
 async function checkCopy(file: FileIdentity, files: readonly FileIdentity[]): Promise<void> {
   const path = logOf(file.path)
   const log = path === undefined || path === file.path ? undefined : files.find((other) => other.path === path)
@@ -119,7 +119,7 @@ async function checkCopy(file: FileIdentity, files: readonly FileIdentity[]): Pr
   )
 }
 
-/** A file exists twice while it is being compressed or decompressed, and after `gzip --keep`. */
+/** Throws if a file and its `.gz` counterpart have the same records, as during compression or after `gzip --keep`. */
 async function checkTwin(file: FileIdentity, files: readonly FileIdentity[]): Promise<void> {
   const twin = files.find(({ path }) => path === `${file.path}.gz` || `${path}.gz` === file.path)
   if (twin === undefined || twin.bytes === 0) return
@@ -131,7 +131,7 @@ async function checkTwin(file: FileIdentity, files: readonly FileIdentity[]): Pr
   )
 }
 
-/** Checks a file whose path was ingested before, when none of the named files begins with the ingested bytes. */
+/** Checks a file that has replaced an ingested file. Throws unless it is a new log whose predecessor no longer exists. */
 async function checkReplaced(
   file: FileIdentity,
   former: SourceFile,
@@ -146,7 +146,7 @@ async function checkReplaced(
     const path = join(directory, name)
     return !named.has(path) && isSameLog({ path: nameUnpacked(path) }, file)
   })
-  // Do not wait for a file that no longer exists.
+  // The former log no longer exists, so the user cannot be asked to name it.
   if (others.length === 0) return
   throw changed(
     `${file.path} is a new log, and the former one may have more than the ${former.bytes} bytes that were ingested`,

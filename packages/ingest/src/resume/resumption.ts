@@ -24,11 +24,11 @@ import type { Notes } from './notes.js'
 import { isPacked, type PackedLog } from './packed-log.js'
 import { changed, recognise, skippedOf } from './recognition.js'
 
-/** The producer id of a stream. Streams in different partitions share an id, with one id per round over the partitions. */
+/** The producer id of a stream. The first stream of every partition has the same id, as does the second, and so on. */
 export const streamName = (stream: number, partitions: number): string =>
   `walrus-ingest-${Math.floor(stream / partitions)}`
 
-/** A file's records are counted by stream. Adding partitions changes where keys go, and where streams beyond the old count go. */
+/** Throws if partitions were added since the file was ingested, and its records would now go to different streams or partitions. */
 function requireSameStreams({ path, offsets, reading, streams }: SourceFile, partitions: number): void {
   const before = offsets.length
   const followsChunks = reading.key === null && reading.format !== 'export'
@@ -165,7 +165,7 @@ export class Resumption {
       const ownOffsets = offsets.map((offset, partition) => Math.min(offset, before?.offsets[partition] ?? offset))
       this.#offsets = this.#offsets.map((offset, partition) => Math.min(offset, ownOffsets[partition]))
       if (known !== undefined) replaced.add(known)
-      // If the file is a copy that lacks the end, keep the longer entry.
+      // If the file is an incomplete copy of the ingested one, keep the existing entry, which covers more bytes.
       const isCopy = before !== undefined && before.bytes > input.sizeBytes!
       this.#isCopy.push(isCopy)
       const own = isCopy
@@ -230,7 +230,7 @@ export class Resumption {
           'name it too, so that both can resume',
         )
       }
-      // A copy may lack the end.
+      // The file may be an incomplete copy of the ingested one.
       const sizeBytes = Math.min(source.bytes, part.input.sizeBytes!)
       const counted = await countRecords({ ...part.input, sizeBytes }, source, { key, partitions })
       this.#ingested = splitGroup(this.#ingested, group, counted)
@@ -281,9 +281,9 @@ async function inputAsBefore(input: OpenInput, identity: FileIdentity, source: S
   const { quote, isSpaced, rules } = reading
   const table = layout.table && { ...layout.table, quote, isSpaced, rules }
   if (table && rules <= RULES.blanksCount) table.columns = table.columns.slice(0, table.columnsNamed)
-  // Under the old rules, a final line feed meant that all lines ended with one.
+  // Earlier versions did not store `isOldMac`, and treated it as false if the file ended with a line feed.
   const isOldMac = reading.isOldMac ?? (layout.isOldMac && !(await identity.hasNewlineAt(bytes - 1)))
-  // The earlier run ingested an unterminated last line, which this run would leave out.
+  // If the earlier run ingested an unterminated last line, include it in this run too.
   const hasTakenAll = bytes > sizeBytes! && bytes === fileBytes
   return { ...input, sizeBytes: hasTakenAll ? bytes : sizeBytes, layout: { ...layout, table, isOldMac } }
 }

@@ -77,7 +77,7 @@ export class ProducerTable {
     const entry = this.#entries.get(id)
     if (isKafkaProducer(id, epoch)) {
       if (entry !== undefined) return checkKafka(entry, epoch, sequenceFirst, recordCount)
-      // For a recent producer, this batch has overtaken its first one. An older producer may have expired, and may continue, as in Kafka.
+      // If the producer is recent, this batch has overtaken its first batch. An older one may have expired, and is let through.
       const mayHaveExpired = dateMs !== undefined && !isRecentKafkaProducer(id, dateMs)
       return sequenceFirst === 0 || mayHaveExpired ? ADMIT : UNKNOWN_PRODUCER
     }
@@ -191,8 +191,8 @@ export class ProducerTable {
 }
 
 /**
- * Removes the first `numbers` elements. For a Kafka producer, merges them into one entry that only marks their sequences as stored,
- * because the listener may split one Kafka batch into any number of ours, and a retry repeats them all.
+ * Removes the first `numbers` elements. For a Kafka producer, merges them into one entry, so that their sequences are still known. This is
+ * needed because the listener may split one Kafka batch into any number of log batches, and a retry repeats them all.
  */
 function dropOldest(recent: number[], numbers: number, isKafka: boolean): void {
   if (numbers <= 0) return

@@ -40,7 +40,7 @@ function isOfSegment(fs: FileSystem, directory: string, base: number, segmentId:
   try {
     return segmentId === (loadSegmentId(fs, directory, base) ?? ID_LOST)
   } catch (error) {
-    // Only a trim removes a segment and keeps its snapshot.
+    // The segment is gone but its snapshot remains, which can only be the result of a trim.
     if (systemErrorCode(error) === 'ENOENT') return true
     throw error
   }
@@ -62,7 +62,7 @@ export function countDispensable(
     const begin = bases[count]
     if (begin <= since) return count
     if (loadProducers(fs, directory, begin) === undefined) continue
-    // Keep one more if the next segment is unsealed: in an unsynced log, a power failure could lose it and change the log's start.
+    // If the next segment is unsealed, a power failure could lose it and change the log's start. So keep one more segment.
     return fs.exists(path.join(directory, indexFileName(begin))) ? count : count - 1
   }
   return 0

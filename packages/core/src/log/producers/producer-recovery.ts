@@ -30,7 +30,7 @@ export interface ProducerRecoveryOptions {
   bases: readonly number[]
   openBase: number | undefined
   offsetNext: number
-  /** Set if records are acknowledged before they are synced: the partition's first offset. */
+  /** The partition's first offset. Set only if records are acknowledged before they are synced. */
   unsyncedFirst?: number | undefined
   /** All batches from this offset on are retained in the table, because their senders may still need their offsets. */
   offsetRemembered: number
@@ -113,8 +113,8 @@ function addBatches(
   const name = path.join(directory, segmentFileName(segment.base))
   const file = openSegmentFile(fs, name, 'read')
   try {
-    // Batches after a gap must be recorded too, or their retries would be stored twice. Mode `strict` skips only accepted gaps,
-    // because other missing records may have been a producer's last ones.
+    // Also record the batches after a gap, or their retries would be stored twice. Mode `strict` skips only known gaps, because any other
+    // missing records may have been a producer's last ones.
     const identity = identifySegment(fs, directory, segment.base, file, { name, skip: mode !== 'strict' })
     const reached = walkBetween(file, segment, identity?.gaps ?? [], (region, at) => {
       if (isBatchOfNamed(region, at)) noteBatch(table, region, at, offsetRemembered)

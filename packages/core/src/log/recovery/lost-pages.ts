@@ -13,9 +13,9 @@ import { type RecoveringSegment, readCheckedHeader } from './recovered-segment.j
 const SECTOR_BYTES = 512
 
 /**
- * Whether a power failure explains `error`, with which mode `strict` rejected an unsealed segment. It does if the log was not closed,
- * nothing shows that the position was synced, and the damage is zeros up to a sector boundary or the end of the file.
- * If recovery `hasDropped` later segments, the last remaining one is full, which only looks like a clean close.
+ * Whether `error`, thrown by mode `strict` for an unsealed segment, can be explained by a page lost in a power failure. That requires an
+ * unclean shutdown, no evidence that the position was synced, and zeros up to a sector boundary or the end of the file. With `hasDropped`,
+ * the last remaining segment is full, so it looks cleanly closed even if the log was not.
  */
 export function isLostPage(
   segment: RecoveringSegment,
@@ -41,7 +41,7 @@ export function isLostPage(
   )
 }
 
-/** Closing releases the last segment's preallocated zeros. A backup has none either. */
+/** Whether the last segment has no preallocated zeros, as after a clean close or in a backup. */
 function wasClosed({ options: { fs, directory }, result: { bases } }: RecoveringSegment): boolean {
   const file = fs.open(path.join(directory, segmentFileName(bases[bases.length - 1])), 'read')
   try {

@@ -186,8 +186,8 @@ function beginAt({ fs, directory, isExclusive }: RecoveryOptions, result: Recove
 const COMPANION_BEING_WRITTEN = new RegExp(`^\\d{20}(\\${INDEX_SUFFIX}|\\${GAPS_SUFFIX})\\${TEMPORARY_SUFFIX}$`)
 
 /**
- * Starts at the sealed segment before the first unsealed one, or at the known-good point if that is earlier. The repairing modes
- * check all segments, because a later strict open may check an earlier one.
+ * Returns the index of the first segment to check: the one before the first unsealed segment, or that of the known-good point if earlier.
+ * Without such a point, the repairing modes check all segments, so that a later strict open finds no damage.
  */
 function firstToCheck({ mode, knownGood }: RecoveryOptions, bases: number[], sealed: Set<number>): number {
   if (mode !== 'strict' && knownGood === undefined) return 0
@@ -337,7 +337,7 @@ function recoverSegment(segment: RecoveringSegment): void {
   const dataBytes = lost?.positionTo ?? scan.position
   const isFull = joinNext(segment) || hasProducers(segment)
   if (gaps.length > 0 && result.offsetNext === base && !isFull) {
-    // The segment has only lost bytes, and spans no offsets.
+    // The segment contains nothing but damaged bytes, and spans no offsets.
     dropFrom(segment, ordinal)
     return
   }
@@ -361,7 +361,7 @@ function recoverSegment(segment: RecoveringSegment): void {
   else resume(segment, header, builder, scan)
 }
 
-/** Damage in an object is never a torn write, and the object can be restored, so no mode truncates a stub or skips its records. */
+/** Throws in every mode if a stub's data is damaged. That is never a torn write, and the object in the store can be restored. */
 function requireStubIntact({ file, name }: RecoveringSegment, scan: ScanResult, known: readonly SegmentGap[]): void {
   if (file.stub === undefined) return
   const lost = scan.gaps.find((gap) => !known.some(({ positionFrom }) => positionFrom === gap.positionFrom))

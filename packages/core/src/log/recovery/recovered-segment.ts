@@ -75,7 +75,7 @@ export interface RecoveredPartition {
 /** A segment under recovery. `ordinal` is its index in `result.bases`. */
 export interface RecoveringSegment {
   options: RecoveryOptions
-  /** The user's recovery mode, or `skip` if the segment is entirely trimmed, since nothing can be lost then. */
+  /** The user's recovery mode. For a fully trimmed segment it is `skip`, since no records can be lost there. */
   mode: RecoveryMode
   result: RecoveredPartition
   ordinal: number

@@ -19,7 +19,7 @@ interface Context {
   suspects?: ReadonlySet<number>
 }
 
-/** Removes trimmed segments from `bases` and `sealed`. Which files may be deleted is decided when producers are recovered. */
+/** Removes trimmed segments from `bases` and `sealed`. Their files are deleted later, by `finishTrim`. */
 export function excludeTrimmed(
   context: Context,
   bases: number[],

@@ -56,7 +56,7 @@ export class SegmentTimes {
   /** The latest record timestamp in the segment, capped at the time of sealing. */
   latestMs(index: SegmentIndex): number {
     const sealedMs = this.sealedMs(index)
-    // A producer may set very old timestamps. Distrust them only if the clock was also wrong when the segment was created.
+    // A very old timestamp may be deliberate. Ignore it only if the segment's own creation time is implausible too.
     if (index.timestampMax < this.#possibleFromMs && !this.#hasPlausibleCreation(index.baseOffset)) return sealedMs
     return Math.min(index.timestampMax, sealedMs)
   }

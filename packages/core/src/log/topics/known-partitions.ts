@@ -76,7 +76,7 @@ function isPresent(fs: FileSystem, directory: string): boolean {
   }
 }
 
-/** A topic's folder may be renamed while the log is closed. It then has no markers yet, and its settings still hold the old name. */
+/** The former names of topics whose folders were renamed while the log was closed. Their settings still hold the old name. */
 function formerNames(fs: FileSystem, namespace: string, entries: readonly string[]): Set<unknown> {
   const known = new Set(entries.map((name) => ENTRY.exec(name)?.[1]))
   const names = new Set<unknown>()

@@ -11,7 +11,7 @@ export const SCHEDULE_TOPIC_REQUEST: TopicRequest = {
   segmentBytes: 8 * 1024 * 1024,
 }
 
-/** The combined size of a scheduled record's value, key and headers. On a node, it passes through a replica mailbox of twice this size. */
+/** Limit on a scheduled record's value, key and headers together. On a node, the record must fit in a mailbox of twice this size. */
 export const SCHEDULED_BYTES_MAX = 8 * 1024 * 1024
 
 /** Limits on the items and cancellations in one request to the scheduler. */

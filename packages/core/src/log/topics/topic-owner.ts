@@ -163,7 +163,7 @@ export function requireSafeSettings(name: string, owner: TopicOwner, request: To
   if (field !== undefined)
     throw ownedTopicError(name, owner, field === 'cleanup' ? "cleanup: 'compact'" : 'a retention', field)
   const { durability } = request
-  // Owners pass on the log's default. Events are trimmed once a stored state covers them, so states must survive a power failure.
+  // A request from the owner only repeats the log's default. Stored states must be synced, because they replace trimmed events.
   if (request.owner !== undefined || durability === undefined || isSynced(durability)) return
   if (durability !== 'none' && owner !== 'states') return
   throw new WalrusError(

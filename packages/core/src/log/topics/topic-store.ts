@@ -59,12 +59,12 @@ export interface TopicConfig extends CleanupConfig {
   /** The number of replicas in a cluster, if it was set. */
   replicas?: number
   /**
-   * The same as `replicas`, and the only one of the two in `topic.json`.
+   * The old name of `replicas`. `topic.json` still uses this name.
    *
    * @deprecated Use `replicas`.
    */
   copies?: number
-  /** Set by a journal or by entities, which alone may remove the topic's records. `null` declares it an ordinary topic. */
+  /** Set if the topic belongs to a journal or to entities. Only the owner may remove its records. `null` marks an ordinary topic. */
   owner?: TopicOwner | null
   /** The topic configs set by Kafka clients, under Kafka's names. If one has a native equivalent, the native setting applies. */
   kafka?: Record<string, string>
@@ -338,7 +338,7 @@ export function newTopicConfig(
 export function changedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicConfig {
   const config = mergedTopicConfig(existing, request)
   const { name, partitions, initialPartitions = partitions } = existing
-  // Compaction works within a partition, so no later record or tombstone would ever remove a moved key's old value.
+  // Keys may have moved to other partitions, and compaction would never remove the old values that they left behind.
   if (config.cleanup === 'compact' && existing.cleanup !== 'compact' && initialPartitions < partitions) {
     throw new WalrusError(
       'INVALID_ARGUMENT',

@@ -53,7 +53,7 @@ export interface PublishedWatermarks {
   of(config: TopicConfig, partition: number): { watermark: Watermark | undefined; isLive: boolean }
 }
 
-/** Read the lock's `holder` before the watermarks, because a writer that starts later has not yet published the changes it will make. */
+/** Determine `holder` before reading the watermarks, because a writer that has only just started has not published its own yet. */
 export function publishedWatermarks(holder: number | undefined, region: Region | undefined): PublishedWatermarks {
   const header = region && decodeWatermarksHeader(region)
   // The lock may be held by a process that does not write, such as `walrus verify`.

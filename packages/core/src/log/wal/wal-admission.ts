@@ -3,10 +3,10 @@
 
 import type { Member } from './wal-member.js'
 
-/** A partition leaves at a checkpoint if it has had no shared request for this long. */
+/** At a checkpoint, a partition leaves the WAL if it has made no shared sync request (see `Admission`) for this long. */
 const IDLE_MS = 5000
 
-/** A request is *shared* if its partition and two others wait at the same time. Takes constant time per request. */
+/** Scores the partitions' sync requests. A request is *shared* if at least three partitions are waiting for a sync at once. */
 export class Admission {
   readonly #scoreToEnter: number
   /** The last two partitions that made a request. */
@@ -17,7 +17,7 @@ export class Admission {
     this.#scoreToEnter = scoreToEnter
   }
 
-  /** Scores a sync request: +1 if the previous one was shared, and -1 otherwise. Returns whether the partition should be in the WAL. */
+  /** Adds 1 to the partition's score if its previous request was shared, or else subtracts 1. Returns whether it should use the WAL. */
   note(member: Member, now: () => number): boolean {
     const { demand } = member
     demand.score = Math.min(Math.max(demand.score + (demand.isShared ? 1 : -1), 0), this.#scoreToEnter)
@@ -40,7 +40,7 @@ export class Admission {
     return nowMs - demand.sharedMs >= IDLE_MS
   }
 
-  /** A partition that has left must qualify again. */
+  /** A partition that has left the WAL must earn its score again. */
   reset({ demand }: Member): void {
     demand.score = 0
   }

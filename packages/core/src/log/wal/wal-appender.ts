@@ -21,12 +21,12 @@ export class WalAppender {
   readonly #namespace: string
   readonly #writer: number
   readonly #retired: string[] = []
-  /** For each partition that cannot leave, the files that may hold its entries. */
+  /** For each partition that cannot leave the WAL yet, the files that may hold its entries. */
   readonly #pins = new Map<object, string[]>()
   /** Retired files that are kept only because they are pinned. */
   readonly #kept = new Set<string>()
   #current: { file: OpenFile; name: string } | undefined
-  /** Random, so that no record can contain a valid frame of its own file. */
+  /** The file id is random, so that a record's payload cannot imitate a valid frame of this file. */
   #id = randomInt(2 ** 32)
 
   constructor(fs: FileSystem, namespace: string, writer: number) {

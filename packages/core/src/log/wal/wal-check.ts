@@ -26,7 +26,7 @@ export class WalCheck {
     return after?.isCurrent && after.ticket === held.ticket ? problem : undefined
   }
 
-  /** Throws `SEGMENT_CORRUPT` if the segments may lack acknowledged records. With `skip`, only if a replay would restore some. */
+  /** Throws `SEGMENT_CORRUPT` if the segments may lack acknowledged records. With `skip`, tolerates a missing or damaged WAL. */
   require(directory: string, skip: boolean): void {
     const problem = this.problemOf(directory)
     if (problem === undefined || (problem.isLost && skip)) return

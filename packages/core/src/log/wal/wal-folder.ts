@@ -41,7 +41,7 @@ export function listWalFiles(fs: FileSystem, namespace: string): WalFileName[] {
 /** The contents of one writer's files. */
 export interface WalContents {
   files: string[]
-  /** The writes of each listed ticket. Their order does not matter: under one ticket, no byte of a segment is written twice. */
+  /** The writes, by ticket. Their order does not matter, because no byte of a segment is written twice under one ticket. */
   writes: Map<number, WalEntry[]>
   /** Frames that were synced and are no longer intact. Any of the writer's tickets may have had entries in them. */
   damage: { file: string; position: number }[]

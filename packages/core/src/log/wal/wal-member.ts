@@ -35,7 +35,7 @@ export interface WalMember {
 /** The part of a `PartitionLog` that its member uses. */
 export interface MemberLog {
   readonly directory: string
-  /** Syncs all writes, unless a success would not prove that everything from `offsetSynced` on is durable. Returns whether it synced. */
+  /** Syncs all writes, and returns true. Returns false if a sync could not guarantee that those from `offsetSynced` on are durable. */
   maybeSyncFrom(offsetSynced: number): boolean
 }
 
@@ -73,9 +73,9 @@ export class Member implements WalMember {
   /** The end of the last write. */
   readonly end: KnownGood
   offsetSynced: number
-  /** The end of the last write that was copied. */
+  /** The end of the last write that was copied to the WAL. */
   offsetCopied = 0
-  /** The retired files hold none of the partition's writes from this offset on. */
+  /** The retired WAL files hold none of the partition's writes from this offset on. */
   offsetRetired = 0
   /** The earliest times at which a checkpoint may retry the sync request, and retry clearing the ticket. */
   askAgainMs = Number.NEGATIVE_INFINITY
@@ -87,7 +87,7 @@ export class Member implements WalMember {
   /** For `Admission`. */
   readonly demand = { score: 0, isShared: false, sharedMs: 0 }
   readonly #wal: MemberWal
-  /** The end of the last write that was not copied. */
+  /** The end of the last write that bypassed the WAL. */
   #offsetBypassed: number
 
   /** Everything before `end` is durable. */

@@ -57,7 +57,7 @@ function replayWriter(fs: FileSystem, namespace: string, writer: number, nowMs: 
     }
   }
   if (replay.failures.length > failuresBefore) return
-  // Otherwise a power loss could bring back a deleted topic, with its tickets.
+  // Without this sync, a power loss could bring back a deleted topic whose tickets refer to removed WAL files.
   fs.syncDirectory(namespace)
   const folder = path.join(namespace, WAL_FOLDER)
   const damaged = contents.damage.map(({ file }) => file)
@@ -159,7 +159,7 @@ export function visitSegments(
     try {
       const region = Region.allocate(SEGMENT_HEADER_BYTES)
       const available = file.read(region.u8, 0, SEGMENT_HEADER_BYTES, 0)
-      // A segment without a header was never synced, so nothing in it was acknowledged. One with another version is compressed.
+      // Skip a compressed segment, and one without a header. The latter was never synced, so nothing in it was acknowledged.
       if (segmentVersion(region, 0, available) !== FORMAT_VERSION) continue
       const { segmentId, generation = 0 } = decodeSegmentHeader(region, 0, available, name)!
       const own = writes.filter(
@@ -172,7 +172,7 @@ export function visitSegments(
   }
 }
 
-/** `what` is the predicate of a sentence whose subject is `file`. */
+/** `what` completes a sentence that begins with the name of `file`. */
 export interface WalProblem {
   file: string
   position: number

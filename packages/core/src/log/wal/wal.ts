@@ -52,16 +52,16 @@ const CHECKPOINT_BYTES = WAL_FILE_BYTES_MAX / 2
 const CHECKPOINT_MS = 10_000
 /** Leaves one of libuv's four threads for the WAL's own sync. */
 const CHECKPOINT_SYNCS = 3
-/** Entering and leaving cost four syncs, which is not worthwhile for a short burst. */
+/** Entering and leaving the WAL cost four syncs, which is not worthwhile for a short burst. */
 const SCORE_TO_ENTER = 8
 /** Writing tickets blocks the WAL's thread, so a turn is limited in both steps and time. */
 const TURN_STEPS_MAX = 16
 const TURN_MS_MAX = 2
 /** The delay before retrying a failed step or an unanswered sync request. */
 const RETRY_MS = 1000
-/** After a failure, no partition enters for this long. */
+/** After a failure, no partition enters the WAL for this long. */
 const PAUSE_MS = 10_000
-/** Each frame and file reserves room to list this many tickets twice: on entry, and at a checkpoint. */
+/** Each frame and file has room to list this many tickets twice: when their partitions enter the WAL, and at a checkpoint. */
 const TICKETS_MAX = 10_000
 const LISTING_BYTES_MAX = 2 * (TICKETS_MAX + 1) * WAL_ENTRY_HEADER_BYTES
 const NEVER = Number.POSITIVE_INFINITY
@@ -145,8 +145,8 @@ export class Wal {
   }
 
   /**
-   * Removes the files, after replaying them for partitions that could not leave. Close the logs first. The files are kept if a log with
-   * a ticket is still open, or if this throws.
+   * Replays the WAL for partitions that could not leave it, and removes its files. Close the partition logs first. The files are kept if a
+   * log with a ticket is still open, or if this throws.
    */
   close(): void {
     if (this.#isClosed) return
@@ -274,7 +274,7 @@ export class Wal {
     }
   }
 
-  /** The segments hold everything that was in the failed frame, so no append fails. Every partition syncs its own segments and leaves. */
+  /** No append fails, because the segments hold everything in the failed frame. Each partition syncs its segments and leaves the WAL. */
   #fail(error: unknown): void {
     this.#report(error)
     this.#files.discardFrame()
@@ -367,7 +367,7 @@ export class Wal {
     if (nowMs < this.#removeAgainMs) return this.#retryAt(this.#removeAgainMs)
     yield () => {
       this.#removeAgainMs = nowMs + RETRY_MS
-      // Otherwise a power loss could bring back a deleted topic, with its tickets.
+      // Without this sync, a power loss could bring back a deleted topic whose tickets refer to removed WAL files.
       fs.syncDirectory(directory)
       this.#files.removeRetired()
       this.#removeAgainMs = AT_ONCE

@@ -8,7 +8,7 @@ export interface WatermarkPlace {
   file: string
   /** The entry's byte position. */
   at: number
-  /** According to the entry, records below this offset were synced before this open. */
+  /** The offset up to which the partition was synced before the log was opened, according to the entry. */
   synced: number
   /** The partition's `watermarkKey`. */
   key: string
@@ -43,7 +43,7 @@ export class WatermarkPlaces {
     return { file: this.#file, ...entry, key, opening: this.#opening }
   }
 
-  /** Whether records past these partition ends were acknowledged before this open. */
+  /** Whether records beyond `ends` had been acknowledged before the log was opened. */
   isPastEnd({ name, createdMs }: TopicConfig, ends: readonly number[]): boolean {
     return ends.some((end, partition) => {
       const entry = this.#entries.get(watermarkKey(name, createdMs, partition))

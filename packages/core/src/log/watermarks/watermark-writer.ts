@@ -22,7 +22,7 @@ const CONTENDED = 2
 /** A lock is held for one write into the page cache. After this long its holder is presumed dead, and the lock is taken over. */
 const LOCK_WAIT_MS_MAX = 250
 
-/** Size of an image for this many partitions. Entries beyond an image are written one at a time. */
+/** The size of the shared image for this many partitions. Entries that do not fit in the image are written one at a time. */
 export const watermarkImageBytes = (partitions: number): number =>
   Math.ceil(((partitions + 1) * WATERMARK_BYTES) / BLOCK_DATA_BYTES) * BLOCK_BYTES
 
