@@ -33,7 +33,7 @@ describe('the index of due items', () => {
     })
   })
 
-  it('uses 28 bytes per slot, and frees them as it empties', () => {
+  it('uses 28 bytes per slot, and frees the memory as it empties', () => {
     const index = new DueIndex()
     const emptyBytes = index.bytes
     for (let id = 0; id < 4096; id++) index.set(id, id % 7)

@@ -18,6 +18,6 @@ test.each<[string, number, Record<string, string>, number]>([
   ["an ancestor's quota", Infinity, { ...nested, '/sys/fs/cgroup/pods/cpu.max': '300000 100000\n' }, 3],
   ['a cgroup v1 quota', Infinity, version1(50_000), 1],
   ['cgroup v1 without a quota', Infinity, version1(-1), 64],
-])('the usable cores out of 64 are computed correctly with %s', (_, memoryBytes, files, cores) => {
+])('the count of usable cores respects memory and CPU limits: %s', (_, memoryBytes, files, cores) => {
   expect(coresWithin(64, memoryBytes, (file) => files[file] ?? '')).toBe(cores)
 })

@@ -158,7 +158,7 @@ test('a message is not blamed for a partition that keeps failing', async () => {
   expect([await outcome(answer), await outcome(ask('a', 'all'))]).toEqual([undefined, ['first', 'second']])
 })
 
-test('a healthy shard sets its marks once and removes them once, however many messages it handles', async () => {
+test('a healthy shard writes its crash marks once and removes them once, however many messages it handles', async () => {
   const { log, ask, pass, outcome } = crashingType()
   const marks = () =>
     log.partitions.flatMap(({ states }) =>

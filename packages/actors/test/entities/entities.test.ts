@@ -218,7 +218,7 @@ describe('a message with an id', () => {
     }
   })
 
-  test('recovers a reply lost in a crash if its synchronous handler persists the same events, and otherwise gets ALREADY_DONE', async () => {
+  test('gets its reply back after a crash only if its synchronous handler persists the same events, and ALREADY_DONE otherwise', async () => {
     const { definition } = tallyOf()
     const walrus = await openLog()
     const { ask } = (await walrus.entities(definition, SMALL)).get('a')
@@ -260,7 +260,7 @@ describe('a failure affects only one entity', () => {
       { value: 2 },
     ])
     expect(await errorOf(a.add('a promise'))).toMatchObject({ cause: { code: 'INVALID_ARGUMENT' } })
-    // Both handlers resume together, so the second has seen the first one's event. A turn later, it would reach the restarted entity.
+    // Both handlers resume together, so the second sees the first one's event before the entity restarts.
     const unstorable = await Promise.allSettled([a.addAtGo('a promise'), a.addAtGo(1), b.add(1), a.go()])
     expect(unstorable).toMatchObject([
       { reason: { cause: { code: 'INVALID_ARGUMENT' } } },

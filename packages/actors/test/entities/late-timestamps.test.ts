@@ -19,7 +19,7 @@ const account = defineJournaledActor<Account, number, number>({
   }),
 })
 
-test('a record without an event is not handled again after a later one with an older timestamp', async () => {
+test('a record that produced no event is not handled twice, even if the next record has an older timestamp', async () => {
   const walrus = await openLog()
   const accounts = await walrus.entities(account, { topic: 'accounts', partitions: 1 })
   const payments = await walrus.topic<number>('payments', { codec: 'json', partitions: 1 })

@@ -19,7 +19,7 @@ const withFee = (fee: number) =>
     commands: () => ({ fee: () => fee }),
   })
 
-test('a different definition causes a warning while the first is running, and takes effect once the first is closed', async () => {
+test('a changed definition causes a warning while the old one is running, and takes effect once the old one is closed', async () => {
   const warned = warnings()
   const walrus = await openLog()
   const [before, after] = [withFee(1), withFee(2)]

@@ -28,7 +28,7 @@ interface DiaryOptions {
   reentrant?: boolean
   /** The period of a reminder that `onStart` sets. */
   tickMs?: number
-  /** If it returns a promise, the handler returns that instead of persisting an event. */
+  /** If this hook returns a promise, the handler returns that promise and persists no event. */
   onRing?: (note: string) => Promise<void> | undefined
 }
 

@@ -73,7 +73,7 @@ describe('while the entities are running', () => {
     expect(rung()).toEqual(['x', 'x'])
   })
 
-  test('running a periodic reminder early replaces its next run, and keeps its schedule', async () => {
+  test('running a periodic reminder early replaces its next run, and leaves later runs on schedule', async () => {
     const { nowMs } = stopDate()
     const walrus = await openLog()
     const { open, rung } = diaryOf()
@@ -90,7 +90,7 @@ describe('while the entities are running', () => {
     expect([rung(), await stored.get('b')]).toEqual([['x'], undefined])
   })
 
-  test('a running reminder is not run again; after a minute it is overdue, as is a reminder that waits for it', async () => {
+  test('a running reminder is not started again, and becomes overdue after a minute, as does a reminder queued after it', async () => {
     const { moveTo } = stopDate()
     const walrus = await openLog()
     let release = (): void => {}

@@ -34,7 +34,7 @@ test('a record that has produced an event stays marked as handled, regardless of
   }
 })
 
-test('an offset stored by an earlier release is honoured, and later records are distinguished', () => {
+test('a source offset stored by an earlier release still counts as handled, and new records do not', () => {
   const stored = EntityState.restore(0, encodeValue({ answers: [], begun: [], sources: [['payments', 10]] }), OPTIONS)
   const isHandled = after([at(20, 1, 1000)], stored)
   expect([at(10, 1, 5000), at(20, 1, 1000), { offset: 20 }, at(15, 2, 1000)].map(isHandled)).toEqual([

@@ -79,7 +79,7 @@ test.each([
   { followed: KEEP_BYTES - 2 * LARGE, outcome: 'answered' },
   { followed: 2 * KEEP_BYTES, outcome: 'UNKNOWN_OUTCOME' },
 ])(
-  'a sender that stalls while $followed bytes of replies follow its own reply: $outcome',
+  'a sender that stalls while $followed bytes of replies follow its own has the outcome $outcome',
   async ({ followed, outcome }) => {
     const { log, system, senderLink, ask, go, run, start, answer } = setUp(true, { keepBytes: KEEP_BYTES })
     const other = new Senders(new Routes(system.kernel(0), log.viewOf(new Link())), async () => {}).get('other')

@@ -117,7 +117,7 @@ test('on one host, an old definition is refused, even without stored states, unt
   await outcome(ask('ada', 'add', 1))
   await next.stop()
   const { states } = log.partitions[0]
-  // Releases without versions read `behind` first.
+  // Releases that predate versions read `behind` first, so omitting it locks them out.
   expect(states.records.at(-1)!.value).not.toHaveProperty('behind')
   const refused = { refusal: { code: 'FORMAT_VERSION', field: 'version' } }
   expect(await start(euros)).toMatchObject(refused)

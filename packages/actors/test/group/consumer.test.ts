@@ -466,7 +466,7 @@ describe('leaving a consumer loop', () => {
     return values
   }
 
-  test.each(['break', 'return', 'throw'] as const)('by %s redelivers the record in flight', async (how) => {
+  test.each(['break', 'return', 'throw'] as const)('with %s redelivers the record in flight', async (how) => {
     const topic = await newTopic(5)
     const consumer = topic.consumer('g')
     const leave = async (until: string): Promise<string[]> => {
@@ -485,7 +485,7 @@ describe('leaving a consumer loop', () => {
     expect(valuesOf(await topic.consumer('g').read())).toEqual(['4'])
   })
 
-  test('and then committing marks the record in flight as handled', async () => {
+  test('leaves the record in flight, and a later commit marks it as handled', async () => {
     const topic = await newTopic(5)
     const consumer = topic.consumer('g')
     await handle(consumer, '2', 'break')
@@ -496,7 +496,7 @@ describe('leaving a consumer loop', () => {
     expect(valuesOf(await topic.consumer('g').read())).toEqual(['4'])
   })
 
-  test('through a wrapping generator redelivers the record in flight', async () => {
+  test('through a wrapping generator causes the record in flight to be redelivered', async () => {
     const topic = await newTopic(5)
     const consumer = topic.consumer('g')
     async function* numbers(): AsyncGenerator<number> {
@@ -535,7 +535,7 @@ describe('leaving a consumer loop', () => {
     },
   )
 
-  test('by closing the consumer redelivers the records of the last read', async () => {
+  test('by closing the consumer causes the records of the last read to be redelivered', async () => {
     const topic = await newTopic(6)
     for (const checkpoint of ['each', { every: 4 }, 'manual'] as const) {
       const group = JSON.stringify(checkpoint).replaceAll(/\W/g, '')
@@ -557,7 +557,7 @@ describe('leaving a consumer loop', () => {
     expect(valuesOf(await topic.consumer('g').read()).sort()).toEqual(range(1, 4))
   })
 
-  test('by closing the log redelivers the record in flight after a restart', async () => {
+  test('by closing the log causes the record in flight to be redelivered after a restart', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus, 3)
@@ -570,7 +570,7 @@ describe('leaving a consumer loop', () => {
 })
 
 describe('ending a consumer', () => {
-  test('by deleting its topic rejects with UNKNOWN_TOPIC, and by closing its log with CLOSED', async () => {
+  test('rejects its calls with UNKNOWN_TOPIC if its topic is deleted, and with CLOSED if its log is closed', async () => {
     const walrus = await openLog()
     const [doomed, kept] = [await walrus.topic('doomed'), await walrus.topic('kept')]
     const [first, second] = [doomed.consumer('g'), kept.consumer('g')]
@@ -585,7 +585,7 @@ describe('ending a consumer', () => {
     await expectRefusal(second.peek(), 'CLOSED')
   })
 
-  test('by its signal rejects with the abort reason and releases its partitions', async () => {
+  test('with an abort signal rejects with the abort reason and releases its partitions', async () => {
     const topic = await newTopic(3)
     const abort = new AbortController()
     const consumer = topic.consumer('g', { signal: abort.signal })
@@ -623,7 +623,7 @@ describe('ending a consumer', () => {
     expect(valuesOf(await topic.consumer('g').read({ wait: true }))).toEqual(['3'])
   })
 
-  test('by close ends a waiting loop', async () => {
+  test('with close() ends a loop that is waiting for records', async () => {
     const topic = await newTopic(1)
     const consumer = topic.consumer('g')
     const seen: string[] = []
@@ -638,7 +638,7 @@ describe('ending a consumer', () => {
     await consumer.close()
   })
 
-  test('by close inside a loop leaves the record in flight to the next consumer', async () => {
+  test('with close() during a loop causes the current record to be redelivered to the next consumer', async () => {
     const topic = await newTopic(9)
     const consumer = topic.consumer('g', { checkpoint: { every: 100 } })
     const seen: string[] = []
@@ -651,7 +651,7 @@ describe('ending a consumer', () => {
     expect(valuesOf(await topic.consumer('g').read())).toEqual(range(2, 9))
   })
 
-  test('by its signal inside a loop takes effect after the record in flight is handled', async () => {
+  test('with an abort signal during a loop takes effect once the current record is handled', async () => {
     const topic = await newTopic(9)
     for (const checkpoint of ['each', { every: 100 }] as const) {
       const group = typeof checkpoint === 'string' ? checkpoint : 'every'
@@ -673,7 +673,7 @@ describe('ending a consumer', () => {
     }
   })
 
-  test('by its signal still allows the records in flight to be committed or put back', async () => {
+  test('with an abort signal still allows the records in flight to be committed or put back', async () => {
     const topic = await newTopic(6)
     const positions: string[][] = []
     for (const isDone of [true, false]) {
@@ -717,7 +717,7 @@ describe('a reassigned partition', () => {
     while ((await second.lag()) < 1) await turn()
     const records = first[Symbol.asyncIterator]()
     expect(await take(records, 1)).toEqual(['0'])
-    // The first consumer asks for more. Its commit is held until it has been notified that the second released its partition.
+    // The first consumer asks for more records. Delay its commit until it learns that the second has released its partition.
     let release = (): void => {}
     const isHeld = new Promise<void>((resolve) => {
       release = resolve

@@ -42,7 +42,7 @@ async function consume(topic: Topic<string>, group: string): Promise<{ values: s
 
 let fault: Fault
 
-describe('with checkpoint each, no record is repeated or skipped', () => {
+describe("with checkpoint: 'each', no record is repeated or skipped", () => {
   test.each<[string, Omit<Fault, 'at'>, string[]]>([
     ['a cursor write hits a full disk', { action: 'ENOSPC', kinds: ['write'] }, ['DISK_FULL']],
     ['a cursor sync fails', { action: 'EIO', kinds: ['sync'] }, ['SEGMENT_POISONED']],
@@ -105,7 +105,7 @@ test('a corrupt cursor log fails consumers, but not producers', async () => {
   await walrus.close()
   const file = path.join(directory, 'default', '__cursors', '0', `${'0'.repeat(20)}.log`)
   const bytes = fs.readFileSync(file)
-  // Corrupt the first batch, which the second batch records as acknowledged.
+  // Corrupt the first batch. The second batch proves that it was acknowledged.
   bytes[64 + 100] ^= 1
   fs.writeFileSync(file, bytes)
   const again = await openLog(directory)

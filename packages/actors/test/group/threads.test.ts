@@ -255,7 +255,7 @@ describe('consumers of one group in several threads', () => {
     expect(await first.read()).toHaveLength(8)
     const second = topic.consumer('g', { checkpoint: 'manual' })
     await second.lag()
-    // Asking for more hands over half of what was read, without a commit.
+    // The next read releases half of the partitions before their records are committed.
     expect(await first.read()).toEqual([])
     await expect(first.commit()).rejects.toMatchObject({ code: 'CONSUMER_FENCED' })
     await first.commit()

@@ -596,7 +596,7 @@ describe('spawning by URL', () => {
   )
 
   it.each(['pinned', 'shared'] as const)(
-    'lets the system stop just as a %s actor fails to start',
+    'does not keep the system from stopping just as a %s actor fails to start',
     async (placement) => {
       const system = open(2)
       const url = system.define(defineActor<object>(() => ({ onStart: () => Promise.reject(new Error('no way')) })))

@@ -270,7 +270,7 @@ describe('an actor that fails', () => {
     expect(log.filter((line) => line.startsWith('set up'))).toHaveLength(10)
   })
 
-  it('by a rejected promise is treated as if it had thrown', async () => {
+  it('with a rejected promise is treated as if it had thrown', async () => {
     const system = new TestSystem({ seed: SEED })
     const bad = defineActor<{ work(): Promise<void> }>(() => ({
       async work() {
@@ -301,7 +301,7 @@ describe('an actor that fails', () => {
     expect(await system.until(ref.ask.starts())).toBe(3)
   })
 
-  it('to start has already ended when spawn() rejects', async () => {
+  it('during startup has already ended when spawn() rejects', async () => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     const broken = defineActor<object>(() => ({
       async onStart() {
@@ -346,7 +346,7 @@ describe('an actor that fails', () => {
     expect(system.kernel().cells.count).toBe(3)
   })
 
-  it('to start is started again if it escalates and its parent is resumed', async () => {
+  it('during startup and escalates is started again if its parent is resumed', async () => {
     const system = new TestSystem({ seed: SEED })
     let starts = 0
     const child = defineActor<{ count(): number }>(() => ({
@@ -664,7 +664,7 @@ describe('an actor that awaits a restart after its thread died', () => {
     }
   })
 
-  it('sets no timer to terminate a thread if it is killed after it has ended', async () => {
+  it('leaves no thread termination timer if it is killed after it has ended', async () => {
     const { system, ref } = await open()
     const kernel = system.kernel(0)
     await system.until(kernel.kill(ref))

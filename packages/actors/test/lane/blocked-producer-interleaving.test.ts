@@ -102,7 +102,7 @@ it('a producer that is blocked on one lane is not woken for another', () => {
   expect(ends).toThrow('a wake-up is lost')
 })
 
-it('the search finds a lost wake-up if the producer names its lane only after announcing its sleep', () => {
+it('the search finds a lost wake-up if the producer announces its sleep before it stores which lane it waits for', () => {
   const { words, explored } = memory()
   // The previous wait was for the other lane.
   words[BLOCKED_FOR] = OTHER_LANE + 1

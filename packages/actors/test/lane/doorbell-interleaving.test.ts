@@ -50,7 +50,7 @@ describe('a doorbell, under every interleaving', () => {
     expect(states).toBeGreaterThan(500)
   })
 
-  it('loses a wake-up if the owner does not check again before sleeping, and the search finds it', () => {
+  it('loses a wake-up if the owner does not check again before sleeping (a deliberate bug)', () => {
     const words = new Int32Array(2)
     const send = (): void => {
       Atomics.store(words, WORK, 1)
@@ -64,7 +64,7 @@ describe('a doorbell, under every interleaving', () => {
     )
   })
 
-  it('loses a wake-up if the sender rings before it publishes, and the search finds it', () => {
+  it('loses a wake-up if the sender rings before it publishes (a deliberate bug)', () => {
     const words = new Int32Array(2)
     const send = (): void => {
       ring(words, BELL)
@@ -149,7 +149,7 @@ describe('ready bits, under every interleaving', () => {
     knock(words, lane)
   }
 
-  it('reveal every publication, even if the sender skips a bit that is already set', () => {
+  it('let the writer find every publication, even if the sender skips a bit that is already set', () => {
     const words = new Int32Array(5)
     const states = explore({
       sides: sides(['lane 0', twice(words, 0)], ['writer', passes(words, 2, true)]),
@@ -159,7 +159,7 @@ describe('ready bits, under every interleaving', () => {
     expect(states).toBeGreaterThan(500)
   })
 
-  it('reveal the publications of two lanes that share a word', () => {
+  it('let the writer find the publications of two lanes whose bits share a word', () => {
     const words = new Int32Array(5)
     explore({
       sides: sides(
@@ -172,7 +172,7 @@ describe('ready bits, under every interleaving', () => {
     })
   })
 
-  it('lose a publication if the writer reads the tail before it clears the bit, and the search finds it', () => {
+  it('lose a publication if the writer reads the tail before it clears the bit (a deliberate bug)', () => {
     const words = new Int32Array(5)
     const wrong = { sides: sides(['lane 0', twice(words, 0)], ['writer', passes(words, 2, false)]), words: [words] }
     expect(() => explore(wrong)).toThrow('a wake-up is lost')

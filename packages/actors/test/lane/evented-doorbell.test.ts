@@ -107,7 +107,7 @@ describe('the doorbell of an event loop', () => {
     const bell = new EventedDoorbell(words, BELL)
     const waiter = new WorkWaiter(words, 3)
     bell.add(waiter)
-    // The second and third calls find the bell awake and do not ring.
+    // The second and third calls see that the owner is awake, and do not ring.
     work(words)
     work(words)
     work(words)

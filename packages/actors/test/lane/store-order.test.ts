@@ -153,7 +153,7 @@ describe('the signalling order of a record lane', () => {
     lane.publish()
   }
 
-  it('on publish is count, tail, ready bit, doorbell, and skips a bit that is already set', () => {
+  it('on publish is: count, tail, ready bit (unless already set), doorbell', () => {
     const { memory, lane } = open()
     const { words } = memory
     words[doorbellAt] = 1
@@ -173,7 +173,7 @@ describe('the signalling order of a record lane', () => {
     expect(words[readyAt]).toBe(1 << LANE)
   })
 
-  it('on release is start of the move, head, count, end of the move', () => {
+  it('on release is: start of the move, head, count, end of the move', () => {
     const { memory, lane } = open()
     const { words } = memory
     sendOne(lane)
@@ -204,7 +204,7 @@ describe('the signalling order of a record lane', () => {
   it.each([
     ['no doorbell if the lane was nearly empty', 1, false],
     ['the doorbell if the lane was filling up', 200, true],
-  ])('after a release has %s', (_, batches, isRung) => {
+  ])('after a release includes %s', (_, batches, isRung) => {
     const { memory, lane } = open()
     const { words } = memory
     for (let batch = 0; batch < batches; batch++) sendOne(lane)

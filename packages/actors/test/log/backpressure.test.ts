@@ -150,7 +150,7 @@ describe('with a stalled disk', () => {
     const stuck = slow.producer().append('stuck')
     await faults.blocked()
     faults.count()
-    // One thread is already blocked. The other passes, because writes are no longer selected for blocking.
+    // One writer is already blocked. Stop blocking further writes, so that the other writer can continue.
     faults.count(['remove'])
     await producer.append('after')
     expect(await readValues(fast)).toEqual(['before', 'after'])
@@ -201,7 +201,7 @@ test('a lane can be reused while a sync still tracks its previous owner, and bot
   const busy = slow.producer()
   await busy.append('busy')
   faults.block(['sync'], ['sync'])
-  // More than the writer syncs itself, so that the sync thread notes the lanes' counts and then blocks.
+  // Too much data for the writer to sync itself, so the sync thread takes over: it notes the lanes' counts and then blocks.
   const values = Array.from({ length: 600 }, (_none, index) => `${index}`.padEnd(1000))
   await sendAll(busy, values)
   await faults.blocked()

@@ -73,7 +73,7 @@ describe('close', () => {
     }
   })
 
-  test('by await using lets an append’s own error out of the scope', async () => {
+  test('by await using does not mask the error of a failed append', async () => {
     const walrus = await openLog()
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const failing = async (): Promise<void> => {

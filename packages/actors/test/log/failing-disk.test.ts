@@ -218,7 +218,7 @@ describe('acknowledged records are kept and refused records never appear', () =>
 test('a writer that dies while handling a failed sync leaves no unacknowledged record behind', async () => {
   const stride = 2 * strideOf(5)
   for (const at of [2, 5]) {
-    // The second round kills the writer at the calls between those of the first.
+    // The second round kills the writer at calls that the first round skipped.
     let thenDieAt = at === 2 ? 1 : 1 + stride / 2
     for (let isOver = false; !isOver && thenDieAt <= 30; ) {
       const directory = temporaryDirectory()
@@ -277,7 +277,7 @@ test('on a disk that stays full, unsynced acknowledged records are not rewritten
   await producer.append('kept')
   faults.inject({ action: 'ENOSPC', at: 1, times: 1000, kinds: ['create', 'write'], roles: ['writer'] })
   for (const value of ['a', 'b', 'c']) await expectRefusal(producer.append(value), 'DISK_FULL')
-  // This is the write of the first append. After it, there is no space for the segment's index.
+  // Only the first append wrote to the segment. Later ones find no space for the segment's index.
   expect(faults.log.filter(({ kind, base }) => kind === 'write' && base === 0)).toHaveLength(1)
   faults.heal()
   await producer.append('after')

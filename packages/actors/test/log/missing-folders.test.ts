@@ -99,7 +99,7 @@ test('a deleted topic is not reported as missing', async () => {
 
 test('a topic deleted by an earlier release is not reported as missing', async () => {
   const { root, log } = await logWith(true)
-  // An earlier release opens the log without leaving a marker for that opening.
+  // Simulate an earlier release, which leaves no `.opening-` marker when it opens the log.
   for (const name of fs.readdirSync(path.join(log, '.partitions')))
     if (name.startsWith('.opening-')) fs.rmSync(path.join(log, '.partitions', name))
   fs.rmSync(path.join(log, 't0'), { recursive: true })

@@ -332,7 +332,7 @@ describe('a writer that dies', () => {
     }
   })
 
-  test("or hits a disk error keeps a producer's sequence, even after the log lost all earlier records", async () => {
+  test("keeps a producer's sequence, as does a disk error, even after the log lost all earlier records", async () => {
     const actionOf = { death: 'exit 1', disk: 'EIO' } as const
     const directory = temporaryDirectory()
     const options = { fileSystem: Faults.fileSystem, writerThreadsMax: 1 }

@@ -24,14 +24,14 @@ describe('the error for an invalid option', () => {
     )
   })
 
-  it('covers a missing options object', () => {
+  it('is thrown if the options object is missing', () => {
     expect(() => checkReadOptions(null as never)).toThrow('INVALID_ARGUMENT: options must be an object; got null')
     expect(() => checkTrimOptions(undefined)).toThrow(
       'before must be "end", an integer of at least 0 or a date; got undefined',
     )
   })
 
-  it('covers flags', () => {
+  it('is thrown for a flag that is not a boolean', () => {
     expect(() => checkReadOptions({ follow: 1 as never })).toThrow('follow must be true or false; got 1')
   })
 })

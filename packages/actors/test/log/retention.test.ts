@@ -225,7 +225,7 @@ describe('a trim', () => {
     ])
   })
 
-  test('or a stats call that races with a deletion never recreates the topic', async () => {
+  test('never recreates a topic that is being deleted, and neither does a stats call', async () => {
     const name = newName()
     const walrus = logOf()
     for (let round = 0; round < 5; round++) {

@@ -107,7 +107,7 @@ describe.each(Object.entries(DISASTERS))('after %s', (_, keep) => {
   })
 })
 
-test('a schedule id from an earlier release works only below the first divergence', async () => {
+test('a schedule id from an earlier release cancels its record only if the record predates the first restore', async () => {
   let log = await open(temporaryDirectory())
   const bare = async (value: string) => (await log.orders.schedule(value, HOUR)).id.split('-')[0]
   const kept = await bare('kept')

@@ -26,7 +26,7 @@ test('the first append to a new or a reopened log needs only the two threads of 
   expect(await readValues(await (await openLog(directory)).topic('t'))).toEqual(['new', 'reopened'])
 })
 
-test('a writer that has a producer leaves the creation of topics to the reader pool', async () => {
+test('new topics are created by the reader pool once the writer has a producer', async () => {
   const walrus = await openLog()
   await appendOne(walrus, 'first')
   expect(await poolTasks(walrus)).toBe(0)

@@ -38,7 +38,7 @@ test('positions and schedule ids of a restored backup do not match the records o
   expect(await restored.orders.unschedule(kept.id)).toBe(true)
 })
 
-test("the backup of a node's files, which have no history, accepts the positions of all earlier epochs", async () => {
+test('a backup of a cluster node has no history file, and accepts read positions from all earlier epochs', async () => {
   const [source, copy] = [temporaryDirectory(), temporaryDirectory()]
   let positions: string[] = []
   for (let opening = 0; opening < 2; opening++) {

@@ -9,7 +9,7 @@ import { openLog, randomOf, temporaryDirectory } from './fixture.js'
 /** The largest records are twice this size. */
 const LARGE_BYTES = 512 * 1024
 const PARTITIONS = 2
-/** Small enough that a batch of more than half this size never fits in the arena, and other large batches rarely do. */
+/** So small that the largest batches never fit in the arena, and other large batches rarely do. */
 const LANE_BYTES_MAX = 4 * LARGE_BYTES
 const faults = new Faults()
 

@@ -220,7 +220,7 @@ describe('a lane slot that is reused for another partition, under every interlea
     expect(exploreSyncThread(snapshot, stores)).toBeGreaterThan(500)
   })
 
-  it('is settled by the wrong partition if counts are read without a recheck, and the search finds it', () => {
+  it('is settled by the wrong partition if counts are read without a recheck (a deliberate bug)', () => {
     const tooSoon = (table: LaneTable, words: Int32Array): WrittenSnapshot => {
       const lanes = table.of(FIRST)
       return { lanes, counts: lanes.map((lane) => Atomics.load(words, laneAt(lane) + LANE_WRITTEN_AT)) }

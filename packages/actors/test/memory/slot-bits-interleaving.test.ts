@@ -35,7 +35,7 @@ function consume(words: Int32Array, total: number): number[] {
 }
 
 describe('slot bits, under every interleaving', () => {
-  it('reveal all work, even if the setter skips a bit that is already set', () => {
+  it('let the reader find all work, even if the setter skips a bit that is already set', () => {
     const words = new Int32Array(WORDS)
     const twice = (): void => {
       publish(words, 0)
@@ -52,7 +52,7 @@ describe('slot bits, under every interleaving', () => {
     expect(states).toBeGreaterThan(500)
   })
 
-  it('reveal the work of two threads that share a word', () => {
+  it('let the reader find the work of two threads whose bits share a word', () => {
     const words = new Int32Array(WORDS)
     explore({
       sides: [
@@ -65,7 +65,7 @@ describe('slot bits, under every interleaving', () => {
     })
   })
 
-  it('stay set while there is unseen work, for a reader that never sleeps', () => {
+  it('stay set until a polling reader has seen all the work', () => {
     const words = new Int32Array(WORDS)
     const pass = (): number => {
       const bits = new SlotBits(words, BITS)
@@ -95,7 +95,7 @@ describe('slot bits, under every interleaving', () => {
     expect(ends).toEqual(new Set([0, 1, 2]))
   })
 
-  it('lose work if the bit is set before the work is published, and the search finds it', () => {
+  it('lose work if the bit is set before the work is published (a deliberate bug)', () => {
     const words = new Int32Array(WORDS)
     const tooEarly = (): void => {
       setBit(words, BITS, 0)

@@ -39,7 +39,7 @@ async function runStory(seed: number): Promise<void> {
     const { firstId } = await world.settled(send(texts))
     wanted.push(...texts.map(([text]) => text))
     await disturb(world.below(4), 40)
-    // Sometimes refuse appends, so that the copy ends with an intent whose sequence numbers are reused by other records.
+    // Sometimes refuse appends, so that the copy ends with an unfinished append. Other records later reuse its sequence numbers.
     if (world.below(2) === 0) world.refusing.add('a')
     await world.pass(world.below(60))
     const copy = world.copyLog()
@@ -72,7 +72,7 @@ describe('a scheduler whose log has lost its tail', () => {
     expect(failed).toEqual([])
   })
 
-  test.each([57, 75, 89])('matches equal records across the partitions of a topic that has grown (seed %i)', runStory)
+  test.each([57, 75, 89])('appends identical records once each in a topic that has grown (seed %i)', runStory)
 
   test.each([
     ['is known', true],
@@ -142,7 +142,7 @@ describe('a scheduler whose log has lost its tail', () => {
     expect(world.topics.get('a')![0].epoch).toBe(epoch)
   })
 
-  test('recovers the sequence numbers from before a trim only from a checkpoint', () => {
+  test('knows the sequence numbers from before a trim only if it was restored from a checkpoint', () => {
     const [restored, replayed] = [new ScheduleState(), new ScheduleState()]
     for (const part of new ScheduleState().checkpoint()) restored.restore(part)
     for (const state of [restored, replayed]) state.dropBelow(10)
@@ -150,7 +150,7 @@ describe('a scheduler whose log has lost its tail', () => {
     expect(replayed.progressSinceMs).toBe(Number.POSITIVE_INFINITY)
   })
 
-  test("has no sequence numbers after an earlier release's checkpoint until the next request, and drops those of a deleted topic", () => {
+  test("tracks sequence numbers from the first request after an earlier release's checkpoint, until the topic is deleted", () => {
     const state = new ScheduleState()
     state.restore({ type: 'begin', logBytes: 0, cleanedTo: 0, receipts: [] })
     expect(state.progressSinceMs).toBe(Number.POSITIVE_INFINITY)

@@ -117,7 +117,7 @@ export class ScheduleWorld {
     return { first: this.#first, next: this.#next, batches: [...this.batches] }
   }
 
-  /** Rolls the log back to the copy; the target topics keep their records. A rescue is a known loss, but repairing a sole replica is not. */
+  /** Rolls the log back to the copy; the target topics keep their records. `isKnown` is true for a rescue, false for a sole replica's repair. */
   loseTail({ first, next, batches }: LogCopy, isKnown = true): void {
     this.#first = first
     this.#next = next

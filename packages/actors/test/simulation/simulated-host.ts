@@ -42,7 +42,7 @@ import '#actors/log/schedule/scheduler.js'
 /** Each folder below this one is a simulated disk. */
 export const DISKS = path.resolve('/simulated')
 const SYNC_MS_MAX = 10
-/** Both loops also run at this interval, for their timed work. */
+/** The writer loop and the sync loop also run at this interval, for their timed work. */
 const TURN_MS = 1000
 const FILE_CALLS = [
   'open',
@@ -105,7 +105,7 @@ export class SimulatedHosts {
     releases.push(
       replace(fs, 'existsSync', (file) => this.#hostOf(file)?.fs.exists(String(file)) ?? existsSync(file)),
       replace(fs, 'openSync', (file, ...rest) => (this.#hostOf(file) ? openLock() : openSync(file, ...rest))),
-      // The published statistics.
+      // Keep simulated hosts from writing their statistics to the real disk.
       replace(fs.promises, 'writeFile', (file, ...rest) =>
         this.#hostOf(file) ? new Promise<void>(() => {}) : writeFile(file, ...rest),
       ),

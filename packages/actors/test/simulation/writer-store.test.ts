@@ -12,7 +12,7 @@ const SHAPE: StoryShape = {
   arenaBytes: 4 * 1024 * 1024,
   roundShare: 0.1,
   storeShare: 0.2,
-  // With the highest score, no partition gets to use the write-ahead log.
+  // A `scoreToEnter` of 1000 keeps all partitions out of the write-ahead log.
   optionsOf: (random) => ({ walThresholds: { scoreToEnter: [0, 1, 1000][below(random, 3)], checkpointBytes: 10_000 } }),
 }
 

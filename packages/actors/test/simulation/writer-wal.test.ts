@@ -31,7 +31,7 @@ describe('partitions that share a write-ahead log, on a disk that fails, fills u
     const usual = { from: 1, seeds: 15, only: 'writer-wal' }
     const { failed, counts } = await runSeeds(usual, (...story) => runWriterStory(SHAPE, ...story))
     expect(failed).toEqual([])
-    // A single seed, replayed for its trace, may have none.
+    // A run with a single seed may never replay the write-ahead log.
     if (counts.seeds >= usual.seeds) expect(counts.faults.get(REPLAYED)).toBeGreaterThan(counts.seeds / 2)
   })
 })

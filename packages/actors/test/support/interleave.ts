@@ -37,7 +37,7 @@ export interface Exploration {
 interface SideState {
   record: unknown[]
   pending: ReadonlyMap<number, number>
-  /** `record` and `pending` as text. Computed once per step, and reused in the keys of the states that other sides' steps lead to. */
+  /** `record` and `pending` as text, cached for use in state keys. */
   past: string
   /** The word that the side is waiting on, as `array:index`. */
   sleepsOn: string | undefined

@@ -68,7 +68,7 @@ const { value: anyValue } = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 }))
 
-/** Compares maps and sets by content and zeros by sign, and treats no key specially. `expect` is much slower, so it only reports a mismatch. */
+/** A strict deep comparison that distinguishes -0 from 0. `expect` is much slower, so it is used only to report a mismatch. */
 function expectSame(received: unknown, sent: unknown): void {
   if (isDeepStrictEqual(received, sent)) return
   expect(received).toStrictEqual(sent)

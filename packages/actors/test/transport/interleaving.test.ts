@@ -92,7 +92,7 @@ describe('credit, under every interleaving', () => {
     expect(states).toBeGreaterThan(500)
   })
 
-  it('loses a wake-up if the sender does not recheck, and the search detects it', () => {
+  it('loses a wake-up if the sender does not recheck (a deliberate bug)', () => {
     const words = new Int32Array(WORDS)
     expect(() => explore({ sides: sides(words, 2, 1, false), words: [words] })).toThrow('a wake-up is lost')
   })
@@ -140,7 +140,7 @@ describe('waiting for lane space, under every interleaving', () => {
     expect(states).toBeGreaterThan(500)
   })
 
-  it('loses a wake-up if the sender does not recheck, and the search detects it', () => {
+  it('loses a wake-up if the sender does not recheck (a deliberate bug)', () => {
     const words = new Int32Array(WORDS)
     expect(() => explore({ sides: sides(words, 3, false), words: [words] })).toThrow('a wake-up is lost')
   })
@@ -179,7 +179,7 @@ describe('a replacement thread, under every interleaving', () => {
       words: [memory.words],
       atEnd: ([, opened]) => {
         const [reported, life] = opened as [number, number | undefined]
-        // Messages on a lane to an incarnation whose end was already reported would never be counted.
+        // The sender must not use an incarnation whose end was already reported, because those messages would never be counted.
         if (life !== undefined) expect(life).toBeGreaterThan(reported)
       },
     })
@@ -187,7 +187,7 @@ describe('a replacement thread, under every interleaving', () => {
 
   it('is identified correctly by senders that read its state first', () => search(true))
 
-  it('is mistaken for the dead thread by senders that read its incarnation first, and the search detects it', () => {
+  it('is mistaken for the dead thread by senders that read its incarnation first (a deliberate bug)', () => {
     expect(() => search(false)).toThrow('to be greater than')
   })
 })

@@ -368,7 +368,7 @@ describe('a thread that has ended', () => {
     expect(sender.transport.isGone(1)).toBe(true)
   })
 
-  it('just before moving to a larger ring leaves its successor to continue in the old ring', () => {
+  it('while moving to a larger ring is succeeded by a thread that continues in the old ring', () => {
     const to = addressOf(1, BIG_MAILBOX)
     tell(to, 'before')
     sender.transport.endTurn()

@@ -3,8 +3,8 @@ import type { SharedPartition } from '#actors/log/shared/shared-partition.js'
 import { pretendWorkerThread } from '../support/interleave.js'
 import { OnePartition } from './one-partition.js'
 
-// The sync thread releases a partition, sees that there is more to acknowledge, and finds that the writer now holds it. The writer must
-// then acknowledge those batches, whatever it took the partition for.
+// The sync thread releases a partition and sees more batches to acknowledge, but the writer has taken the partition in the meantime. The
+// writer must then acknowledge those batches, no matter why it took the partition.
 
 let restore: () => void
 beforeAll(() => {

@@ -57,7 +57,7 @@ describe('partitions that wait for a sync together', () => {
     expect([atWrites, offsets()]).toEqual([[[15, 15, 15, 15]], [16, 16, 16, 16]])
   })
 
-  it('get no more tickets than the writer can keep files open', () => {
+  it('get no more tickets for the write-ahead log than the open file limit allows', () => {
     const log = new ManyPartitions({ filesMax: 7 })
     log.rounds(15)
     expect(log.tickets).toBe(3)
@@ -121,7 +121,7 @@ describe('a checkpoint', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it("that receives the error for pages lost by the writer's sync makes the writer refuse those records", () => {
+  it("whose sync reports that the writer's pages were lost makes the writer refuse those records", () => {
     const log = new ManyPartitions().enter()
     // The idle partitions start to leave the write-ahead log, so their next writes are not copied to it.
     log.nowMs += CHECKPOINT_MS

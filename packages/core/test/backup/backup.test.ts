@@ -90,7 +90,7 @@ describe('a backup', () => {
     }
   })
 
-  test("of a compacted topic has each key's value from its start or later, despite concurrent writes and compaction", () => {
+  test("of a compacted topic has no value older than the backup's start, despite concurrent writes and compaction", () => {
     for (let step = 1, isOver = false; !isOver; step += STEPS) {
       const { directory, target, partition, copy } = setUp()
       new TopicStore(disk, directory).open('t', { cleanup: 'compact' }, { durability: 'os' }, 1)

@@ -20,7 +20,7 @@ const disk = new UnsyncedFileSystem()
 const SMALL = { segmentEntries: 2 }
 const KEYS = 3
 
-/** A log with its writer. Step n is an event, then a state that allows the event to be trimmed, then a receipt. */
+/** A log with its writer. Each step appends an event, a state that allows the event to be trimmed, and a receipt. */
 function service() {
   const root = temporaryDirectory()
   const [directory, target] = ['log', 'copy'].map((name) => path.join(root, name))

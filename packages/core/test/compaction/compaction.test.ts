@@ -355,7 +355,7 @@ function checkAgainst(written: readonly Keyed[], found: readonly KeyedRecord[], 
     return offset >= from && !mayBeGone && !byOffset.has(offset)
   })
   expect(missing).toEqual([])
-  // State built by reading everything: deleted keys have no value.
+  // After a read from the start, deleted keys must have no value.
   if (from > 0) return
   const state = new Map<string, string | null>()
   for (const { key, value } of found) if (key !== null) state.set(key, value)
@@ -412,7 +412,7 @@ describe('a crash or a failure during compaction', () => {
   run(clean)
   const end = check(clean)
 
-  it.each([false, true])('at any call leaves every key’s latest record (power lost: %s)', (isPowerLost) => {
+  it.each([false, true])('at any call keeps every key’s latest record (power lost: %s)', (isPowerLost) => {
     let calls = 0
     for (let call = 1; ; call++) {
       const disk = diskOf(call)
@@ -498,7 +498,7 @@ describe('a crash or a failure during compaction', () => {
   }
 
   it.each(['error', 'short write', 'disk full'] as const)(
-    'caused by one %s at any call leaves every key’s latest record',
+    'keeps every key’s latest record after one %s at any call',
     (fault) => {
       let placed = 0
       for (let call = 1; ; call++) {

@@ -211,7 +211,7 @@ describe('a crash or a failure during compression', () => {
   }
 
   it.each([false, true])(
-    'at any call leaves either the raw or the compressed file intact (power lost: %s)',
+    'leaves the raw or the compressed file intact, at whichever call the process dies (power lost: %s)',
     (isPowerLost) => {
       const seen = new Set<boolean>()
       const dieAt = (call: number, seed: number): boolean => {
@@ -234,7 +234,7 @@ describe('a crash or a failure during compression', () => {
   )
 
   it.each(['error', 'short write', 'disk full'] as const)(
-    'caused by one %s at any call leaves the segment intact',
+    'leaves the segment intact after one %s at any call',
     (fault) => {
       let placed = 0
       for (let call = 1; call < 80; call++) {
@@ -258,7 +258,7 @@ describe('a crash or a failure during compression', () => {
     },
   )
 
-  it('caused by a full disk leaves the raw segment unchanged', () => {
+  it('leaves the raw segment unchanged if the disk is full', () => {
     const disk = diskOf(1)
     disk.bytesFree = 0
     expect(() => compressSegment(disk, DIRECTORY, 0, 'lz4')).toThrow('ENOSPC')

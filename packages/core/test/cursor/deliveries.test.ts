@@ -19,8 +19,8 @@ function deliveriesOf(count: number, rules: Partial<DeliveryRules>): RetrySchedu
   return deliveries
 }
 
-describe('deliveries', () => {
-  it('skip no record, preserve order and try counts, and stay within the redelivery bound, for any seed', {
+describe('the retry scheduler', () => {
+  it('skips no record, preserves order and try counts, and stays within the redelivery bound, for any seed', {
     timeout: 0,
   }, async () => {
     const { failed, counts } = await runSeeds({ from: 1, seeds: SEEDS, only: 'deliveries' }, (seed, counts, trace) =>
@@ -32,7 +32,7 @@ describe('deliveries', () => {
     if (counts.seeds >= SEEDS) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(kinds))
   })
 
-  it('alternate between new records and records that always fail', () => {
+  it('alternates between new records and records that always fail', () => {
     const deliveries = deliveriesOf(6, {})
     const begun: number[] = []
     while (begun.length < 8) {
@@ -44,7 +44,7 @@ describe('deliveries', () => {
     expect(begun).toEqual([0, 0, 1, 0, 2, 1, 3, 0])
   })
 
-  it.each([300, 5000, 3_600_000])('drain a busy partition whose calls all take %i ms within three calls', (callMs) => {
+  it.each([300, 5000, 3_600_000])('drains a busy partition within three call durations (%i ms each)', (callMs) => {
     const deliveries = deliveriesOf(1000, { parallel: 10 })
     const calls: { delivery: Delivery<number>; endMs: number }[] = []
     const stepMs = callMs / 10
@@ -60,7 +60,7 @@ describe('deliveries', () => {
     expect(calls).toEqual([])
   })
 
-  it('halt a moving partition only briefly for each long call among many short ones', () => {
+  it('halts a partition that is being reassigned only briefly for each long call', () => {
     const deliveries = deliveriesOf(2000, { parallel: 3 })
     let long = deliveries.start()!
     let nowMs = 0
@@ -79,7 +79,7 @@ describe('deliveries', () => {
     expect([deliveries.drain(0), deliveries.start()]).toEqual([true, undefined])
   })
 
-  it('pause between large commits, unless a record waits for the next one', () => {
+  it('pauses between large commits, unless a record is waiting for the next commit', () => {
     const deliveries = deliveriesOf(3000, { checkpoint: { every: 1000 } })
     const fail = (count: number): void => {
       for (let index = 0; index < count; index++) deliveries.failed(deliveries.start()!, 1e9)

@@ -42,7 +42,7 @@ interface Tenure {
   inherited: Map<number, number>
   /** Set once the partition is to move. */
   drain?: {
-    /** When its first halt began. */
+    /** When the partition was first halted. */
     sinceMs: number | undefined
     /** The running calls that outlasted the last halt. The partition is halted while this is empty. */
     overdue: Set<number>
@@ -61,7 +61,7 @@ interface Member {
   rules: DeliveryRules & { openMax: number; openBytesMax: number }
   timeoutMs: number
   deadlines: CallDeadlines<Call>
-  /** The start times of its calls. */
+  /** The start times of this member's calls. */
   startsMs: number[]
   deliveries: RetryScheduler<StoredRecord>
   tenures: Map<number, Tenure>

@@ -191,7 +191,7 @@ describe('a commit from a Kafka client', () => {
     [-2, 2],
     [0, 2],
     [1000, 10],
-  ])('of offset %d lets a native member begin at %d', async (offset, placed) => {
+  ])('of offset %d makes a native member start at offset %d', async (offset, placed) => {
     const { kafka, join, offsets } = coordinator()
     await kafka.commit('g', [at(offset)])
     expect(await offsets()).toEqual([offset])

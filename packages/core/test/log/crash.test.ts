@@ -113,7 +113,7 @@ describe('a process that dies at any file system call', () => {
     },
   )
 
-  it('during recovery leaves a log that recovers to the same result', () => {
+  it('while recovering leaves a log that recovers to the same result', () => {
     const root = temporaryDirectory()
     const make = (): string => {
       const directory = freshPlace(root)

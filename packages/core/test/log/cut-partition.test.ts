@@ -39,7 +39,7 @@ describe('cutting a partition', () => {
     }
   })
 
-  it('also reverts a background seal beyond the durable point', () => {
+  it('reverts a background seal beyond the durable point', () => {
     const directory = temporaryDirectory()
     const rolled: RolledSegment[] = []
     const log = openPartition(directory, { segmentEntries: 3, onRolled: (segment) => rolled.push(segment) })

@@ -137,7 +137,7 @@ describe('intact batches after corruption', () => {
     }
   })
 
-  it('also expose a batch that was removed or duplicated', () => {
+  it('reveal that an earlier batch was removed or duplicated', () => {
     const { directory, file, batches } = segmentOfBatches(() => true)
     for (const [batch, { position, end, offset }] of batches.entries()) {
       if (batch === batches.length - 1) break
@@ -215,7 +215,7 @@ describe('damage in a segment that is neither sealed nor the last', () => {
     }
   })
 
-  it('is classified the same way if the end of the segment is missing', () => {
+  it('is corruption or a torn tail, depending on acknowledgement, if the end of the segment is missing', () => {
     for (const isAcknowledged of [true, false]) {
       for (const damage of ['cut', 'zeros']) {
         const { directory, files } = threeSegments(isAcknowledged)
@@ -233,7 +233,7 @@ describe('damage in a segment that is neither sealed nor the last', () => {
     }
   })
 
-  it('is classified the same way if the segment header is missing', () => {
+  it('is corruption or a torn tail, depending on acknowledgement, if the segment header is missing', () => {
     for (const isAcknowledged of [true, false]) {
       const { directory, files } = threeSegments(isAcknowledged)
       files[1].zeroFrom(0)

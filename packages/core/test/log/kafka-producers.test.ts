@@ -48,7 +48,7 @@ describe('a Kafka producer', () => {
       expect(table.check(ID, FIRST, first, count)).toBe(OUT_OF_SEQUENCE)
   })
 
-  test('has old retries recognized across a sequence wrap and a reload, but not batches that were never stored', () => {
+  test('can retry old batches across a sequence wrap and a reload, but not batches that were never stored', () => {
     const table = new ProducerTable()
     const sequenceOf = (index: number): number => kafkaSequenceAfter(LAST_SEQUENCE - 20, 2 * index)
     for (let index = 0; index < 100; index++) table.add(ID, FIRST, sequenceOf(index), 2, 2 * index, 2 * index)
@@ -68,7 +68,7 @@ describe('a Kafka producer', () => {
     expect([table.check(ID, SECOND, 0, 1), table.check(ID, SECOND, 1, 1)]).toEqual([103, ADMIT])
   })
 
-  test("does not have an old epoch's batch mistaken for a duplicate in the new epoch after a sequence wrap", () => {
+  test("is refused if it repeats an old epoch's batch, which could be mistaken for a duplicate in the new epoch", () => {
     const table = new ProducerTable()
     table.add(ID, FIRST, LAST_SEQUENCE, 1, 100, 0)
     table.add(ID, SECOND, 0, 1, 101, 0)

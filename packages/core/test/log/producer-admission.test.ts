@@ -51,7 +51,7 @@ describe('a producer', () => {
     expect(table.epochOf(1)).toBe(2)
   })
 
-  test('has the offsets of all unacknowledged batches remembered, but only of the latest acknowledged ones', () => {
+  test('can look up the offsets of all its unacknowledged batches, and of its most recent acknowledged ones', () => {
     const table = new ProducerTable()
     for (let batch = 0; batch < 1000; batch++) table.add(1, 1, batch, 1, batch, 500)
     for (const batch of [500, 700, 999]) expect(table.check(1, 1, batch, 1)).toBe(batch)

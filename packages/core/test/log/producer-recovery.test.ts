@@ -183,7 +183,7 @@ describe('the sequence state of named producers', () => {
     last.close()
   })
 
-  test('keeps the only full segment, even if trimmed, when the next one is reopened for writes', () => {
+  test('survives in the only full segment, which is kept despite a trim, when the next segment is reopened for writes', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { segmentEntries: 2 })
     send(log, A, 2)

@@ -93,7 +93,7 @@ describe('without a live writer', () => {
     expect(readable(directory, watermark)).toMatchObject({ offset: 2 })
   })
 
-  test('and without a watermark, everything that recovery would keep is readable', () => {
+  test('everything that recovery would keep is readable if there is no watermark', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, 'a')

@@ -53,7 +53,7 @@ describe("recovery: 'skip'", () => {
         expect(first.values, what).toEqual(kept)
         expect(first.gaps, what).toEqual(hit === undefined || isTail ? [] : [`data-loss ${hit}-${hit + 1}`])
         expect(open(directory), `${what}, again`).toEqual(first)
-        // A strict open accepts a recorded gap. Recovery records none in sealed segments that it does not scan.
+        // A strict open accepts a recorded gap. Gaps are recorded only in segments that recovery scans.
         if (!isSealed || base === 6 || (base === 3 && at < 64)) expect(open(directory, 'strict'), what).toEqual(first)
         fs.rmSync(directory, { recursive: true })
       }

@@ -138,7 +138,7 @@ describe('a torn segment creation', () => {
     expect(reopenedValues(directory)).toEqual(['a'])
   })
 
-  it('is not assumed if a batch follows the corrupt header, even one that starts with zeros', () => {
+  it('is ruled out if a batch follows the corrupt header, even a batch that starts with zeros', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, 'a')
@@ -151,7 +151,7 @@ describe('a torn segment creation', () => {
     }
   })
 
-  it('is not assumed if a later batch proves that a record of the segment was acknowledged', () => {
+  it('is ruled out if a later batch proves that a record of the segment was acknowledged', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (let batch = 0; batch < 10; batch++) appendSynced(log, 'x'.repeat(100))

@@ -59,7 +59,7 @@ function lastOf(directory: string): number {
 }
 
 describe("a named producer's last sequence survives a trim", () => {
-  test('and a cut at any remaining batch', () => {
+  test('followed by a cut at any remaining batch', () => {
     for (let offset = 5; offset < 9; offset++) {
       const { directory, places } = trimmed()
       cutPartition(disk, directory, places[offset - 1], START_MS)
@@ -67,13 +67,13 @@ describe("a named producer's last sequence survives a trim", () => {
     }
   })
 
-  test('and a cut of all remaining batches', () => {
+  test('followed by a cut of all remaining batches', () => {
     const { directory } = trimmed()
     cutPartition(disk, directory, { baseOffset: 4, position: SEGMENT_HEADER_BYTES, offset: 4 }, START_MS)
     expect(lastOf(directory)).toBe(3)
   })
 
-  test("and a power failure before the last full segment's index is written", () => {
+  test("followed by a power failure before the last full segment's index is written", () => {
     for (const isOfOlderVersion of [false, true]) {
       const { directory } = trimmed()
       fs.rmSync(path.join(directory, segmentFileName(8)))
@@ -84,7 +84,7 @@ describe("a named producer's last sequence survives a trim", () => {
     }
   })
 
-  test('and corruption of the last producers file', () => {
+  test('followed by corruption of the last producers file', () => {
     const { directory } = trimmed()
     new DamagedFile(path.join(directory, producersFileName(4))).flipByte(30)
     expect(lastOf(directory)).toBe(5)

@@ -62,7 +62,7 @@ export class PartitionModel {
   /** The keys of lost records. Compaction may already have removed the older records that these superseded. */
   readonly #keysLost = new Set<ModelRecord['key']>()
 
-  /** Records that silently dropped pages lost everything from `offset` on. Some of it may have been treated as synced. */
+  /** Notes that dropped pages have silently lost everything from `offset` on, possibly including data that was considered synced. */
   loseFrom(offset: number): void {
     for (const { base, records } of this.batches) {
       if (base >= offset) for (const { key } of records) this.#keysLost.add(key)

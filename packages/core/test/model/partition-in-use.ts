@@ -44,7 +44,7 @@ export class PartitionInUse {
   fences: Fences | undefined
   /** The minimum end offset that the next recovery must find. */
   least = 0
-  /** Set if acknowledged, non-durable records may be lost, or may exist only in the page cache despite a later sync. */
+  /** Set if records that were acknowledged without a sync may be lost, or may exist only in the page cache even after a later sync. */
   isDoubtful = false
   /** Set if acknowledged records were lost since the last backup. */
   hasLostEnd = false
@@ -168,7 +168,7 @@ export class PartitionInUse {
     model.firstTried.clear()
     this.readers.checkRecords(offsetFirst, offsetNext)
     this.#hasHoles = false
-    // Recovered data is durable, except that an unsynced topic may mistake pages dropped in an earlier process for synced ones.
+    // Recovered data is durable, except in an unsynced topic: there, pages dropped in an earlier process may look synced.
     if (options.isPowerSafe) options.disk.droppedIn.delete(options.directory)
     this.isDoubtful = options.disk.droppedIn.has(options.directory)
     if (!this.isDoubtful) model.durable = offsetNext
@@ -228,7 +228,7 @@ export class PartitionInUse {
     } catch (error) {
       if (!this.options.isPowerSafe) this.acknowledge()
       if (systemErrorCode(error) !== 'EEXIST') throw error
-      // A cut removes the leftover of a file whose creation and removal both failed.
+      // The file could be neither created nor removed. A cut will remove what is left of it.
       this.#isPoisoned = true
       throw Object.assign(error as Error, { code: 'EIO' })
     }

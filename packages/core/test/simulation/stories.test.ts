@@ -21,8 +21,8 @@ function everyTime(end: number, story: (calls: number) => Action[], seeds = SEED
   }
 }
 
-describe('a log in a regression story', () => {
-  it('does not restore records from an interrupted cut once it has reopened without them', () => {
+describe('after faults that once caused bugs, a log', () => {
+  it('does not bring back the records of an interrupted cut once it has reopened without them', () => {
     everyTime(8, (calls) => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: true, segmentEntries: 2 },
       { type: 'append', topic: 0, records: 1, bytes: 0, time: 0 },
@@ -129,7 +129,7 @@ describe('a log in a regression story', () => {
     }
   })
 
-  it('opens in strict mode after a repairing open lost the header of a trimmed segment, with a named producer', () => {
+  it('opens in strict mode after a repair that lost the header of a trimmed segment, with a named producer', () => {
     everyTime(1, () => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 3 },
       { type: 'open name', topic: 0, name: 0 },

@@ -68,8 +68,8 @@ export class WalPartition implements WalOwner {
 
   append(value: string): void {
     this.#attempt((log) => {
-      // If a segment's first sync drops its header, and the first sector is rewritten before the failure is reported, a crash leaves a lost
-      // header, which `strict` refuses. This also happens without a WAL, so avoid it.
+      // Avoid a case that `strict` refuses with or without a WAL: the segment's first sync drops the header, and the first sector is
+      // rewritten before the failure is reported. A crash would then lose the header.
       const isFirstSync = this.#isSyncing && this.acknowledged.offset <= log.openBaseOffset
       if (isFirstSync && log.positionWritten < SECTOR_BYTES) return
       this.values.push(value)

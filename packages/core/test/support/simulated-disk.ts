@@ -233,7 +233,7 @@ export class SimulatedDisk implements FileSystem {
     }
   }
 
-  /** A random source that is also usable when the disk has the default one, which always returns 1. */
+  /** Like `#random`, but returns 0.5 instead of 1, which is all that the default source returns. */
   readonly #chance: Random = () => {
     const number = this.#random()
     return number === 1 ? 0.5 : number

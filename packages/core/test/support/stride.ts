@@ -1,8 +1,8 @@
 const isExhaustive = process.env['WALRUS_EXHAUSTIVE'] !== undefined
 
 /**
- * The stride between the failure points that a test tries. A normal run tries a fixed one in every `usual`. A run with
- * `WALRUS_EXHAUSTIVE=1`, such as `npm run torture -- --exhaustive`, tries them all.
+ * The stride between the failure points that a test tries: `usual` in a normal run, and 1 with `WALRUS_EXHAUSTIVE=1`, as in `npm run
+ * torture -- --exhaustive`.
  */
 export const strideOf = (usual: number): number => (isExhaustive ? 1 : usual)
 

@@ -15,7 +15,7 @@ interface Message {
   isAnsweredAtOnce: boolean
   sendings: number
   answer?: unknown
-  /** Its answer was trimmed before its sender read it, as `keepBytes` permits. */
+  /** Whether the answer was trimmed before the sender read it, which `keepBytes` permits. */
   isOvertaken?: boolean
 }
 

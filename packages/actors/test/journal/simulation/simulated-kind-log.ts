@@ -65,7 +65,7 @@ export class SimulatedEntityLog {
   unknownRate = 0
   /** The fraction of inbox appends (stored or not) and of cluster lookups that time out. */
   outageRate = 0
-  /** The fraction of an owner's records before which another writer uses an offset. */
+  /** The probability that another writer takes an offset just before the partition's owner appends. */
   foreignRate = 0
   readonly partitions: Record<(typeof TOPICS)[number], StoredPartition>[]
   readonly #random: Random
