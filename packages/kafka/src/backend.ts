@@ -48,7 +48,7 @@ export interface NewBatch {
 
 export interface PartitionOffsets {
   readonly first: number
-  /** The high watermark. The offsets just before it may have no record, so clients get `visibleEnd` instead. */
+  /** The high watermark. Clients are given `visibleEnd` instead, because the last offsets may have no record. */
   readonly end: number
 }
 
@@ -64,14 +64,14 @@ export interface StoredBatches {
 export interface PartitionFiles {
   readonly fs: FileSystem
   readonly directory: string
-  /** Offsets known to have no record, in the removed segments before `base`. */
+  /** Offsets known to have had no record, in the segments before `base` that have been removed. */
   emptyOffsets?(base: number): ReadonlySet<number>
 }
 
 /** A partition that this broker leads. Lookups are cheap, so repeat them for each request. */
 export interface BackendPartition {
   readonly leaderEpoch: number
-  /** The latest epoch that may follow a loss of records. The object stays the same until there is a newer one. */
+  /** The most recent point at which records may have been lost. The same object is returned until another loss occurs. */
   readonly divergence?: Divergence | undefined
   /** May be stale if this leader has been replaced and does not know it yet. */
   offsets(): PartitionOffsets
@@ -99,11 +99,11 @@ export interface BackendPartition {
   /** Removes the records below `before`, as far as the log can, and resolves to the first offset that remains. */
   trim(before: number): Promise<number>
   /**
-   * The leader epoch of the batch at `offset`, whose header contains `storedEpoch`. The epoch must end after that batch, or a client that
-   * validates its position would rewind. Batches with the same stored epoch have the same leader epoch.
+   * The leader epoch of the batch at `offset`, given the epoch stored in its header. Equal stored epochs give equal results. The returned
+   * epoch must end after the batch, or a client that validates its position would rewind.
    */
   epochOfBatch(storedEpoch: number, offset: number): number
-  /** The latest leader epoch up to `leaderEpoch`, and its end offset (`end` for the current epoch). Undefined if unknown. */
+  /** The latest leader epoch that is at most `leaderEpoch`, and the offset at which it ends. Undefined if unknown. */
   endOfEpoch(leaderEpoch: number): { leaderEpoch: number; end: number } | undefined
 }
 

@@ -46,7 +46,7 @@ export async function requireAtomicWrites(store: ObjectStore, options: CheckOpti
     await check.removeAll().catch(() => {})
     throw error
   }
-  // Leftover objects are harmless, but a missing permission is a reason to reject the store.
+  // Leftover objects are harmless, but a store that does not permit deletions must be rejected.
   await check.removeAll().catch((error: unknown) => {
     if (isPermanent(error)) throw error
   })

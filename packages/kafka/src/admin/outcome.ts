@@ -70,7 +70,7 @@ export function requireTopic(backend: Backend, name: string): BackendTopic {
   throw new Refusal(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `there is no topic ${quoted(name)}; create it first`)
 }
 
-/** The first item for each key, with a function that throws if the request repeats that key. */
+/** Removes duplicates by key. Each item is paired with a function that throws if its key appeared more than once. */
 export function distinct<Item>(
   items: readonly Item[],
   keyOf: (item: Item) => string,

@@ -70,7 +70,7 @@ const ratio: Setting = {
 
 export const TOPIC_SETTINGS: ReadonlyMap<string, Setting> = new Map(
   Object.entries({
-    // These have an equivalent in `TopicConfig`, or are enforced by the listener.
+    // The following settings have an equivalent in `TopicConfig`, or are enforced by the listener.
     'cleanup.policy': list(/^(compact|delete)$/, 'compact, delete, or both', 'delete'),
     'compression.type': choice(['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'], 'producer'),
     'delete.retention.ms': integer('long', 0, '86400000'),
@@ -82,7 +82,7 @@ export const TOPIC_SETTINGS: ReadonlyMap<string, Setting> = new Map(
     'segment.bytes': integer('int', SEGMENT_BYTES_MIN),
     'segment.ms': integer('long', 1),
 
-    // These are guarantees of durability or retention, and are accepted only if the topic meets them.
+    // The following settings promise durability or retention, and are accepted only if the topic can keep that promise.
     'flush.messages': integer('long', 1),
     'flush.ms': integer('long', 0),
     'max.compaction.lag.ms': integer('long', 1, LONG_MAX),

@@ -106,7 +106,7 @@ function shapeOf(topics: Topics, { numPartitions, replicationFactor, assignments
     const message = `a topic cannot have ${partitions} partitions; use 1 to ${PARTITIONS_MAX}`
     throw new Refusal(ErrorCode.INVALID_PARTITIONS, message)
   }
-  // Tools send the highest factor that the brokers allow. Treat it as the default, so that the topic gains replicas when nodes are added.
+  // Tools send the default factor explicitly. Leave it unset, so that the topic gains replicas when nodes are added.
   if (replicas === DEFAULT || replicas === topics.surroundingsOf({}).replicas) return { partitions }
   const replicasMax = Math.min(nodes, COPIES_MAX)
   if (replicas < 1 || replicas > replicasMax) {

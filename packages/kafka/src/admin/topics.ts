@@ -82,7 +82,7 @@ export class Topics {
     return new Turns(this.backend.clock).map(items, answer)
   }
 
-  /** `requestOf` receives the latest config, and throws to refuse. With `isRepeatable`, it is also the backend's `rebase` function. */
+  /** `requestOf` builds the change from the latest config, or throws. With `isRepeatable`, it is rerun after a concurrent change. */
   alter(
     name: string,
     { validateOnly, isRepeatable }: { validateOnly: boolean; isRepeatable: boolean },

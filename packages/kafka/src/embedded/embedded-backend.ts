@@ -138,7 +138,7 @@ export class EmbeddedBackend implements Backend {
   partition(name: string, index: number): BackendPartition | Promise<BackendPartition> {
     const earlier = this.#lookups.get(name)
     if (earlier === undefined && this.#require(name).partitions !== undefined) return this.#partitionOf(name, index)
-    // Earlier attempts to open the topic failed.
+    // Reopen the topic, because earlier attempts to open it failed.
     const opening = earlier ?? this.#log.reopen(name).catch(this.#rethrow)
     const lookup = opening.then(() => this.#partitionOf(name, index))
     if (earlier === undefined) {

@@ -107,7 +107,7 @@ export class EmbeddedPartition implements BackendPartition {
     )
   }
 
-  /** Requires that the topic recovers producer state. Otherwise a batch retried after a crash would be stored twice. */
+  /** Throws unless the topic recovers producer state, without which a batch retried after a crash would be stored twice. */
   #requireRecovery(): void {
     if (this.#log.topics.get(this.#topic)?.recoversProducers !== false) return
     if (!this.#isReopening) {

@@ -46,7 +46,7 @@ export interface KafkaOptions {
   advertise?: string | undefined
   /** Whether clients may create a topic by using it. Default: true. */
   autoCreate?: boolean | undefined
-  /** The number of partitions for topics created without one. Default: 1. */
+  /** The number of partitions of a new topic, if the client does not specify it. Default: 1. */
   partitions?: number | undefined
   /** Deletes a Kafka consumer group and its offsets after this long without members or commits. Default: never. */
   offsetsRetentionMs?: number | undefined

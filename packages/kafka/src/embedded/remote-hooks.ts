@@ -5,7 +5,7 @@ import { OpenRequests } from '@walrus-log/core'
 import { type FromListener, HOOK_FAILED, PERMITTED, type ToListener, UNANSWERED } from './messages.js'
 import type { KafkaOperation, KafkaResource } from './options.js'
 
-/** An older cached result is still used, but is refreshed in the background. */
+/** A cached result older than this is still used, but is refreshed in the background. */
 const REFRESH_MS = 1000
 const EXPIRY_MS = 10_000
 /** Waiting for a result blocks all clients. After this timeout, the connection that needs the result is closed. */

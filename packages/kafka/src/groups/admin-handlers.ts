@@ -147,7 +147,7 @@ export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
     const all = await coordinator.listings(groupIds.length)
     return forEachGroup(groupIds, operation, context, async (durable, groupId) => {
       const isUnknown = all !== undefined && !all.has(groupId) && durable.group === undefined
-      // The right to delete a group depends on its current topics.
+      // A deletion queries the group again, because the permissions that it needs depend on the group's current topics.
       const isListed = all !== undefined && (operation === 'describe' || isUnknown)
       const listing = isListed ? all.get(groupId) : (await durable.call(durable.term.list(groupId)))[0]
       return answer(durable, groupId, listing)

@@ -288,7 +288,7 @@ export class ClassicGroup implements Group {
     const isSame = names(member.profile) === names(join) && isSameList(member.profile.topics, join.topics)
     if (this.state !== 'Stable' || !isSame) return undefined
     const answer = this.#joinAnswer(member)
-    // A stable group would ignore new assignments, so an older client must not learn that it is the leader.
+    // Hide from an older client that it is the leader, or it would compute assignments that the stable group ignores.
     if (!join.canSkipAssignment) return { ...answer, leader: formerLeader, members: [] }
     return { ...answer, skipAssignment: member.id === this.#leader }
   }

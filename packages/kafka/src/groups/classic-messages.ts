@@ -90,7 +90,7 @@ export const refusedSync = (errorCode: number): SyncAnswer => ({
   assignment: NO_BYTES,
 })
 
-/** The client's id counts twice, because the member's id begins with it. */
+/** `clientId` is counted twice, because the member id begins with it. */
 export const profileBytes = ({ clientId, clientHost, instanceId, protocols, topics }: Profile): number =>
   MEMBER_BYTES +
   textBytes(clientId, clientId, clientHost, instanceId) +

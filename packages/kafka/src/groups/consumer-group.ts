@@ -174,8 +174,8 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * The heartbeat must have passed `checkHeartbeat`. `topics` lists the names in `settingsAfter(heartbeat)` and the readable topics that
-   * match its pattern. With `mayDefer`, new targets are not computed until `settle`, so that many joins share one computation.
+   * The heartbeat must have passed `checkHeartbeat`. `topics` lists the member's topics, whether subscribed by name or by pattern. With
+   * `mayDefer`, new targets are not computed until `settle`, so that many joins share one computation.
    */
   heartbeat(
     heartbeat: ConsumerHeartbeat,
@@ -309,7 +309,7 @@ export class ConsumerGroup implements Group {
       this.revision++
     }
     if (isSameList(member.topics, topics)) return before.assignor !== settings.assignor
-    // Members with the same subscription and rights match the same topics, so a new topic costs only one rebalance.
+    // Update all members with the same subscription and principal together, so that a new topic causes only one rebalance.
     for (const other of this.#members.values()) {
       const { pattern, principal, names } = other.settings
       if (pattern === settings.pattern && principal === settings.principal && isSameList(names, settings.names)) {
@@ -326,7 +326,7 @@ export class ConsumerGroup implements Group {
     for (const name of this.#subscribed) {
       const known = this.#topics.get(name)
       const topic = lookUp(name)
-      // A new coordinator may not know of added partitions yet, and a topic never shrinks.
+      // Topics never shrink, so a lower partition count only means that this coordinator's metadata is stale.
       if (topic?.id === known?.id && (topic?.partitions ?? 0) <= (known?.partitions ?? 0)) continue
       if (topic === undefined) this.#topics.delete(name)
       else this.#topics.set(name, topic)
@@ -341,7 +341,7 @@ export class ConsumerGroup implements Group {
     this.#isOutdated = false
     const members = [...this.#members.values()]
     this.#subscribed = new Set(members.flatMap(({ topics }) => topics))
-    // Keep a topic that a member has yet to revoke, so that it stays claimed.
+    // Keep an unsubscribed topic while a member still holds its partitions, so that the topic stays claimed.
     const held = new Set(members.flatMap(({ assigned, revoking }) => [...assigned, ...revoking].map(topicOf)))
     this.#topics = new Map([...this.#topics].filter(([name, { id }]) => this.#subscribed.has(name) || held.has(id)))
     const subscribers = members.map(({ id, instanceId, topics, target }) => ({

@@ -65,8 +65,8 @@ export class GroupCoordinator {
   }
 
   /**
-   * Calls `write` in the same tick in which the sender is validated, so the write precedes any later generation.
-   * `takenOver` lists topics to claim and check for redriven dead letters first, as for a join.
+   * Validates the sender and calls `write` in the same tick, so that no later generation is stored before the commit. Topics in `takenOver`
+   * are first claimed and checked for redriven dead letters, as they are for a join.
    */
   async commit<T>(
     groupId: string,
@@ -76,7 +76,7 @@ export class GroupCoordinator {
   ): Promise<Outcome<T>> {
     const commit: Step<Outcome<T> | Promise<Outcome<T>>> = ({ group, term }, reply) => {
       const hasEpochs = sender.version >= COMMIT_VERSION_WITH_EPOCH
-      // The group may have expired, or its record may have been lost with the log's tail. The Java client rejoins only on this code.
+      // The group may have expired or been lost with the log's tail. The Java client rejoins only on UNKNOWN_MEMBER_ID.
       const missing = sender.memberId === '' ? ErrorCode.GROUP_ID_NOT_FOUND : ErrorCode.UNKNOWN_MEMBER_ID
       const unknown = hasEpochs ? missing : ErrorCode.ILLEGAL_GENERATION
       let error = group?.checkCommit(sender, this.backend.clock.nowMs()) ?? (sender.generation < 0 ? 0 : unknown)
@@ -92,7 +92,7 @@ export class GroupCoordinator {
     const takeOver: typeof commit = async (durable, reply) => {
       const error = await durable.claim(takenOver!, 0)
       if (error === ErrorCode.NONE) return commit(durable, reply)
-      // Use the code for a commit to a group with native consumers. Clients do not expect a JoinGroup error here.
+      // Clients do not expect INCONSISTENT_GROUP_PROTOCOL from a commit, so report native consumers as UNKNOWN_MEMBER_ID.
       reply({ error: error === ErrorCode.INCONSISTENT_GROUP_PROTOCOL ? ErrorCode.UNKNOWN_MEMBER_ID : error })
     }
     const outcome = await this.run(groupId, takenOver === undefined ? commit : takeOver)

@@ -26,7 +26,7 @@ export interface Tenure {
   readonly groups: Map<string, DurableGroup>
   /** The groups that have a record, least recently written first. */
   readonly recorded: Set<string>
-  /** Groups that are not in memory have had no contact with their members since this time. */
+  /** When a group is loaded from the store, its members' sessions are counted from this time. */
   sinceMs: number
   bytes: number
   /** Groups that were dropped while they may have held a claim. They must be reloaded to release it. */
@@ -133,14 +133,14 @@ export class DurableGroup {
     if (added.length === 0) return ErrorCode.NONE
     let refusal = await this.#claim(topics, sessionMs)
     this.#isClaimOutdated ||= refusal === null
-    // Check after the claim, which blocks further redrives.
+    // Check for redriven dead letters only now, because the claim prevents further redrives.
     refusal ??= await this.#checkRedriven(added)
     if (refusal === null) return ErrorCode.NONE
     for (const topic of added) this.#claimed.delete(topic)
     return CLAIM_ERRORS[refusal]
   }
 
-  /** Kafka clients would skip dead letters that were redriven for the group's native consumers. */
+  /** Refuses the claim if the group has unhandled redriven dead letters, because Kafka clients would skip them. */
   async #checkRedriven(topics: readonly string[]): Promise<GroupRefusal | null> {
     const { findRedriven, onError } = this.#tenure
     if (findRedriven === undefined) return null
@@ -218,7 +218,7 @@ export class DurableGroup {
         this.#tenure.failed.add(this.#id)
         this.#tenure.onFailure()
       }
-      // No request is pending, so a timer started this run.
+      // No pending request can receive the error, so report it to `onError`.
       if (!this.#isDropped && this.#open.size === 0) {
         const cause = error instanceof Dropped ? error.cause : error
         const message = `group ${shown(this.#id)} could not be updated, and will be reloaded: ${cause}`
@@ -239,7 +239,7 @@ export class DurableGroup {
     this.#group = group
     group.expire(this.#tenure.clock.nowMs())
     if (group.memberCount === 0) return
-    // Members from an earlier run may be positioned in records that a rollback lost. They must rejoin and resume at the cursors.
+    // After a rollback, members from before the restart may be positioned in lost records, so they must rejoin.
     if (!(await this.call(this.term.isFromEarlierRun(this.#id)))) {
       const refusal = await this.#claim([], 0)
       if (refusal === 'busy') throw new Dropped(CLAIM_ERRORS.busy)

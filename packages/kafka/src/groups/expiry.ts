@@ -25,7 +25,7 @@ export function startExpiry(
   async function check(): Promise<void> {
     const term = await coordinator.store.term()
     const due = (await term?.idle(clock.dateMs(), retentionMs)) ?? []
-    // Two checks must agree, so a brief jump of the wall clock deletes nothing.
+    // Delete a group only if two consecutive checks find it idle, so that a brief jump of the wall clock deletes nothing.
     const confirmed = due.filter((groupId) => wasDue.has(groupId))
     wasDue = new Set(due)
     for (let at = 0; at < confirmed.length && !isStopped; at += GROUPS_AT_ONCE)

@@ -6,7 +6,7 @@ export const GROUPS_MAX = 10_000
 export const MEMBERS_MAX = 1000
 /** Limit on a group's names, subscriptions and assignments. The remaining eighth of the record is for encoding overhead. */
 export const GROUP_BYTES_MAX = (GROUP_RECORD_BYTES_MAX / 8) * 7
-/** The same for all groups together. */
+/** Limit on the combined size of all groups. */
 export const COORDINATOR_BYTES_MAX = 64 * 1024 * 1024
 /** The fixed size counted for each member, in addition to the data that it sends. */
 export const MEMBER_BYTES = 200

@@ -111,7 +111,7 @@ async function check(parts: OffsetParts, context: Context, all: readonly Wanted[
   return permitted.filter(({ cursor }) => cursor !== undefined)
 }
 
-/** `active` is the error code for a topic that the group's native consumers read. Returns the partitions skipped as `unchecked`. */
+/** Returns the partitions not yet checked for redriven dead letters. `active` is the error code if native consumers read the topic. */
 async function write(
   term: GroupTerm,
   groupId: string,

@@ -78,8 +78,8 @@ async function fetchGroup(
 }
 
 /**
- * A native consumer commits past any empty offsets at the end of a partition, but Kafka clients see the partition end before them. Such a
- * cursor would show a negative lag, and librdkafka would never report EOF. Both offsets lead to the same records.
+ * Caps a cursor at the partition's visible end. A native consumer may commit past trailing offsets that have no record. To a Kafka client,
+ * such a cursor would show a negative lag, and librdkafka would never report EOF. Capping it does not change which records are read.
  */
 async function lowered({ backend }: OffsetParts, cursor: KafkaCursor): Promise<KafkaCursor> {
   if (cursor.offset <= 0 || cursor.metadata !== '') return cursor
@@ -105,7 +105,7 @@ function answers(
   }))
 }
 
-/** Returns a test for a value's first occurrence. A cursor can take kilobytes, so duplicates would let a small request exhaust memory. */
+/** Returns a filter that drops duplicates. A cursor can take kilobytes, so duplicates would let a small request exhaust memory. */
 function firstTimes<Value = string>(): (value: Value) => boolean {
   const seen = new Set<Value>()
   return (value) => seen.size < seen.add(value).size

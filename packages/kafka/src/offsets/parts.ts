@@ -12,7 +12,7 @@ export interface Membership {
     groupId: string,
     member: { memberId: string; instanceId: string | null; generation: number; version: number },
     write: (term: GroupTerm) => Promise<Value>,
-    /** Topics that must have no redriven dead letters left for the group. */
+    /** Topics to claim first. The commit fails if they contain redriven dead letters that the group has not handled. */
     takenOver?: readonly string[],
   ): Promise<Checked<Value>>
   /** Resolves to an error code. */

@@ -39,9 +39,9 @@ export interface TranscodedBatch {
 const TIMESTAMP_MAX = 8.64e15
 /** Limit on a batch's size in our format, which needs more bytes per record than Kafka's. */
 const TRANSCODED_BYTES_MAX = 64 * 1024 * 1024
-/** Each part costs a batch header and an entry in the producer table. */
+/** Limit on the native batches that one Kafka batch is split into. Each costs a header and a producer table entry. */
 const PARTS_MAX = 16_384
-/** Limit on invalid records reported per request, not counting each batch's first. It matches librdkafka's largest batch. */
+/** Limit on invalid records reported per request, beyond the first of each batch. librdkafka's default batch holds this many. */
 export const FAULTS_MAX = 10_000
 
 const VALUE_CHECKS: Record<Codec, ((bytes: Uint8Array, from: number, end: number) => boolean) | undefined> = {
@@ -127,13 +127,13 @@ class RecordTranscoder {
 
   transcode(count: number, baseTimestamp: number, nowMs: number): NewBatch[] {
     const parts: { from: number; index: number; timestampFirst: number; timestampMax: number }[] = []
-    // The gap keeps a copy from reading its own output.
+    // Leave a gap after the input, so that a copy never reads its own output.
     const outputFrom = (this.#inputEnd + 15) & ~7
     let to = outputFrom
     let part: (typeof parts)[number] | undefined
     for (; this.#index < count; this.#index++) {
       const length = this.#beginRecord()
-      // A header's length fields take at least 2 bytes in Kafka's format, and at most twice as much space in ours.
+      // Twice the record's length is enough, because a header's length fields at most double in size in our format.
       workspace.reserve(to + RECORD_HEADER_BYTES + HEAD_BYTES_MAX + 2 * length + 8, to)
       let timestamp = baseTimestamp + this.#varlong()
       if (timestamp === kafka.NO_TIMESTAMP) timestamp = nowMs
@@ -250,7 +250,7 @@ class RecordTranscoder {
     throw this.#malformed()
   }
 
-  /** Exact up to 2^53: the sign is removed first, so the sum never has more bits than the result. */
+  /** Exact up to 2^53, because the sign bit is removed before the digits are summed. */
   #varlong(): number {
     const { bytes } = workspace
     let byte = bytes[this.#at++]

@@ -34,8 +34,8 @@ const REJOIN_MS = 5 * 60_000
 const seenDivergences = new WeakMap<object, WeakSet<Divergence>>()
 
 /**
- * A client without leader epochs cannot detect that records before its position were lost, so its first fetch past a recent divergence is
- * refused. KafkaJS then rejoins its group and resumes at the cursor; other clients retry. Throws a `Refusal`.
+ * Refuses a connection's first fetch beyond a recent divergence, because a client without leader epochs cannot detect the lost records.
+ * KafkaJS then rejoins its group and resumes at its committed offset; other clients retry. Throws a `Refusal`.
  */
 export function requireRejoin({ clock }: Backend, context: Context, partition: BackendPartition, offset: number): void {
   const { divergence } = partition

@@ -33,7 +33,7 @@ export function putStringHead(bytes: Uint8Array, at: number, length: number): nu
 export const putBinaryHead = (bytes: Uint8Array, at: number, length: number): number =>
   putLength(bytes, at, BIN_8, length)
 
-/** `type` is the first of three types, whose lengths have 1, 2 and 4 bytes. */
+/** `type` is the type byte for a 1-byte length. The next two type bytes are for 2-byte and 4-byte lengths. */
 function putLength(bytes: Uint8Array, at: number, type: number, length: number): number {
   const step = length < 0x100 ? 0 : length < 0x1_0000 ? 1 : 2
   return putHead(bytes, at, type + step, length, 1 << step)

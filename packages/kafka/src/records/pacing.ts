@@ -9,7 +9,7 @@ export const TURN_BYTES = 1024 * 1024
 const READ_BYTES_MIN = 4096
 /** Each append counts as at least this much. */
 const APPEND_BYTES_MIN = 1024
-/** Decompression can inflate admitted requests a thousandfold, so the added bytes have their own limit. */
+/** Limit on the bytes that decompression adds to in-flight requests, which can grow a thousandfold. */
 export const INFLATED_BYTES_MAX = 128 * 1024 * 1024
 
 export class ReadPace {

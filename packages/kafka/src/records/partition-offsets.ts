@@ -141,7 +141,7 @@ async function deleteRecords(
     throw new Refusal('POLICY_VIOLATION', "the topic's cleanup.policy does not include delete")
   }
   const { end } = await partition.confirmedOffsets()
-  // A consumer that has read everything is at the visible end, and would be out of range after a trim beyond it.
+  // Trim only to the visible end: a caught-up consumer waits there, and trimming further would put it out of range.
   const before = offset === ALL_RECORDS ? await visibleEnd(topic, index, partition) : offset
   if (before < 0 || offset > end) throw new Refusal('OFFSET_OUT_OF_RANGE', 'no such offset')
   return partition.trim(before)

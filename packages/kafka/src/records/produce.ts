@@ -64,7 +64,7 @@ class Produce {
       topicData.flatMap(({ name, partitionData }) => partitionData.map((sent) => this.#store(name, sent))),
     )
     if (acks === 0) {
-      // A closed connection is the only way to make such a producer refresh its metadata.
+      // With `acks` 0, closing the connection is the only way to make the producer refresh its metadata.
       if (results.some(({ errorCode }) => errorCode !== ErrorCode.NONE)) this.#context.hangUp()
       return NO_ANSWER
     }
@@ -176,7 +176,7 @@ export function initProducerIdHandler({ clock }: Backend): Handler<'InitProducer
   }
 }
 
-/** Evicting a batch only costs its producer one more retry. */
+/** Limit on remembered refusals. Forgetting one only costs its producer another retry. */
 const REFUSED_BATCHES_MAX = 16_384
 
 /**

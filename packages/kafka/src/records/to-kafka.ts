@@ -257,7 +257,7 @@ class BatchWriter {
   }
 
   #moveWindow(from: number): void {
-    // A record's headers are stored before its value, and are written after it.
+    // Start at the key if it is close, because the headers are stored before the value but are written after it.
     this.#windowFrom = from - this.#record.keyAt <= WINDOWED_BYTES_MAX ? this.#record.keyAt : from
     this.#windowTo = Math.min(this.#windowFrom + WINDOW_BYTES, this.#stored.to)
     workspace.put(0, this.#region.view(this.#windowFrom, this.#windowTo - this.#windowFrom))

@@ -16,10 +16,10 @@ import type { Backend, BackendTopic, PartitionFiles, PartitionOffsets } from '..
 import type { ReadPace } from './pacing.js'
 import { type BatchSource, searchBack } from './visible-end.js'
 
-/** Cached per partition, like `knownEnds` in `visible-end.ts`. Entries outlive the files. */
+/** Cached per partition, like `knownEnds` in `visible-end.ts`. An entry stays valid after the files are removed. */
 const gapStarts = new WeakMap<TopicConfig, { first: number; start: Promise<number> }[]>()
 
-/** The lowest offset from which a consumer can continue at the partition's first offset without having missed a record. */
+/** The lowest trimmed offset from which a consumer can skip to the partition's first offset without missing a record. */
 export function trimmedGapStart(
   backend: Backend,
   topic: BackendTopic,
@@ -59,7 +59,7 @@ async function search(
     const files = sourceOf(reader, end)
     const found = await searchBack(name, files, oldest, first, pace)
     if (found !== undefined) return found
-    // The last record was in a segment that is gone. If a consumer had caught up by then, the next segment has no record either.
+    // The last record was in a removed segment. A consumer can have been caught up only if the oldest remaining one has no record.
     const oldestEnd = Math.min(second, end)
     const isEmpty = oldest < oldestEnd && (await searchBack(name, files, first, oldestEnd, pace)) === undefined
     return isEmpty ? 0 : start

@@ -2,7 +2,7 @@ import { viewOf } from './kafka-batch.js'
 
 /** Enough for the input and output of a batch of the default maximum size. */
 const KEPT_BYTES = 4 * 1024 * 1024
-/** Up to this length, a loop is faster than `copyWithin`, which takes about 15 ns per call. */
+/** Up to this length, a loop is faster than `copyWithin`. */
 const LOOP_BYTES_MAX = 48
 /** The copy loop may read and write this many extra bytes. */
 const OVERRUN_BYTES = 8

@@ -60,7 +60,7 @@ export class Connection implements DispatcherConnection {
   #hasLastOutcome = false
   #activeMs: number
   #closeByMs = NEVER
-  /** When a slow client loses the budget's overdraft, which other large requests are waiting for. */
+  /** The deadline for completing a request that holds the budget's overdraft, which other large requests may be waiting for. */
   #overdraftEndsMs = NEVER
   #timer: { cancel(): void } | undefined
   #timerMs = NEVER
@@ -244,7 +244,7 @@ export class Connection implements DispatcherConnection {
       this.#release(bytes)
       if (outcome!.parts !== undefined && this.#socket.writable) this.#write(outcome!.parts, outcome!.ownsParts)
       if (!outcome!.isLast) continue
-      // The client would mistake a later response for this one.
+      // Drop the remaining responses, because the client could match them to the wrong request.
       this.#running.length = 0
       this.#stopRequests()
     }
@@ -257,7 +257,7 @@ export class Connection implements DispatcherConnection {
       socket.cork()
       process.nextTick(() => socket.uncork())
     }
-    // Garbage-collecting the records would cost over a third of a fetch. Only a real socket has copied them by the time it calls back.
+    // Free the buffers explicitly, as collecting them is costly. Only a real socket is done with them when it calls back.
     const frees = ownsParts && socket instanceof Socket
     for (const part of parts) socket.write(part, frees ? () => freeBytes(part) : undefined)
     if (socket.writableNeedDrain) this.#options.unread.note(this.#evict, socket.writableLength)

@@ -9,7 +9,7 @@ export interface Limits {
   readonly smallRequestBytesMax: number
   /** A connection with this many bytes of unanswered requests is not read, except to complete its only request. */
   readonly connectionBytesMax: number
-  /** The same for all connections together. One connection at a time may exceed it, to complete its only request. */
+  /** Limit on unanswered request bytes across all connections. One connection at a time may exceed it to complete a request. */
   readonly bufferedBytesMax: number
   /** Limit on unread response bytes across all connections. See `UnreadAnswers`. */
   readonly unreadBytesMax: number

@@ -3,7 +3,7 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import type { ScramHash, Security, Verdict } from './security.js'
 
-/** Either `next`, for another round, or the verdict. `reply` is sent unless the verdict is a refusal. */
+/** Has `next` if another round follows, and `verdict` otherwise. `reply` is sent unless the client is refused. */
 export type Step = { reply: string; next: Exchange } | { reply?: string; next?: undefined; verdict: Verdict }
 export type Exchange = (message: Buffer) => Promise<Step>
 

@@ -13,7 +13,7 @@ export interface Session {
   watch?(end: () => void): () => void
 }
 
-/** A session, or a refusal: undefined, or a message for the client, which must not contain the password. */
+/** A session on success. A refusal is either undefined or a message for the client, which must not contain the password. */
 export type Verdict = Session | string | undefined
 
 export type ScramHash = 'sha256' | 'sha512'
@@ -48,8 +48,8 @@ export interface Security {
   /** Offers SASL/PLAIN. */
   plain?: ((user: string, password: string) => Verdict | Promise<Verdict>) | undefined
   /**
-   * Offers SCRAM-SHA-256 and SCRAM-SHA-512. Returns the user's credentials, oldest first. SCRAM sends one salt, so only those
-   * with the salt and iterations of the newest can be used.
+   * Offers SCRAM-SHA-256 and SCRAM-SHA-512. Returns the user's credentials, oldest first. SCRAM sends only one salt, so a credential is
+   * usable only if it has the same salt and iteration count as the newest one.
    */
   scram?:
     | ((user: string, hash: ScramHash) => readonly ScramCredential[] | Promise<readonly ScramCredential[]>)

@@ -58,7 +58,7 @@ class Story extends GroupWorld {
   }
 }
 
-test('a partition moves only after its owner has revoked it, and the old epoch commits until then', async () => {
+test('a partition moves only after its owner has revoked it, and commits with the old epoch are accepted until then', async () => {
   const story = new Story()
   expect([await story.join('x'), await story.join('y')]).toEqual(['1: 0,1', '2: '])
   expect([await story.beat('x', 1, [0, 1]), await story.beat('x', 1)]).toEqual(['1: 1', '1: same'])

@@ -23,7 +23,6 @@ export abstract class Member {
   id = ''
   generation = 0
   owned = new Set<PartitionKey>()
-  /** The member's topic subscription. */
   pattern = '.*'
   state: 'running' | 'leaving' | 'ended' = 'running'
   pauseMs = 0

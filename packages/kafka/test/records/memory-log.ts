@@ -61,7 +61,6 @@ export class MemoryPartition implements BackendPartition {
   end = 0
   reads = 0
   readonly watchers = new Set<() => void>()
-  /** Called when a handler asks for confirmed offsets. */
   onConfirm = (): void => {}
   /** Appends wait for this promise. */
   sync: Promise<void> = Promise.resolve()

@@ -399,7 +399,7 @@ describe('value validators', () => {
   })
 })
 
-test('a record keeps its own leader epoch after a filler that began in an earlier epoch', async () => {
+test('a record keeps its leader epoch when it follows a compaction filler batch that spans two epochs', async () => {
   const partition = new MemoryPartition()
   for (const storedEpoch of [1, 2, 2]) {
     partition.leaderEpoch = storedEpoch

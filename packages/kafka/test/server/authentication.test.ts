@@ -215,7 +215,7 @@ describe('a session', () => {
     ])
   })
 
-  it('is granted nothing by a hook that returns the wrong type', async () => {
+  it('is denied access if a hook returns the wrong type', async () => {
     const careless = securityOf({ authenticate: (() => true) as never })
     expect(await careless.plain!('ann', PASSWORD)).toBeUndefined()
     const session = securityOf({ authorize: (async () => false) as never }).anonymous() as Session

@@ -29,7 +29,7 @@ interface Target {
 type Right = `${Operation} ${Resource['type']}`
 
 interface Case<Name extends ApiName> {
-  /** If one of these is missing, the request fails with the error code for that resource. If all are missing, the first decides. */
+  /** The required permissions. If several are missing, the first one determines the error code. */
   needs: Right[]
   request(target: Target): ClientRequest<Name>
   /** The lowest version that supports this request. */
@@ -44,7 +44,7 @@ const asMember = ({ groupId, memberId }: Target) => ({ groupId, memberId, genera
 const protocols = [{ name: 'any', metadata: Buffer.from(SECRET) }]
 const joining = { sessionTimeoutMs: 600_000, rebalanceTimeoutMs: 600_000, protocolType: 'other', protocols }
 
-/** Every API needs a case here, or this file fails both to compile and to pass. */
+/** Every API needs a case here, or both the type check and a test fail. */
 const CASES: { [Name in ApiName]: Case<Name>[] } = {
   ApiVersions: [anyone],
   // These two run before there is a principal; see authentication.test.ts.

@@ -107,7 +107,7 @@ export class BlockCache {
     this.#entries.set(entry.name, entry)
   }
 
-  /** Allocates a block in the loading state. Evicts blocks that were read before unread ones. Undefined if too many are loading. */
+  /** Allocates a block in the loading state, evicting unread blocks last. Returns undefined if loading blocks leave no room. */
   add(name: string, length: number): Entry | undefined {
     let index = this.#findRoom(length)
     for (const isUnread of [false, true]) {

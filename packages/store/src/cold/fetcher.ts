@@ -11,7 +11,7 @@ export type Fetched = CacheLocation | 'missing' | 'busy'
 const REQUESTS_MAX = 16
 /** After a store failure, cache misses fail immediately for this long, so that queued readers do not each wait for the timeout. */
 const FAIL_FAST_MS = 1000
-/** A block that was read ahead this long ago no longer counts against the read-ahead of other readers. */
+/** After this time, an unread block no longer counts against the read-ahead limit. */
 const UNREAD_MS_MAX = 10_000
 
 interface Load {
@@ -54,7 +54,7 @@ export class Fetcher {
     return (await done) ? { slot, version, at } : 'missing'
   }
 
-  /** Keeps a block that is still loading, because it is newer than the bytes that the reader rejected. */
+  /** Evicts the block, unless it is still loading, in which case it is newer than the bytes that the reader rejected. */
   drop(block: Extent): void {
     const entry = this.#cache.get(blockName(block))
     if (entry !== undefined && !entry.isLoading) this.#cache.remove(entry)

@@ -82,7 +82,7 @@ export class StubFile implements OpenFile, OpenStub {
   #missing({ key }: Block, position: number): WalrusError {
     const file = this.#name
     const what = `${file} needs the object ${key} of the store, which is missing or too short`
-    // The writer moves a growing file's bytes to other objects, and the stub is updated after the next commit.
+    // The writer may have moved a growing file's bytes to another object. The next commit updates the stub, so a retry can succeed.
     if (this.#stub.isGrowing) return new WalrusError('STORE_UNAVAILABLE', `${what}; read again`, { file })
     return new WalrusError(
       'SEGMENT_CORRUPT',

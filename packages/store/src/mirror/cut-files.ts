@@ -15,7 +15,7 @@ const OUTDATED = 'EOUTDATED'
 export const outdated = (file: string): Error =>
   Object.assign(new Error(`${file} has changed since the cut was taken`), { code: OUTDATED })
 
-/** Also true if a file or a topic was removed. */
+/** Whether the error means that a file was replaced or removed, or that its topic was deleted. */
 export const isOutdated = (error: unknown): boolean =>
   [OUTDATED, 'ENOENT', 'UNKNOWN_TOPIC'].includes(systemErrorCode(error))
 

@@ -28,8 +28,8 @@ export interface Cut {
   /** The error of each damaged topic that was skipped. */
   damage: ReadonlyMap<string, unknown>
   /**
-   * Call this once the cut is committed. Returns the ends that have moved since the last call, except those with new records in a topic for
-   * which `isHeld` is true. The first end of a newly opened partition is never held back, or its topic could not be opened for a trim.
+   * Call this once the cut is committed. Returns the partition ends that have moved since the last call, omitting new records in topics for
+   * which `isHeld` is true. A newly opened partition's first end is always returned, so that its topic can be opened and trimmed.
    */
   confirm(isHeld: (topic: string) => boolean): { slot: number; point: Point }[]
 }
@@ -46,7 +46,7 @@ interface OpenPartition {
 /** Each attempt scans only what has changed since the previous one, so few are needed. */
 const ATTEMPTS_MAX = 100
 
-/** Ignores errors, for estimates: either retention has just removed a file, or the next cut will report the disk error. */
+/** Ignores errors while computing an estimate. Retention may just have removed a file, and the next cut reports real disk errors. */
 function unlessFailing<Result>(action: () => Result): Result | undefined {
   try {
     return action()
@@ -139,7 +139,7 @@ export class Cutter {
     this.#log.uploads.files.unpinAll()
   }
 
-  /** Makes the next cut also read the JSON files of open topics without new records, because those files change without a notice. */
+  /** Makes the next cut reread the JSON files of all open topics, even idle ones, because no notice is sent when they change. */
   recheckOpenTopics(): void {
     for (const { topic } of this.#open.values()) this.#dirty.add(topic)
   }
@@ -275,7 +275,7 @@ export class Cutter {
     }
   }
 
-  /** Damage only invalidates the current cut. The next one skips the topic. */
+  /** Records damage in the topic and converts the error to `outdated`, so that the cut is retaken without that topic. */
   #blame({ name }: MirroredTopic, error: unknown, probe?: () => void): unknown {
     this.#changedTopic = name
     if (!isDamage(error)) return error

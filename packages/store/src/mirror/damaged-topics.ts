@@ -2,7 +2,7 @@ import { SCHEDULE_TOPIC, systemErrorCode } from '@walrus-log/core'
 
 interface Damage {
   error: unknown
-  /** Repeats the failed read. If undefined, the next cut serves as the test. */
+  /** Repeats the failed read, to test whether the damage persists. If undefined, the next cut simply retries the topic. */
   probe: (() => void) | undefined
 }
 
@@ -36,7 +36,7 @@ export class DamagedTopics {
     return this.#damage.size > 0 && [...this.#damage.keys()].some((damaged) => holdsBack(damaged, topic))
   }
 
-  /** Lets the next cut retry the topics that may be intact again. Probing first avoids uploading everything before the damage again. */
+  /** Lets the next cut retry the topics that may be intact again. Each is probed first, to avoid a wasted upload. */
   retry(): void {
     for (const [topic, { probe }] of this.#damage) {
       try {
@@ -49,6 +49,6 @@ export class DamagedTopics {
   }
 }
 
-/** The schedule topic stores the sequences of its appends to all other topics, so none of them may get ahead of it. */
+/** Damage in the schedule topic holds back every topic, because it stores the sequence numbers of its appends to them. */
 export const holdsBack = (damaged: string, topic: string): boolean =>
   damaged === SCHEDULE_TOPIC || typeOf(damaged) === typeOf(topic)

@@ -1,9 +1,9 @@
 // How a log's directory maps to a manifest. The mirror writes it, and a restore or a read-only log reads it.
 //
 //   log.id                             `tenure.logId`
-//   `revision` in .store               the entry `revision` of `state`, which is never ahead of it, or the entry `settings`
-//   <topic>/<name>.json                the entry of `state` with that path, as text
-//   <topic>/<partition>/               the partition with that path; `partition.state` and its watermark are its offsets and `meta`
+//   `revision` in .store               the `state` entry `revision` or `settings`; the disk is updated before the `revision` entry
+//   <topic>/<name>.json                the `state` entry with that path, as text
+//   <topic>/<partition>/               the partition with that path; its offsets and `meta` hold `partition.state` and the watermark
 //   <topic>/<partition>/<offset>.log   a file of that partition, as are `.index`, `.producers` and `.gaps`
 //
 // An open segment contains only complete, acknowledged batches, and is omitted while it is empty. A sealed segment is committed together
@@ -11,7 +11,7 @@
 
 import type { Manifest, PartitionOffsets, StoredFile } from '../protocol/index.js'
 
-/** A partition's range in a cut. It ends at `position` in the segment `baseOffset`, which is omitted if it has no batches. */
+/** A partition's range in a cut, ending at byte `position` of the segment `baseOffset`. An empty last segment is not stored. */
 export interface PartitionRange {
   offsetFirst: number
   producersSince: number
@@ -37,13 +37,13 @@ export const revisionOf = ({ state }: Pick<Manifest, 'state'>): number => Number
 export const SETTINGS_KEY = 'settings'
 
 /**
- * Increases when a topic is first stored, and when a new revision cannot be written to a full disk. A directory with a lower revision may
- * still be current, but is outdated if its topic settings differ from the bucket's.
+ * Like `revisionOf`, but also increases when a topic is first stored, or when settings change while the disk is full. A directory below
+ * this revision is outdated only if its topic settings differ from the bucket's.
  */
 export const settingsRevisionOf = (manifest: Pick<Manifest, 'state'>): number =>
   Math.max(revisionOf(manifest), Number(manifest.state.get(SETTINGS_KEY) ?? 0))
 
-/** The `state` entry that lists the damaged topics, separated by spaces. The commit contains them as of an earlier cut. */
+/** The `state` entry that lists the damaged topics, separated by spaces. The bucket has only an earlier state of those topics. */
 export const DAMAGED_KEY = 'damaged'
 
 /** The `state` entry that lists unrepaired lost objects for the next writer, separated by spaces. */

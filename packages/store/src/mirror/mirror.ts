@@ -66,7 +66,7 @@ interface Waiter {
   reject(error: Error): void
 }
 
-/** A smaller upload reports no progress. */
+/** Progress is reported only for uploads of at least this size. */
 const PROGRESS_BYTES_MIN = 64 * 1024 * 1024
 const PROGRESS_EVERY_MS = 1000
 /** Limit on bytes that the writer has read but not yet uploaded: four objects of 16 MiB. */
@@ -153,8 +153,8 @@ export class Mirror {
   }
 
   /**
-   * Resolves once everything acknowledged before the call is in the bucket. Waits through outages. With `topic`, it ignores damage in other
-   * topics, and ignores lost objects unless they hold back new records, because the topic must be able to open so that it can be trimmed.
+   * Resolves once everything acknowledged before the call is in the bucket. Waits through outages. If `topic` is given, damage in other
+   * topics is ignored. Lost objects then count only if they block new records, so that the topic can still be opened and trimmed.
    */
   stored(topic?: string): Promise<void> {
     if (this.#end !== undefined) return Promise.reject(this.#end)
@@ -171,7 +171,10 @@ export class Mirror {
     return stored === undefined || this.#end !== undefined ? [] : settledSegments(this.#options, stored, baseOffsets)
   }
 
-  /** The settled segments whose objects were recently verified, so that stubs may replace them. Starts checking the rest, then calls `onSettled`. */
+  /**
+   * The settled segments that stubs may replace, because their objects were recently verified. Checks the others in the background, and
+   * then calls `onSettled`.
+   */
   offloadable(topic: string, partition: number, baseOffsets: readonly number[]): SettledSegment[] {
     const files = this.#writer?.manifest.partitions.get(partitionPath(topic, partition))?.files
     return this.settled(topic, partition, baseOffsets).filter(({ baseOffset }) =>
@@ -185,8 +188,8 @@ export class Mirror {
   }
 
   /**
-   * Commits the remaining changes and releases the lease. Call it after `start`, once the log's writers have stopped. Rejects if the bucket
-   * is incomplete, at the latest after `timeoutMs` without progress. If only releasing the lease fails, it emits `store-failed` instead.
+   * Commits the remaining changes and releases the lease. Call it after `start`, once the log's writers have stopped. Rejects if the upload
+   * fails or makes no progress for `timeoutMs`. A failure to release the lease only emits `store-failed`.
    */
   close(timeoutMs: number): Promise<void> {
     this.#closing ??= this.#close(timeoutMs)
@@ -356,7 +359,7 @@ export class Mirror {
       return [this.#isRevisionDue ? REVISION_KEY : SETTINGS_KEY, String(this.#options.raiseRevision(revisionMin))]
     } catch (error) {
       if (!isDiskFull(error)) throw error
-      // Commits must continue, because they let a full disk be freed. A later commit carries the revision.
+      // Keep committing, because disk space can be freed only after a commit. A later commit stores the revision.
       this.#isRevisionDue = true
       return settings.length > 0 ? [SETTINGS_KEY, String(revisionMin)] : undefined
     }

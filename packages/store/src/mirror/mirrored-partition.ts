@@ -69,7 +69,7 @@ export class MirroredPartition {
   /** The bucket may have files that the folder no longer has. */
   #needsSweep = true
   #endAtRest: Point | undefined
-  /** A power failure has left files whose range only recovery can decide. */
+  /** After a power failure, the partition's offset range is unknown until recovery has run. */
   #awaitsRecovery = false
   /** As of the last scan. Includes files whose headers were lost in a power failure. */
   #hasSegmentFiles = false
@@ -134,7 +134,7 @@ export class MirroredPartition {
     this.#needsSweep = true
   }
 
-  /** The end of a closed partition: after all complete batches, which the next open will keep. Call `scan` first. */
+  /** The end of a closed partition's last complete batch, which is where the next open will resume. Call `scan` first. */
   endAtRest(): Point {
     this.#endAtRest ??= this.#findEnd()
     return this.#endAtRest
@@ -241,7 +241,7 @@ export class MirroredPartition {
   #planSegment(base: number, end: Point, changes: PartitionChanges): number {
     let segment = this.#segments.get(base)!
     if (segment.seal === undefined && base < end.baseOffset) segment = this.#inspectAfterCut(base)
-    // The last segment's seal may cover records after the cut, and a failed write can undo it.
+    // Treat the last segment as unsealed: its seal may cover records after the cut, and a failed write can undo it.
     if (base === end.baseOffset) {
       segment = { ...segment, seal: undefined }
       this.#segments.set(base, segment)

@@ -77,7 +77,7 @@ export class Repairs {
       byTopic.get(topic)!.push(gap)
     }
     this.errors = new Map([...byTopic].map(([topic, found]) => [topic, this.#explain(found)]))
-    // Keep the last keys, because a trim removes the first ones.
+    // Record the newest keys, because a trim removes the oldest objects first.
     const keys = [...new Set(gaps.map(({ key }) => key))].slice(-RECORDED_MAX).join(' ') || null
     if (keys !== (writer.manifest.state.get(LOST_KEY) ?? null)) await writer.commit({ state: [[LOST_KEY, keys]] })
     this.#listener.onSettled()
@@ -120,7 +120,7 @@ export class Repairs {
     let baseLast = 0
     for (const { file: lacking } of gaps) {
       if (lacking.partition !== file.partition) continue
-      // A `.producers` file outlives its segment, until the next one is removed.
+      // A `.producers` file is kept until the segment after its own is removed.
       const baseMin = Number.parseInt(lacking.name, 10) + Number(lacking.name.endsWith(PRODUCERS_SUFFIX))
       baseLast = Math.max(baseLast, baseMin)
     }

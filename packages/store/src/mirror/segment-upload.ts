@@ -13,7 +13,7 @@ export interface Uploads {
   newId(): string
 }
 
-/** How much of a stored file's end is compared with the disk. The producer and timestamp of any batch distinguish two histories. */
+/** How many bytes at the end of a stored file are compared with the disk. One batch is enough to detect a diverged history. */
 const COMPARED_BYTES_MIN = 1024 * 1024
 
 /**

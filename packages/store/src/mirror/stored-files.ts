@@ -31,8 +31,8 @@ export function readLocal(log: LocalLog, file: StoredFile, position: number, int
 }
 
 /**
- * Compares the local file with the checksums of the stored extents from `position` on. If `read` holds the bytes just read at that
- * position, only the extents that overlap them are compared. Returns the position of the first extent that differs.
+ * Compares the local file with the checksums of the stored extents from `position` on, and returns the position of the first mismatch.
+ * `read` may hold bytes already read at `position`; only the extents that overlap those bytes are then compared.
  */
 export function findDifference(
   open: OpenFile,
@@ -76,7 +76,7 @@ export function settledSegments(
     const file = stored.files.get(segmentFileName(baseOffset))
     const index = stored.files.get(indexFileName(baseOffset))
     if (!file?.isSettled || index === undefined) return []
-    // A segment truncated by recovery keeps its id, and may be full again before the next commit, so compare the index.
+    // Compare the index too, because a segment that recovery has truncated and that has filled up again keeps its id.
     if (!withLocal(log, index, (open) => hasHead(open, index) || stubIn(open, index.name) !== undefined)) return []
     const { header, isCompressed } = decodeHead(headOf(file), file.name)
     if (header === undefined) return []

@@ -48,11 +48,11 @@ import {
 export interface CatchUpOptions extends Transfer {
   /** Used in the new names of damaged files. */
   timeMs: number
-  /** The directory holds an existing log, so anything missing was lost, possibly along with later records. */
+  /** The directory already holds this log, so any missing data counts as lost, and later records may have been lost with it. */
   isResume?: boolean | undefined
 }
 
-/** Allows for a stub with a different head, so that a torn stub is not mistaken for a segment. */
+/** A margin for stubs with a longer header, so that a torn stub is not mistaken for a segment. */
 const STUB_BYTES_SPARE = 1024
 
 /** Resolves to false if the directory's history has diverged from the bucket's, in which case it must not be used. */
@@ -174,7 +174,7 @@ class CatchUp {
     return true
   }
 
-  /** A file that is longer than the bucket's may have records that the bucket lacks. */
+  /** Preserves a damaged file if it is longer than the stored one, because it may contain records that the bucket lacks. */
   #keepIfDamaged({ log }: StoredSegment): void {
     const name = localPath(this.#options.directory, log!)
     const bytesMax = log!.isSealed ? Math.max(log!.bytes, stubOf(log!).length + STUB_BYTES_SPARE) : log!.bytes
@@ -197,7 +197,7 @@ class CatchUp {
     }
   }
 
-  /** An outdated copy of the disk adopts the bucket's history, and may lack records that the original disk had acknowledged. */
+  /** Records a possible data loss if the disk was behind the bucket, because other acknowledged records may be missing too. */
   #maybeNoteLoss(topic: StoredTopic): void {
     const fs = this.#fs
     const folder = path.join(this.#options.directory, topic.name)
@@ -227,7 +227,7 @@ class CatchUp {
   }
 }
 
-/** A damaged state file is left to recovery and its modes. Nothing counts as trimmed then, and no trim is repeated. */
+/** Returns NaN if the state file is damaged, so that no trim is applied and recovery handles the damage. */
 function firstOffset(fs: FileSystem, folder: string): number {
   try {
     return loadState(fs, folder).offsetFirst

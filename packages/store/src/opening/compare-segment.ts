@@ -76,7 +76,7 @@ export function compareSegment(fs: FileSystem, directory: string, segment: Store
   const hasIndex = index !== undefined && hasCompanion(fs, directory, index)
   const isSealed = fs.exists(beside(indexFileName(segment.base)))
   if (isSealed && fs.exists(beside(gapsFileName(segment.base)))) {
-    // The header may be in a gap, so only the length distinguishes the file from a stub emptied by a power failure.
+    // A segment with gaps may lack its header, so only its length distinguishes it from a stub emptied by a power failure.
     const gaps = segment.companions.find((file) => file.name === gapsFileName(segment.base))
     if (gaps !== undefined && local.bytes < log.bytes && hasCompanion(fs, directory, gaps)) return 'lost'
     return hasIndex ? 'same' : 'later'
@@ -104,7 +104,7 @@ function compareBytes(file: OpenFile, { segmentId, baseOffset }: SegmentHeader, 
   const wholeBytes = scanSegment({ file, segmentId, position: SEGMENT_HEADER_BYTES, offset: baseOffset }).position
   if (from === log.bytes && wholeBytes > from) return 'other'
   if (isCompressed(file)) return from === log.bytes ? 'same' : 'other'
-  // A complete sealed segment gets an empty tail, so that it is synced before its index is written.
+  // Return a tail even if it is empty, so that a sealed segment is synced before its index is written.
   return { file: log, from, wholeBytes }
 }
 

@@ -26,7 +26,7 @@ export interface Tail {
   file: StoredFile
   /** The local file is known to be correct up to this position. */
   from: number
-  /** The local file has complete batches up to this position, so an earlier difference means a diverged history, not a loss. */
+  /** The end of the local file's complete batches. A mismatch before this position means a diverged history, not lost data. */
   wholeBytes: number
 }
 

@@ -25,7 +25,7 @@ export interface FollowingOptions {
 /** Prevents a busy loop: readers retry immediately during an outage, and a store may fail immediately, for example for revoked keys. */
 const RETRY_MS = 250
 
-/** Invariant: at most one poll is in flight, and `#next` has not sent a request yet. */
+/** Invariant: at most one poll is in flight, and the queued poll `#next` has not sent a request yet. */
 export class Following {
   readonly #options: FollowingOptions
   readonly #follower: Follower

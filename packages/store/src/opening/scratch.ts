@@ -62,7 +62,7 @@ export async function scratchDirectoriesOf(url: string, namespace: string): Prom
       const note = readStoreNote(new NodeFileSystem(), directory)
       if (note?.url === wanted.url && note.endpoint === wanted.endpoint) found.push({ directory, epoch: note.epoch })
     } catch {
-      // It is being removed.
+      // The directory is being removed.
     }
   }
   return found.sort((one, other) => other.epoch - one.epoch).map(({ directory }) => directory)
@@ -75,7 +75,7 @@ async function removeAbandoned(parent: string): Promise<void> {
       lockDirectory(directory).release()
       await removeTree(directory)
     } catch {
-      // It is in use, or another process is removing it.
+      // The directory is in use, or another process is removing it.
     }
   }
 }

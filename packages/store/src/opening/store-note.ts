@@ -27,7 +27,7 @@ export interface StoreNote extends StorePlace {
   owner?: string | undefined
   /** The owner of a fence that may have been sent since. */
   ownerNext?: string | undefined
-  /** Another host has written the log since this directory's records. */
+  /** Another host has written to the log since this directory was last used. */
   isStale?: boolean | undefined
   /** The directory reflects topic settings and deletions up to this manifest revision. Default: 0. */
   revision?: number | undefined

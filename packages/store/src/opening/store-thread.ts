@@ -125,7 +125,7 @@ const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id'
 /** A copy of the files has a different inode. A clone of the whole disk has a different device, or runs under a different boot id. */
 function identityOf(directory: string): { host: string; mount: string } {
   const { ino, dev } = statSync(directory, { bigint: true, throwIfNoEntry: false }) ?? {}
-  // Other systems fall back to the boot time. If a restart computes a different value, it merely waits for the lease.
+  // Without a boot id, use the boot time. It is imprecise, but a mismatch only makes a restart wait for the lease.
   const boot = existsSync(BOOT_ID_FILE)
     ? readFileSync(BOOT_ID_FILE, 'utf8')
     : Math.round((Date.now() / 1000 - os.uptime()) / 60)

@@ -186,7 +186,7 @@ class TakeOver {
     }
   }
 
-  /** The directory lock proves that the owner has exited only if the owner is this host. Earlier releases recorded no mount. */
+  /** Whether the fence came from this host, in which case the directory lock proves that its owner has exited. Earlier releases recorded no mount. */
   #isThisHost(owner: string): boolean {
     const { host, mount = '' } = this.#options
     const [ownerHost, , ownerMount = mount] = owner.split(' ')
@@ -260,7 +260,7 @@ class TakeOver {
     const { fs, directory, place, timeMs } = this.#options
     const { ownerNext: owner, restoring, isStale, revision = 0 } = this.#note!
     const current: StoreNote = { ...place, epoch: writer.epoch, owner, revision }
-    // An outdated copy of the disk has the same fence, but would resurrect old settings and deleted topics.
+    // Compare revisions too: an outdated copy of the disk has the same fence, but would bring back old settings and deleted topics.
     const revisionStored = settingsRevisionOf(writer.manifest)
     const isCurrent =
       revision >= revisionStored || (revision >= revisionOf(writer.manifest) && this.#hasSettingsOf(writer.manifest))
@@ -351,7 +351,7 @@ class TakeOver {
     try {
       writeStoreNote(fs, directory, note)
     } catch (error) {
-      // A disk that filled up during an outage cannot be freed until the log is open.
+      // On a full disk, delete the reserve file to make room, because retention cannot free space until the log is open.
       const reserve = path.join(directory, RESERVE_FILE)
       if (!isDiskFull(error) || !fs.exists(reserve)) throw error
       fs.remove(reserve)

@@ -26,7 +26,7 @@ import {
 /** The thread's garbage is mostly socket buffers, which are freed sooner if it is collected often. */
 const YOUNG_GENERATION_MB = 8
 const RESTART_MS_MIN = 100
-/** If a thread ran at least this long, the restart backoff is reset. */
+/** The maximum restart backoff. The backoff is reset once a thread has run for this long. */
 const RESTART_MS_MAX = 10_000
 
 export interface ThreadListener {
@@ -64,7 +64,7 @@ export class StoreThread {
   #restart: Promise<void> | undefined
   #restartCount = 0
   #progress = 0
-  /** The time of the first crash since a thread last completed its work. */
+  /** The time of the first crash since the store thread last caught up with its work. */
   #crashedMs: number | undefined
   /** The last `store-failed` error, until recovery. */
   #failure: Error | undefined
@@ -97,7 +97,7 @@ export class StoreThread {
     return Atomics.load(this.#signals, REWRITES_PAUSED_AT) === 1
   }
 
-  /** Includes the error of a recent attempt, because a request fails only after `timeoutMs`, when its callers have already timed out. */
+  /** Also reports a recent failed attempt, because callers time out before the request itself gives up. */
   get failure(): Error | undefined {
     const isRecent = performance.now() - (this.#retry?.atMs ?? -Infinity) < this.#start.settings.timeoutMs
     return isRecent ? this.#retry!.error : this.#failure

@@ -14,7 +14,7 @@ import type { ManifestState } from './manifest.js'
 import type { Session } from './session.js'
 
 export const PASSES_PER_GRACE = 10
-/** Sweeps back off while no PUT fails, to one per day with the default `graceMs`. */
+/** The longest interval between sweeps, in grace periods: one day by default. The interval grows while no PUT fails. */
 const SWEEP_GRACES_MAX = 144
 const DELETES_MAX = 8
 /** Limit on garbage keys recorded in a closing checkpoint. The next sweep finds the rest. */
@@ -50,7 +50,7 @@ export class Collector {
     this.#candidates.set(key, this.#session.clock.nowMs() - ageMs)
   }
 
-  /** The candidates and their ages, for the closing checkpoint, so that garbage is collected even if no writer runs for `graceMs`. */
+  /** The candidates and their ages. The closing checkpoint stores them, so that short-lived writers still collect garbage. */
   remaining(): Checkpoint['garbage'] {
     for (const key of this.#checkpoints.superseded()) this.release(key)
     const nowMs = this.#session.clock.nowMs()

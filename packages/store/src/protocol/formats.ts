@@ -11,7 +11,7 @@ export { EXTENT_BYTES_MAX }
 
 const TEXT_LENGTH_MAX = 4096
 
-/** Replaces the bytes starting at `from` with `locations`, up to their total length. A different `id` starts a new file. */
+/** Overwrites a file from byte `from` with the extents in `locations`. A different `id` starts a new file. */
 export interface Splice extends FileName {
   id: string
   from: number
@@ -40,7 +40,7 @@ export interface Edits {
   splices?: readonly Splice[] | undefined
   /** The staged extents to drop, identified by `placeOf`. */
   unstaged?: readonly string[] | undefined
-  /** A fence without this field drops all staged extents, because its writer is unaware of them and will collect them. */
+  /** A fence without this field comes from an older writer, which will collect all staged extents, so they are dropped. */
   staged?: readonly Staged[] | undefined
 }
 

@@ -23,7 +23,7 @@ interface Partition extends PartitionOffsets {
   readonly files: Map<string, StoredFile>
 }
 
-/** A writer that resumes after more takeovers than this must detect them on its own: see `Writer`. */
+/** Limit on retained fences. A writer that pauses for more takeovers than this needs an extra check: see `Writer`. */
 export const FENCES_MAX = 1024
 
 export const newUpdate = (): Update => ({ isReloaded: false, state: new Set(), partitions: new Map() })
@@ -69,7 +69,7 @@ export class ManifestState implements Manifest {
   isClosed = false
   /** The commits that are never collected. */
   fences: readonly number[] = []
-  /** The last fence directly followed a closing commit. It has no writer to stop, so the next fence replaces it in `fences`. */
+  /** The last fence directly followed a clean close, so it had no writer to stop. The next fence replaces it in `fences`. */
   isFenceSpare = false
   /** Keyed by `placeOf`. */
   readonly staged = new Map<string, Staged>()

@@ -9,7 +9,7 @@ import type { StoreClock } from './types.js'
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 5000
 
-/** Only this many uploads of an object count as progress, so that a server that always rejects it does not appear to make progress. */
+/** Only this many attempts to upload an object count as progress, so that endless retries do not hide a failure. */
 const SENDINGS_MAX = 3
 
 /** Kinds of work that fail and recover independently. `request` covers everything that is retried until the store responds. */

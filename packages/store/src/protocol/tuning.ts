@@ -6,7 +6,7 @@ export interface Tuning {
   leaseMs: number
   /** An idle writer commits this often. Default: a third of `leaseMs`. */
   idleMs: number
-  /** The short tail of a sealed file waits this long for others to share its pack. */
+  /** How long the short tail of a sealed file waits for other tails, so that they can share a pack. */
   settleMs: number
   /** During a long commit, finished uploads are staged this often, so that they survive the writer. */
   stageMs: number
@@ -17,7 +17,7 @@ export interface Tuning {
   packBelowBytes: number
   /** Files per page: 10,000 segments, with three files each, need two pages. */
   pageFiles: number
-  /** The number of settled files that a checkpoint lists inline before moving them to a page, and of removed rows before a page is rewritten. */
+  /** A checkpoint lists up to this many settled files inline. A page is rewritten once this many of its rows are removed. */
   looseFiles: number
 }
 

@@ -75,8 +75,8 @@ export interface FileWrite extends FileName {
   /** If omitted, the stored value is kept. */
   readonly meta?: string | undefined
   /**
-   * Opaque, and the same for every writer. Staged extents with a different origin are not reused. Checksums alone cannot detect that,
-   * because all headers that end with their own CRC-32 have the same CRC-32.
+   * Identifies the file's source, and is the same for every writer. Staged extents are reused only if their origin matches. Checksums are
+   * not enough, because all headers that end with their own CRC-32 have the same CRC-32.
    */
   readonly origin?: string | undefined
   /** Fills `into` or throws. Called for any range below `bytes`, several at a time, until `commit` has returned. */

@@ -60,8 +60,8 @@ function tailStart({ locations }: StoredFile): number {
 }
 
 /**
- * The position from which an open file's tail moves to a pack: the first extent that is in a commit, or is no longer than all later extents
- * together. This keeps both the number of tail extents and the number of moves per byte logarithmic.
+ * The position from which an open file's tail is merged into a pack. The merge starts at the first extent that is stored in a commit, or
+ * that is no longer than all later extents combined. This keeps the number of tail extents, and of moves per byte, logarithmic.
  */
 function mergeStart({ locations, bytes }: StoredFile): number {
   let position = 0
@@ -185,7 +185,7 @@ export class Uploads {
     await inParallel(this.#tasks.splice(0), UPLOADS_MAX, (task) => task())
   }
 
-  /** Starts the splice with the file's leftovers, if they replace the entire stored tail. */
+  /** Starts the splice with the extents that a failed commit has already uploaded, if they cover the entire stored tail. */
   #resume(splice: Splice, tail: number, bytes: number): boolean {
     const left = this.#earlier.leftovers.get(pathOf(splice))
     if (left?.id !== splice.id || left.from !== tail || (left.isSealed && !splice.isSealed)) return false

@@ -283,7 +283,7 @@ export class Writer {
     this.#isStagingDue = true
     void this.#session.attempt('staging', async () => {
       const leftMs = (): number => this.#stagedMs + this.#tuning.stageMs - this.#session.clock.nowMs()
-      // Let the last upload's own commit go first. New uploads after it restart the delay.
+      // Wait, so that a commit whose uploads have finished goes first. New uploads restart the delay.
       do await this.#session.sleep(Math.max(leftMs(), 1))
       while (leftMs() > 0)
       await this.#commits(async () => {
@@ -336,7 +336,7 @@ export class Writer {
     const sentMs = session.clock.nowMs()
     try {
       const isWon = await this.#create(commit, writer, parts)
-      // Only the newest fences are kept. After a long pause, the one that stops us may have been collected, so check as `fence` does.
+      // Old fences are collected, so after a long pause the PUT may succeed although we are fenced. Check the checkpoints too.
       const hasPaused = session.clock.nowMs() - this.#sentMs >= this.#manifest.tenure!.graceMs
       this.#sentMs = sentMs
       return isWon && !(hasPaused && (await session.persist(() => session.bucket.newest('checkpoints/'))) >= commit)
@@ -473,7 +473,7 @@ export class Writer {
   async #collect(graceMs: number): Promise<void> {
     await this.#session.sleep(graceMs / PASSES_PER_GRACE)
     if (this.#closing !== undefined) return
-    // Until this writer has a checkpoint, a late checkpoint from its predecessor could become the newest, and reference apparent garbage.
+    // Write a checkpoint first. Otherwise a predecessor's late checkpoint could become the newest, and reference deleted objects.
     if (this.#checkpoints.commit < this.epoch) await this.#maintenance(() => this.#checkpoints.write())
     const missing = await this.#collector.sweepIfDue()
     if (missing !== undefined) this.noteLost(missing)
@@ -483,7 +483,7 @@ export class Writer {
   async #reportLost(): Promise<void> {
     const { keys } = this.#lost
     const message = `the store has lost at least ${keys.size} of the log's objects, such as ${keys.values().next().value}. Any that are still on the disk will be uploaded again; check that no lifecycle rule or other program deletes objects`
-    // A successor may have deleted the objects, in which case this commit is fenced.
+    // Make an empty commit first: if a successor has deleted the objects, it fails as fenced, and no loss is reported.
     await this.#commits(() => this.#put({}))
     this.#session.failed('objects', new WalrusError('SEGMENT_CORRUPT', message))
   }

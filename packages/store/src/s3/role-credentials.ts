@@ -58,7 +58,7 @@ export class RoleCredentials {
     const nowMs = this.#dateMs()
     const mayAsk = Math.abs(nowMs - this.#askedMs) >= RENEW_PAUSE_MS
     if (this.#current === undefined || nowMs >= this.#expiresMs) return (!mayAsk && this.#renewal) || this.#renew()
-    // If renewal keeps failing until the credentials expire, the line above reports the error.
+    // Ignore a failed early renewal. If it still fails once the credentials have expired, the caller gets the error.
     if (mayAsk && nowMs >= this.#expiresMs - RENEW_BEFORE_MS) this.#renew().catch(() => {})
     return this.#current
   }

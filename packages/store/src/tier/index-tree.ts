@@ -7,7 +7,7 @@ import type { IndexEntry, RetentionRequest } from './types.js'
 
 export type Children = (page: IndexEntry) => Promise<readonly IndexEntry[]>
 
-/** Appends an object, and replaces each run of `fanout` entries of one level at the end by a page. The first entry is never folded. */
+/** Appends an object. Whenever the last `fanout` entries have the same level, they are folded into a page. The first entry is never folded. */
 export async function withObject(
   root: readonly IndexEntry[],
   object: IndexEntry,
@@ -55,9 +55,8 @@ export function objectEntry(object: Written, first: number, blocks: readonly Blo
 }
 
 /**
- * The longest suffix of `entries` whose objects still exist, for a root that is older than the bucket. A later trim may have deleted
- * objects at the start, along with the pages that it unfolded. The remaining children of those pages are found in `present`, and `describe`
- * reads their heads.
+ * The longest suffix of `entries` whose objects still exist. If the root is outdated, a later trim may have deleted its first objects and
+ * some of its pages. The surviving children of a deleted page are looked up in `present`, and `describe` reads their heads.
  */
 export async function survivorsOf(
   entries: readonly IndexEntry[],

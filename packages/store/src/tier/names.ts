@@ -14,7 +14,7 @@ export interface ObjectName {
   partition: string
   name: string
   first: number
-  /** The version of the partition's metadata entry that the upload extends. No later version can adopt the object. */
+  /** The version of the partition's metadata on which the upload is based. Only that version's successor can add the object. */
   version: number
   /** 0 for records; otherwise the height of an index page. */
   level: number

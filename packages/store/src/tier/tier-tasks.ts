@@ -78,7 +78,7 @@ export class TierTasks {
   readonly #options: TierTasksOptions
   readonly #limits: TierLimits
   readonly #cache: ObjectCache
-  /** Keyed by the preceding object. */
+  /** The producer table at the end of an uploaded object, keyed by that object. */
   readonly #carried = new Map<string, readonly StoredProducer[]>()
   #window: Region | undefined
 
@@ -112,7 +112,7 @@ export class TierTasks {
     }
   }
 
-  /** Returns the prefix's id afterwards, which is another cluster's if that one won the race. */
+  /** Claims the prefix, and returns the id of its owner, which is another cluster if that one claimed it first. */
   async claim(id: string): Promise<string | undefined> {
     await this.#options.store.put(CLAIM_KEY, [Buffer.from(`walrus cluster ${id}\n`)], { ifAbsent: true })
     return this.identify()
@@ -204,8 +204,8 @@ export class TierTasks {
   }
 
   /**
-   * Checks that the objects and pages needed to read `[from, to)` exist, with one request each. The range is verified up to `next`, which
-   * may be less than `to` even if nothing is `missing`.
+   * Checks that the objects and pages needed to read `[from, to)` exist, with one request each. It may stop early, even if nothing is
+   * missing: `next` is the end of the checked range.
    */
   async check(
     { partition, root }: StoredPartition,
@@ -296,7 +296,7 @@ export class TierTasks {
     return table.states()
   }
 
-  /** One page of the objects whose partition's key begins with `prefix`. */
+  /** Lists one page of objects, from the partitions whose keys begin with `prefix`. */
   async list(prefix: string, from: string | undefined): Promise<{ objects: ObjectName[]; next: string | undefined }> {
     const { objects, next } = await this.#options.store.list(TOPICS_PREFIX + prefix, { from })
     return { objects: objects.flatMap(({ key }) => parseKey(key) ?? []), next }
@@ -306,7 +306,7 @@ export class TierTasks {
   async survivors({ partition, version, root }: StoredPartition): Promise<IndexEntry[]> {
     const listed = await this.#listAll(keyOf(partition, ''))
     const sizes = new Map(listed.map(({ key, bytes }) => [key, bytes]))
-    // Uploads that extend this version or a later one are not part of it.
+    // Ignore uploads based on this version or a later one, because this root cannot contain them.
     const present = listed.flatMap(({ key }) => parseKey(key) ?? []).filter((object) => object.version < version)
     return survivorsOf(root, present, this.#childrenIn(partition), async ({ name, first, level }, latestMs) => {
       const key = keyOf(partition, name)

@@ -27,7 +27,7 @@ import { startFaultProxy } from '../support/fault-proxy.js'
 const BANK = { accounts: 20, partitions: 2, segmentBytes: 8 * 1024, askTimeoutMs: 30_000 }
 /** A successor waits for the lease to expire. A short grace period makes the collector run soon, which exposes wrong deletions. */
 const TIMES = { everyMs: 50, leaseMs: 1_000, graceMs: 5_000 }
-/** A host is killed up to `KILL_MS_MAX` after a random number of acknowledgements, at most this many. */
+/** A host is killed after a random number of acknowledgements up to this limit, plus a delay of up to `KILL_MS_MAX`. */
 const ACKNOWLEDGEMENTS_MAX = 100
 const KILL_MS_MAX = 100
 /** The probability that a successor is also killed within `OPENING_MS_MAX` of its start, while it waits, takes over or restores. */

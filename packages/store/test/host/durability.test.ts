@@ -102,7 +102,7 @@ test.each(['threads', 'inline'] as const)(
   },
 )
 
-test("in a log that is opened by its URL, only 'none' is acknowledged before the bucket has it", async () => {
+test("a log opened by URL acknowledges an append only once it is in the bucket, unless the durability is 'none'", async () => {
   const { direct, store } = await interruptible()
   const walrus = await open(store.url, { store, durability: 'os' })
   for (const [name, durability] of Object.entries({ a: undefined, b: 'os', c: { everyMs } } as const)) {

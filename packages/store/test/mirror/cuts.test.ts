@@ -254,7 +254,7 @@ describe('a damaged disk', () => {
     expect((await new MirroredHost(world).start('third')).openingEvents).toEqual([{ type: 'store-takeover' }])
   })
 
-  test('does not cause repeated uploads, and a trim past the damage ends the failure', async () => {
+  test('does not cause repeated uploads, and stops being an error once the damage is trimmed', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 1 })
     appendEach(
@@ -291,7 +291,7 @@ describe('a damaged disk', () => {
     expect([...(await world.restore()).keys()]).toEqual(['others'])
   })
 
-  test('in the scheduled records blocks every topic, because their sequences must not get ahead', async () => {
+  test('blocks every topic if the damage is in the schedule topic', async () => {
     const { world, host } = await started()
     const [[scheduled], [others]] = [SCHEDULE_TOPIC, 'others'].map((name) => host.log.topic(name))
     await host.stored()

@@ -52,7 +52,7 @@ export class History {
     return topic
   }
 
-  /** Throws unless `found` lacks only records of `'os'` topics that are not in `stored`. Returns the number of lost records. */
+  /** Checks that only unstored records of `'os'` topics are missing from `found`. Returns the number of lost records. */
   checkSurvivors(found: Restored, stored: Restored): number {
     const live = this.#topics.filter(({ deleted }) => deleted === Infinity)
     const identities = (topics: Iterable<{ config: TopicConfig }>) =>

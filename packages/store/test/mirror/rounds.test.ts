@@ -62,7 +62,7 @@ describe('an outage', () => {
     expect(valuesOf(await world.restore(), 'events')).toHaveLength(50)
   })
 
-  test('ends with the remaining records uploaded, if retention removed those in flight', async () => {
+  test('is followed by an upload of the remaining records, even if retention removed those in flight', async () => {
     const { world, host, events } = await started()
     world.bucket.outage = 'transient'
     appendLarge(events, 40)
@@ -78,7 +78,7 @@ describe('an outage', () => {
     expect(host.events.map(({ type }) => type)).toEqual(['store-failed', 'store-recovered'])
   })
 
-  test('of uploads is not reported as over when only idle commits succeed', async () => {
+  test('that affects uploads is not reported as over when only idle commits succeed', async () => {
     const { world, host, events } = await started()
     world.bucket.intercept = ({ key }) => (key.startsWith('data/') ? 'failed' : undefined)
     appendLarge(events, 4)

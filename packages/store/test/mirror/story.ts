@@ -168,7 +168,7 @@ class Story {
     const keys = [...local].filter((key) => !stubbed.has(key) && this.#random() < 0.3)
     this.#isIncomplete = true
     bucket.outage = undefined
-    // The first loss starts a cut. A step during that cut could stub a file whose object is deleted next.
+    // Allow no more steps: the first loss starts a cut, during which the log could offload a file whose object is deleted next.
     this.#stepsLeft = 0
     for (const key of keys) {
       this.#count('object lost', key)

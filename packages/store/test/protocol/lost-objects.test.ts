@@ -18,7 +18,7 @@ async function mirrored(bench: Bench) {
   return { writer, reports, key }
 }
 
-test('a sweep reports a missing referenced object, and a repair reports when it is restored', async () => {
+test('a sweep reports a missing object, and a repair reports recovery once the object is back', async () => {
   const bench = new Bench()
   const { writer, reports, key } = await mirrored(bench)
   await bench.time.pass(GRACE_MS / 2)

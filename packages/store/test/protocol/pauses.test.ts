@@ -6,7 +6,7 @@ import { Bench, content, fileOf, GRACE_MS, stored, writing } from './support.js'
 
 const QUIET = { idleMs: Infinity }
 
-/** A new writer pauses before it writes its fence as commit 2, until the current writer's commit 2 has been collected. */
+/** Pauses a new writer just before it writes its fence as commit 2, so that the current writer's commit 2 can be collected first. */
 async function falseFence(bench: Bench) {
   const writer = await bench.writer({ tuning: QUIET })
   const held = bench.hold(({ method, client }) => method === 'put' && client === 'late')
@@ -22,7 +22,7 @@ async function falseFence(bench: Bench) {
   return { writer, opened, collect }
 }
 
-test('a new writer whose fence reused a collected commit number fences again after the last commit', async () => {
+test('a new writer fences again, at the end of the log, if its first fence reused a collected commit number', async () => {
   const { writer, opened, collect } = await falseFence(new Bench())
   await collect()
   const late = await opened

@@ -20,7 +20,7 @@ async function costsWith(segments: number) {
   return { commit, close, opening }
 }
 
-test('ten times as many segments add no cost to a commit or checkpoint, and one request to an open', async () => {
+test('with ten times as many segments, commits and checkpoints cost the same, and opening needs one more request', async () => {
   const [small, large] = [await costsWith(1000), await costsWith(10_000)]
   expect(large.commit).toEqual(small.commit)
   expect(large.close.up).toBeLessThan(small.close.up + 100)

@@ -57,7 +57,7 @@ test("a provider's outage matters only once the credentials have expired", async
   expect(await idAt(60)).toBe('id-5')
 })
 
-test('credentials that the server refuses are replaced, once', async () => {
+test('credentials that the server refuses are renewed only once', async () => {
   const expired = refusal(400, 'ExpiredToken')
   const { endpoint, seen } = await scriptedServer(expired, reply(204), expired)
   let asked = 0

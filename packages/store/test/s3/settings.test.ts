@@ -83,7 +83,7 @@ test('settings do not expose credentials', () => {
   expect(inspect(settings, { depth: null, showHidden: true }) + JSON.stringify(settings.keys)).not.toContain('HIDDEN')
 })
 
-test('another thread gets the credentials, and adds to the same counters', async () => {
+test('another thread can read the credentials, and shares the request counters', async () => {
   const settings = storeSettings({ url, credentials }, {})
   countRequest(settings.requests, 'put')
   const code = `const { parentPort, workerData } = require('node:worker_threads')

@@ -37,7 +37,7 @@ test.each<[string, (host: Host) => unknown]>([
   }
 })
 
-test('a restored directory resumes, and is distinguished from its own snapshots', async () => {
+test('a restored directory is reused after a crash, and later settings survive opening an older snapshot of it', async () => {
   const first = await change(await started(), { durability: 'disk' }).close()
   const host = await first.world.host().open()
   await host.append('t', ['unstored']).crash().open()
@@ -63,7 +63,7 @@ test('a power failure at any step of committing new settings leaves a directory 
   }
 })
 
-test('a full disk does not block commits, and snapshots are recognized once there is space again', async () => {
+test('a full disk does not block commits, and settings changed meanwhile survive opening an older snapshot', async () => {
   const host = await started()
   const snapshot = snapshotOf(host)
   const { bytesFree } = host.disk

@@ -151,7 +151,7 @@ describe('the decision table', () => {
     expect((await host.open()).values('t')).toEqual(OLD)
   })
 
-  test('only a directory without stubs and store topics opens without its store, or with an empty prefix', async () => {
+  test("a directory with stubs or 'store' topics cannot be opened without its store, nor one with stubs on an empty prefix", async () => {
     const world = new OpeningWorld()
     const local = await mirrored(world)
     const withoutStore = ({ disk }: Host) => requireNoStoreNeeded(disk, DIRECTORY, readStoreNote(disk, DIRECTORY)!)
@@ -224,7 +224,7 @@ describe('the lease', () => {
     await original.append('t', ['still']).stored()
   })
 
-  test('a clone that is identical to its host fences it once, and the two are then distinguished', async () => {
+  test('a clone that looks identical to its host fences the original, which is then locked out', async () => {
     const world = new OpeningWorld()
     const original = await (await world.host().open()).append('t', OLD).stored()
     const clone = await world.host(original.disk.clone(), original.name).open()

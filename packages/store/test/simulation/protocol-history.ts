@@ -54,7 +54,7 @@ export class History {
   readonly #bucket: SimulatedBucket
   readonly #nowMs: () => number
   readonly #graceMs: number
-  /** The keys that a reader starting now may request, and the time at which each other key stopped being needed. */
+  /** The keys that a new reader may request. For every other key, `#neededUntilMs` records when it was last needed. */
   #needed = new Set<string>()
   readonly #neededUntilMs = new Map<string, number>()
   #checkpoint = { commit: 0, keys: [] as string[] }

@@ -181,7 +181,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
     }
   })
 
-  test('a stub is recalled byte for byte, unless its object is damaged', () => {
+  test('an offloaded segment is downloaded again byte for byte, unless its object is damaged', () => {
     const fixture = Fixture.written(compression)
     const original = readWholeFile(fixture.disk, nameOf(10))
     stubSegment(fixture.fs, LOG, PARTITION, fixture.upload(10))

@@ -68,7 +68,6 @@ export class OpeningWorld {
   }
 }
 
-/** The state of a log while it is open. */
 interface Running {
   store: ObjectStore
   mirror: Mirror

@@ -19,7 +19,7 @@ export type Fate = 'ok' | 'failed' | 'lost' | 'late' | 'repeated' | 'silent'
 
 type Timers = Pick<Clock, 'after'>
 
-/** The fraction of calls with each fate, and the bucket's other behaviour. */
+/** The probability of each kind of failed call, and other settings of the simulated bucket. */
 export interface Faults extends Record<Exclude<Fate, 'ok'>, number> {
   /** The maximum delay in each direction. */
   delayMsMax: number
