@@ -88,7 +88,7 @@ test('a snapshot does not undo a change made before the first commit of its topi
   expect(settingsOf(await snapshot.open())).toEqual(settingsOf(host))
 })
 
-test('a disk that stays full until the log closes resumes, and is distinguished from its snapshot', async () => {
+test('settings changed while the disk is full survive both a crash and opening an older snapshot', async () => {
   const host = await started()
   const snapshot = snapshotOf(host)
   const { bytesFree } = host.disk
