@@ -45,7 +45,7 @@ export function createContext(): CommandContext {
 export interface CommonOptions {
   dir: string
   namespace?: string
-  /** Node addresses, which replace `dir` and `namespace`. `timeout` limits each call to the cluster, in seconds. */
+  /** Node addresses, used instead of `dir` and `namespace`. `timeout` limits each call to the cluster, in seconds. */
   cluster?: string[]
   timeout?: number | undefined
   credentials?: Credentials | undefined

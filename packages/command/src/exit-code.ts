@@ -16,10 +16,7 @@ export const EXIT_INTERRUPTED = 130
 
 const codesOfUsage: readonly string[] = ['INVALID_ARGUMENT', 'TOPIC_MISMATCH', 'UNKNOWN_TOPIC', 'UNKNOWN_GROUP']
 
-/**
- * A port in use, an address or name that is not available yet, or no free file descriptor. The same arguments may work in a moment, and a
- * service manager does not restart a node that exits with `EXIT_USAGE`.
- */
+/** Errors that may clear up by themselves. They must not cause `EXIT_USAGE`, after which a service manager does not restart the node. */
 const TRANSIENT_CAUSES: readonly string[] = [
   'EADDRINUSE',
   'EADDRNOTAVAIL',

@@ -16,7 +16,7 @@ async function cluster() {
   return { door, ask: (...words: string[]) => walrus([...words, ...address]), address }
 }
 
-/** Starts a server that is not a node. `deafPort` is the local port of a connection to it, so nothing listens there during the test. */
+/** Starts a server that is not a node. Nothing can listen on `deafPort`, because an outgoing connection occupies it. */
 async function foreign(greet: (socket: Socket) => void): Promise<{ port: number; deafPort: number }> {
   const sockets: Socket[] = []
   const server = createServer((socket) => {
@@ -105,7 +105,7 @@ describe('walrus register, put, get, state, metrics', () => {
     expect(hinted(mention)).toBe(mention)
   })
 
-  it('put reads the payload from standard input', async () => {
+  it('read the payload of a put from standard input', async () => {
     const { address, door } = await cluster()
     await door.register('t')
     expect((await walrus(['put', 't', ...address], 'two\nlines\n')).code).toBe(0)

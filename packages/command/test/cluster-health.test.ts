@@ -38,7 +38,7 @@ test('while a node is down, the others are also needed for the metadata', () => 
   expect(exitCodeOfHealth(healthOf(status))).toBe(3)
 })
 
-test('a cluster with a part that accepts no writes counts as failed, not as degraded', () => {
+test('a cluster counts as failed rather than degraded if a partition or the metadata accepts no writes', () => {
   const noMajority = cluster(['up', 'gone', 'gone'])
   expect(healthOf(noMajority).stopped).toEqual(['the metadata', 'trips/0'])
   const silentLeader = cluster(['up', 'up', 'up'], { first: null, next: null })

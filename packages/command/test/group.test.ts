@@ -17,7 +17,7 @@ async function handledLog() {
   return { dir, log, run, json }
 }
 
-test('lists, describes and plans while another process writes the log', async () => {
+test('walrus group lists and describes groups, and previews changes, while another process writes the log', async () => {
   const { dir, run, json } = await handledLog()
   const described = { topic: 'trips', group: 'billing', lag: 0, partitions: [{ cursor: 3 }, { cursor: 3 }] }
   expect(await json('list')).toMatchObject({ dir, groups: [described] })
@@ -31,7 +31,7 @@ test('lists, describes and plans while another process writes the log', async ()
   expect(await json('delete', 'trips', 'billing', '--dry-run')).toMatchObject({ dryRun: true, ...described })
 })
 
-test('resets and deletes a group, and rejects invalid arguments', async () => {
+test('walrus group resets and deletes a group, and rejects invalid arguments', async () => {
   const { log, run, json } = await handledLog()
   await log.close()
   expect(await json('reset', 'trips', 'billing', '--to', 'start', '--partition', '1')).toMatchObject({

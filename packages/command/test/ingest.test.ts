@@ -74,7 +74,7 @@ describe('a JSON array', () => {
 })
 
 describe('an ingest with --cleanup compact', () => {
-  it('verifies first, and the topic keeps the setting until another run changes it', async () => {
+  it('is verified before compaction, and the topic keeps the setting until another run changes it', async () => {
     const source = Array.from({ length: 5_000 }, (_, n) => `{"k":"${n % 3}","n":${n}}`).join('\n')
     const { dir, file } = setUp({ 'a.ndjson': source })
     const cleanups: unknown[] = []

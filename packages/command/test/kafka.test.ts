@@ -22,7 +22,7 @@ async function produce(address: string, sasl?: KafkaConfig['sasl']): Promise<voi
   }
 }
 
-test('serves a new log that other commands can read meanwhile, and stops on a signal', async () => {
+test('walrus kafka serves a new log that other commands can read meanwhile, and stops on a signal', async () => {
   const dir = join(temporaryDirectory(), 'log')
   const { address, child, ended } = await serving(['--dir', dir, '--partitions', '3'])
   await produce(address)

@@ -102,7 +102,7 @@ describe('each line of a rotated log is ingested once, in order,', () => {
     expect(await logs.values()).toEqual(['day 1, line 1', 'day 1, line 2', 'day 2, line 1'])
   })
 
-  it('when more lines were ingested than the copy contains', async () => {
+  it('when an earlier run ingested lines that the rotated copy lacks', async () => {
     const logs = new Logs()
     logs.write('app.log', 'day 1, line 1', 'day 1, line 2')
     fs.copyFileSync(logs.file('app.log'), logs.file('copy'))
@@ -170,7 +170,7 @@ describe('each line of a rotated log is ingested once, in order,', () => {
     expect(await logs.values()).toEqual(['day 1, line 1', 'killed here'])
   })
 
-  it('or the run names the rotated file that is missing from its arguments, and writes nothing', async () => {
+  it('because a run that omits a rotated file fails, names that file, and writes nothing', async () => {
     const logs = new Logs()
     logs.write('app.log', 'day 1, line 1')
     await logs.resume()
@@ -187,7 +187,7 @@ describe('each line of a rotated log is ingested once, in order,', () => {
 })
 
 describe('previously ingested files', () => {
-  it('resume after a rename and together with other files, and identical files count as distinct', async () => {
+  it('are recognized after a rename and among new files, and are not confused with identical files', async () => {
     const logs = new Logs()
     for (const name of ['a.ndjson', 'b.ndjson']) fs.writeFileSync(logs.file(name), '{"n":1}\n')
     const run = (...names: string[]) => logs.resume(names, { topic: 'app' })

@@ -43,7 +43,7 @@ async function watchUntil(dir: string, isWanted: (sample: Sample) => boolean): P
   }
 }
 
-it('shows rates, lags, writer threads and lanes of a log that another process writes', async () => {
+it('stats --watch shows the rates, lags, writer threads and lanes of a log that another process writes', async () => {
   const dir = await busyLog()
   const sample = await watchUntil(dir, ({ process, topics }) => {
     const [writer] = process?.writers ?? []
@@ -59,7 +59,7 @@ it('shows rates, lags, writer threads and lanes of a log that another process wr
   expect(writer.syncsPerSecond).not.toBeNull()
 })
 
-it('prints plain lines to a pipe, stops after --limit samples, and exits with 130 on Ctrl-C', async () => {
+it('stats --watch prints plain lines to a pipe, stops after --limit samples, and exits with 130 on Ctrl-C', async () => {
   const dir = await busyLog()
   const { code, stdout } = await walrus(['stats', 't', '--watch', '--every', '0.1', '--limit', '2', '--dir', dir])
   expect(code).toBe(0)
@@ -72,7 +72,7 @@ it('prints plain lines to a pipe, stops after --limit samples, and exits with 13
   expect((await running.ended).code).toBe(130)
 })
 
-it('reports that no process is writing, and rejects invalid arguments', async () => {
+it('stats --watch reports that no process is writing, and rejects invalid arguments', async () => {
   const dir = path.join(temporaryDirectory(), 'data')
   await (await Walrus.open(dir)).close()
   const { code, stdout } = await walrus(['stats', '--watch', '--limit', '1', '--dir', dir])

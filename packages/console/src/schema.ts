@@ -1,5 +1,5 @@
-// The parts of zod that check options and requests. The build bundles them into this module (scripts/build/bundle.mjs), because the published
-// library takes a tenth of a second to load.
+// The parts of zod that check options and requests. The build bundles them into this module (scripts/build/bundle.mjs), because the whole
+// library is slow to load.
 export {
   array,
   boolean,

@@ -27,7 +27,7 @@ const log = shared(async (atEnd) => {
 })
 
 describe('a shown value', () => {
-  test('equals its JSON if it has one, and is a prefix of that when truncated', () => {
+  test('matches JSON.stringify for JSON values, and is a prefix of that text when truncated', () => {
     check(fc.tuple(fc.jsonValue(), fc.integer({ min: 2, max: 60 })), ([given, lengthMax]) => {
       const text = JSON.stringify(given)
       const value = JSON.parse(text)

@@ -141,7 +141,7 @@ describe('listenConsole', () => {
     expect(created.result.created).toBe(true)
   })
 
-  test('with readOnly refuses exactly the actions, and leaves the commands to an earlier console', async () => {
+  test('refuses only the actions with readOnly, and leaves commands to an earlier writable console', async () => {
     const { walrus } = await log()
     const commandUrl = commandUrlOf(walrus)
     await using server = await listenConsole(walrus, { readOnly: true })
@@ -245,7 +245,7 @@ describe('consoleHandler', () => {
       )
   })
 
-  test("admits only true and 'readOnly', and no request for which authorize throws", async () => {
+  test("admits a request only if authorize returns true or 'readOnly', and refuses it if authorize throws", async () => {
     const url = await serve(consoleHandler((await log()).walrus, { authorize }))
     for (const cookie of ['1', '"true"', '{}', 'null', '"readonly"'])
       expect((await send(url, { headers: { cookie } })).status, cookie).toBe(403)
@@ -290,7 +290,7 @@ describe('consoleHandler', () => {
     for (const where of ['/admin/walrus', '/admin/walrus/']) await expectConsoleAt(origin + where)
   })
 
-  test('works in Fastify, also after a redirect by authorize', async () => {
+  test('works in Fastify, even after authorize sends a redirect', async () => {
     const { walrus } = await log()
     const fastify = Fastify()
     onTestFinished(() => fastify.close())

@@ -32,7 +32,7 @@ const APPLICATION_EVENTS: BankEvent[] = [
   ['application is joined by a new instance', 1.5, ({ bank }) => void bank.start(oneOf(bank.world.random, [0, 1, 2]))],
 ]
 
-/** The trimmed replica counts as a lost disk, so the others must not be removed. */
+/** A trimmed replica counts as a lost disk, so a story with this event must not remove the other nodes. */
 const TRIM: BankEvent = ['is stopped, verified and trimmed', 3, (scene) => damage(scene, runCommands, 3)]
 
 const OPERATOR_EVENTS: BankEvent[] = [
@@ -87,7 +87,7 @@ function stop({ bank, seat }: BankScene): (() => void) | undefined {
   }
 }
 
-/** If only the replies are cut off, the connections are reset at the end, so that completed requests are sent again. */
+/** A one-way cut drops only the replies. It ends with a connection reset, so that the client resends requests that have already run. */
 function cut({ world, seat }: BankScene, isBothWays: boolean): () => void {
   const { net, nodes, clock } = world
   const own = seat.process.host

@@ -12,7 +12,7 @@ const HEALED_MS = 60_000
 /** A story's cost grows with its virtual time, so few are long. */
 const LONG_SHARE = 1 / 40
 
-/** The share of stories with a backup that restore it. The others continue on the adopted backup. */
+/** The share of stories with a backup that restore from it. The rest continue on a cluster that has adopted the backup. */
 const RESTORE_SHARE = 1 / 5
 /** A single node costs a third as much as three, and is enough for most application faults. */
 const SIZES = [1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 4]
@@ -53,7 +53,7 @@ async function tradeAndFinish(bank: SimulatedBank): Promise<void> {
 export class BankStory {
   readonly world: World
   readonly counts = new Map<string, number>()
-  /** Each function ends an active fault. */
+  /** Functions that end the active faults. */
   readonly #activeFaults = new Set<() => void>()
   readonly #isLong: boolean
   #bank!: SimulatedBank
@@ -195,7 +195,7 @@ export class BankStory {
     const isUp = ({ node, isExcluded, isLost }: WorldNode): boolean =>
       isExcluded || isLost || (node !== undefined && node.obstacle !== 'this node is stopping')
     const areUp = (): boolean => {
-      // The node's log advises the operator to join through another member.
+      // Restart the nodes whose join address does not answer, so that they join through another member, as their logs advise.
       for (const node of world.nodes.filter(({ isMisled }) => isMisled && world.serving.length > 0)) {
         world.kill(node, false)
         world.start(node)

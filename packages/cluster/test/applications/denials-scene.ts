@@ -10,7 +10,7 @@ import { seedsOf } from '../programs/programs.js'
 import { World } from '../world/world.js'
 import { SimulatedProcess, withProcesses } from './simulated-process.js'
 
-/** So long that a call which retries until its timeout fails the story. */
+/** Long enough that the story fails if a call retries until its timeout. */
 const TIMEOUT_MS = 3_600_000
 const AT_ONCE_MS = 1000
 

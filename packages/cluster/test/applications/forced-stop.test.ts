@@ -20,7 +20,7 @@ const counterOf = (stuck?: Stuck) =>
   })
 
 test.each<Stuck>(['a handler', 'onStart'])(
-  'if %s is stuck when its process stops, the next owner of the shard receives the messages of other processes',
+  "if %s is stuck when its process stops, the shard's next owner still receives messages from other processes",
   (stuck) =>
     withProcesses(async () => {
       const world = new World(1)

@@ -47,7 +47,7 @@ export class SimulatedBank {
   /** How long the receipt consumer's handler takes per call. */
   workMs: (seat: number) => number = () => 0
   readonly #setting: Setting
-  /** Each function ends a teller's pause. */
+  /** Functions that wake the paused tellers. */
   readonly #wakes = new Set<() => void>()
   #isFinishing = false
   #inspector: SimulatedProcess | undefined
@@ -186,7 +186,7 @@ export class SimulatedBank {
       if (left === undefined) {
         const answers = await this.#inAll('the accounts answer', (application) => application.answers())
         left = unfinished(books, answers)
-        // An order without an acknowledgement may have fallen due meanwhile.
+        // An unacknowledged standing order may have been appended since the books were read.
         if (
           left === undefined &&
           this.options.bank.dueMsMax !== undefined &&

@@ -55,7 +55,7 @@ describe('the bank', () => {
   test('keeps its balances when the states of idle accounts are resent and acknowledged without offsets', () => {
     const entities = { idleMs: 1000, awakeMax: 100, replayMax: 1000 }
     return onBank({ accounts: 60, paddingBytes: 2000, entities }, async (bank, world) => {
-      // Five accounts are passivated first. Enough states follow that the leader forgets the offsets of these five.
+      // Five accounts are passivated first. The other accounts then write so many states that the leader forgets the first five offsets.
       await depositForAll(bank, 'first', 0, 5)
       await world.pass(400)
       await depositForAll(bank, 'first', 5)
@@ -72,11 +72,11 @@ describe('the bank', () => {
     })
   })
 
-  test('writes receipts for a partition whose revocation a new coordinator has cancelled', () =>
+  test('writes receipts for a partition after a new coordinator has cancelled its revocation', () =>
     onBank({ partitions: 2 }, async (bank, world) => {
       bank.workMs = () => 20_000
       await trade(bank, 3)
-      // The second application is due to receive a partition whose handlers are still running, and leaves before they finish.
+      // The second application joins, and leaves again before the first has finished its handlers and released a partition.
       const second = bank.start(1, 0)
       await bank.untilStarted()
       await world.pass(500)
@@ -132,7 +132,7 @@ describe('the bank', () => {
       expect(await bank.finish()).toMatchObject({ deposits: BANK.accounts })
     }))
 
-  test('books new deposits after an adoption that left its committed offsets beyond the end', () =>
+  test('books new deposits after adopting a backup whose committed offsets are beyond the end of a partition', () =>
     onBank({}, async (bank, world) => {
       await depositForAll(bank, 'old')
       await bank.finish()

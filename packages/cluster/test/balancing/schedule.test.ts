@@ -106,7 +106,7 @@ test('a flapping node does not block other moves, and receives nothing until it 
     dead.clear()
     after(1)
   }
-  // The others have settled by now, and node 3 has not.
+  // By now the other nodes have been up long enough to receive moves, but node 3 has not.
   const moves = after(UP_MS - 1)
   expect(moves.map(({ to }) => to.holder)).toEqual([2, 2])
   for (const { partition, to } of moves) lease(partition, to)
@@ -115,7 +115,7 @@ test('a flapping node does not block other moves, and receives nothing until it 
   expect(after(1).map(({ to }) => to.holder)).toEqual([3])
 })
 
-test('a drain does not wait for nodes to settle', () => {
+test('a drain does not wait until the other nodes have been up for a while', () => {
   const { after, catalog } = clusterOf(4, inTurn(3))
   catalog.nodes.get(2)!.isDraining = true
   expect(after(1).map(({ to }) => to.copies)).toEqual(Array(3).fill([1, 4, 3]))
@@ -154,7 +154,7 @@ test('a stalled lease move is set aside, and another lease moves instead', () =>
   expect(status().waitingFor).toEqual(['t/0 awaits another attempt to move the lease'])
 })
 
-test('a node keeps its moves while any of its new replicas makes progress', () => {
+test('moves to a node continue as long as any of its new replicas makes progress', () => {
   const { after, report } = clusterOf(4, inTurn(3))
   const copying = (ms: number): PlannedMove[] => after(ms).filter(({ to }) => to.copies.includes(4))
   const [slow, stuck] = copying(UP_MS)

@@ -40,7 +40,7 @@ export class Review {
   #teller
   #topic
   #group
-  /** Offsets at which the group may resume: several after resets with an unknown outcome, any if empty. @type {number[]} */
+  /** The offsets at which the group may resume. Unanswered resets add alternatives. If empty, any offset is valid. @type {number[]} */
   #expected = []
   /** Target offsets of unanswered resets, which may still take effect. @type {number[]} */
   #inDoubt = []

@@ -14,7 +14,7 @@ import { setTimeout as pause } from 'node:timers/promises'
  * @property {(message: any) => void} [onMessage]
  */
 
-/** The exit code of an application whose `close` was cut short. This is a fault only when no signals are being sent. */
+/** The exit code of an application whose `close` was cut short. It is expected while the test is sending signals. */
 export const EXIT_CUT_SHORT = 75
 /** In an outage, a graceful stop may wait through several timeouts, but it must finish. */
 const STOP_MS_MAX = 120_000

@@ -24,7 +24,7 @@ interface Opened {
   store: RaftStore
   synced: number[]
   failures: unknown[]
-  /** Each function completes one pending sync. */
+  /** Functions that complete the pending syncs. */
   syncs: (() => void)[]
 }
 

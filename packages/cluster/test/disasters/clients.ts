@@ -28,7 +28,7 @@ export interface Application {
   pause(ms: number): Promise<void>
 }
 
-/** A client whose bootstrap addresses the story chooses. Like Java's producer, it recovers when the log forgets its sequences. */
+/** A client with bootstrap addresses chosen by the story. Like Java's producer, it recovers if the log loses its sequence numbers. */
 class Client extends Brokers {
   addresses: () => readonly string[] = () => []
 

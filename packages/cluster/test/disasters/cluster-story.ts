@@ -53,7 +53,7 @@ export class ClusterStory {
     world.clock.startDateMs = START_DATE_MS
     this.#disaster = DISASTERS[seed % DISASTERS.length]
     this.#hasFaults = random() < 0.7
-    // The clients would lose the cluster if all nodes changed their addresses.
+    // Nodes keep their addresses, because the clients could not find the cluster if all of them changed.
     world.move = () => {}
     world.flags.kafkaPort = KAFKA_PORT
     ways.leaseEntriesMax = oneOf(random, [10, 1000, 1000])
@@ -173,7 +173,7 @@ export class ClusterStory {
     this.#destroy(this.world.nodes)
     await this.#store.backUp(late).catch((error) => {
       if (!/only in the write-ahead log/.test(error.message)) throw error
-      // As the error and the runbook advise.
+      // Repair the files, as the error message and the runbook advise.
       Array.from(verifyLog({ fs: disk, directory: `/data/node-${late.id}`, repair: 'skip', nowMs: 0 }))
       return this.#store.backUp(late)
     })
@@ -214,7 +214,7 @@ export class ClusterStory {
       await backupCluster({ machine, cluster, target: BACKUP_FOLDER, verify: false })
       return true
     } catch (error) {
-      // A request that was sent during the store's faults may time out after them.
+      // A request sent while the store was failing may time out after the store has recovered.
       if (!isOutage(error) && systemErrorCode(error) !== 'STORE_UNAVAILABLE') throw error
       world.say(`the backup has failed: ${error}`)
       return false
@@ -290,7 +290,7 @@ export class ClusterStory {
   }
 }
 
-/** Also removes the topics' markers, as the node's error advises. Otherwise the node would refuse to start. */
+/** Deletes the topics and their markers. If the markers remained, the node would refuse to start. */
 export function loseTopics({ id, disk }: WorldNode, topics: readonly string[]): void {
   const folder = `/data/node-${id}`
   for (const topic of topics) disk.removeTree(`${folder}/${topic}`)

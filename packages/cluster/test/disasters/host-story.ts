@@ -87,7 +87,7 @@ export class HostStory {
       const thaw = this.#clients.freezeMembers()
       world.say(`DISASTER: ${disaster}`)
       await this.#strike(disaster, checkpoint)
-      // The next disaster may strike before this one is recorded in the bucket. Not after a restore, whose new prefix would still be empty.
+      // The next disaster may strike before the bucket records this one. A restore is exempt, because its new prefix would be empty.
       const isLast = index === this.#disasters.length - 1
       if (!isLast && disaster !== 'restored backup' && random() < 0.3) {
         this.#cutOff = this.#process.computer
@@ -159,7 +159,7 @@ export class HostStory {
 
   async #start(computer: Computer, recovery?: 'tail'): Promise<void> {
     const process = new MirroredProcess(this.#around, computer)
-    // After a failed request, opening waits for the lease again, and the simulated store has no retrying client.
+    // Stop the store's faults eventually. Failed requests are not retried here, and each one makes opening wait for the lease again.
     const healing = this.world.clock.after(FAULTY_OPENING_MS, () => this.#around.bucket.heal())
     await this.world.settled('the log opens', process.start(recovery), 2 * FAULTY_OPENING_MS)
     healing.cancel()

@@ -5,9 +5,9 @@ import { GroupLedger, RecordLedger, type Sent, type Values } from '../kafka/simu
 /** The outcomes known at one moment. Any history that includes that moment must preserve them. */
 export type Checkpoint = ReadonlyMap<Sent, Sent['outcome']>
 
-/** Describes losses beyond the records after a disaster's checkpoint. */
+/** What a disaster may lose in addition to the records written after its checkpoint. */
 export interface Loss {
-  /** The partitions end at different moments, so the append of a scheduled record may be lost while the schedule remembers it. */
+  /** Partitions were cut at different moments, so the schedule may list a record as appended although its topic has lost it. */
   isTorn?: boolean
 }
 

@@ -80,7 +80,7 @@ async function append(topic: Topic<number>, values: readonly number[]): Promise<
   await producer.close()
 }
 
-/** Appends `value` after a consumer with `from: 'end'` has joined. Returns the first value that the group gets, and commits that. */
+/** Starts a consumer with `from: 'end'`, and then appends `value`. Commits and returns the first value that the group receives. */
 async function takeOne(topic: Topic<number>, group: string, value: number): Promise<number> {
   const take = async (): Promise<number | undefined> => {
     const consumer = topic.consumer(group, { from: 'end', follow: false })
@@ -104,7 +104,7 @@ async function commitOften(mails: Topic<number>): Promise<void> {
   await consumer.close()
 }
 
-/** Previews a rescue while the node's replica replies like an earlier version. */
+/** Previews a rescue while the node imitates the replies of an earlier version. */
 async function previewAtEarlierVersion(world: World, node: WorldNode) {
   const { methods } = node.node!.parts.reads
   const { copyHere } = methods
@@ -133,7 +133,7 @@ test("a rescue of the cursor topic keeps the replica's cursors, although the log
     expect(plan.mayLoseOlder).toBeUndefined()
     await cluster.rescue(end)
     await cluster.untilWell()
-    // The new replicas have the older records too.
+    // Stop the rescued replica, to check that the new replicas also have the older records.
     cluster.stop(cluster.late)
     expect(await cluster.run((mails) => takeOne(mails, 'idle', 2))).toBe(100)
     expect(await cluster.run((mails) => takeOne(mails, 'new', 3))).toBe(3)

@@ -92,7 +92,7 @@ export function storedEntityTests(host: Host): void {
     expect(outcome).toBe(host.kind.endsWith('cluster') ? 'ACTOR_STOPPED' : true)
   })
 
-  test('entities that handle one command at a time refuse the ask that closes a cycle', async () => {
+  test('non-reentrant entities refuse an ask that would form a cycle', async () => {
     const walrus = await host.walrus(entityRights({ entities: ['relays'] }))
     const relay = defineJournaledActor<{ pass(keys: string[]): string }, number, number>({
       initial: 0,

@@ -57,7 +57,7 @@ export function tracingTests(host: Host): void {
     expect(sdk.named('schedule traced-later').map((span) => sdk.pathOf(span)[0])).toEqual(['one', 'two'])
   })
 
-  test('asks and subscriptions give each command of an entity its own trace, also after its events are durable', async () => {
+  test('each entity command keeps the trace of its ask or subscribed record, even after its events are durable', async () => {
     const sdk = new Sdk()
     const walrus = await host.walrus(rights)
     const seen: unknown[] = []

@@ -32,7 +32,7 @@ const EXPECTED_CODES = [
   ...['UNAUTHENTICATED', 'FORBIDDEN', 'INVALID_ARGUMENT', 'UNKNOWN_MESSAGE', 'UNKNOWN_TOPIC', 'ASK_TIMEOUT'],
   ...['OFFSET_OUT_OF_RANGE', 'RECORD_TOO_LARGE', 'RESOURCE_EXHAUSTED', 'TOPIC_MISMATCH'],
   ...['GROUP_ACTIVE', 'UNKNOWN_GROUP'],
-  // Returned for a schedule request with a lower number than its client's last request.
+  // Returned for a schedule request that is older than its client's latest one.
   'UNKNOWN_OUTCOME',
 ]
 const OUTCOMES = ['stranger: turned away', 'text: OK', 'text: ERR', 'call: answer', 'call: FORBIDDEN', 'peer: ignored']

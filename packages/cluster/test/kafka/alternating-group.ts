@@ -30,7 +30,7 @@ export class AlternatingGroup implements Load {
   /** One past the last record that either has handled. */
   #handled = 0
   #isRunning = true
-  /** The node that answered last. It is used until it refuses, even if it is no longer the coordinator. */
+  /** The node that answered last. Requests go there until it refuses one, even if it is no longer the coordinator. */
   #coordinator: WorldNode | undefined
 
   constructor(world: World) {

@@ -143,7 +143,7 @@ function metadata() {
   return { registers, catalog, starts, set, register }
 }
 
-test('a lease keeps its leader epoch when pruning marks it after a later cluster restart', () => {
+test('pruning does not change the leader epoch of a lease, even after further cluster restarts', () => {
   const { registers, catalog, starts, set, register } = metadata()
   register(true)
   set([leaseKey('orders/0', 2), { holder: 1 }])
@@ -165,7 +165,7 @@ test('leader epochs revert to lease numbers when a node is rolled back, even if 
   expect(starts.leaderEpochOf('orders/0', 2)).toBe(2)
 })
 
-test('leader epochs stay plain lease numbers when the last node of an earlier release is removed', () => {
+test('leader epochs still equal lease numbers after the last node of an earlier release is removed', () => {
   const { starts, set, register } = metadata()
   register(true)
   set([leaseKey('orders/0', 2), { holder: 1 }], [nodeKey(2), {}])

@@ -4,7 +4,7 @@ import { ConnectedProgram } from '../programs/connected-program.js'
 import { settingOf } from '../programs/programs.js'
 import { kafkaScene, TOPIC } from './scene.js'
 
-test('Kafka clients cannot join or commit for a group with a redriven record pending on a node other than the coordinator', async () => {
+test('Kafka clients cannot join or commit for a group that has a pending redriven record, even if another node stores it', async () => {
   const { world, done, connect, create, statusOf } = await kafkaScene()
   await create({ partitions: 3, codec: 'utf8' })
   const program = new ConnectedProgram(settingOf(world, 30_000))

@@ -70,7 +70,7 @@ test('full segments are sealed by each node in turn, and any node returns their 
   const entries: string[] = []
   const sealed: State['sealed_segments'] = {}
   const leaders = async () => new Set(Object.values((await state(1)).segment_leaders))
-  // A replica that lags at a rollover loses its turn, so it may take more than two rounds.
+  // A lagging replica is skipped when the lease rotates, so more than two rounds may be needed.
   for (let segment = 1; segment <= 6 || (await leaders()).size < IDS.length; segment++) {
     for (let count = 0; count < 10; count++) {
       const entry = `trip ${entries.length}`

@@ -111,7 +111,7 @@ function beginGets() {
   return { gets, get, next }
 }
 
-test('GETs wait while a request is in flight, and queue after those that the request left unserved', async () => {
+test('new GETs wait for the request in flight, and are served after any GETs that it left unanswered', async () => {
   const { get, next } = beginGets()
   const answers = [get(), get()]
   const first = await next()

@@ -58,7 +58,7 @@ test("Kafka's verifiable producer and consumer lose, repeat and reorder nothing 
   const producer = verifiable(
     'VerifiableProducer',
     'producer_send_success',
-    // The tool switches retries off. Small batches keep several requests in flight.
+    // Enable retries, which the tool turns off by default. Small batches keep several requests in flight.
     { ...quiet, 'enable.idempotence': true, retries: 1_000_000, 'batch.size': 256 },
     [...servers, '--throughput', '300', '--repeating-keys', '60'],
   )

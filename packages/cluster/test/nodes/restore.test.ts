@@ -107,7 +107,7 @@ test("a running node's backup can be restored into a new cluster without duplica
   expect(restored.config).toMatchObject(settings)
   expect(withoutOffsets(await recordsOf(restored))).toEqual(withoutOffsets(orderRecords))
 
-  // The adopted node gets the id under which the old cluster recorded its last GET.
+  // Give the adopted node the id of the node that served the old cluster's last GET.
   renameSync(path.join(late[1], 'node-1'), path.join(late[1], 'node-2'))
   expect(await startWalrus(['cluster', 'adopt', '--dir', late[1], '--namespace', 'node-2']).ended).toMatchObject({
     code: 0,

@@ -140,7 +140,7 @@ const NAMES = Object.keys(CASES) as Name[]
 const THREAD_NAMES: Name[] = ['probe', 'appendAll', 'appendMany', 'read']
 /** With sufficient rights, these fail for another reason: there is no such node, nothing to rescue, and no store. */
 const INVALID: Name[] = ['remove', 'rescue', 'takeOverStore']
-/** With sufficient rights, these change the result of `snapshot`, which proves that it would detect an effect of a refused call. */
+/** These calls change the result of `snapshot` when they are allowed. That proves that `snapshot` would notice if a refused call ran. */
 const CHANGING =
   'append appendAll appendMany openProducer PUT GET attend trim trimAs deleteTopic drain undoDrain setBalancing createToken grantRights revokeToken'.split(
     ' ',
@@ -168,7 +168,7 @@ const EVERYTHING = rightsOf({
 })
 const OTHERS = ['trip', 'trips2*', 'fare', 'g2']
 
-/** For each right that the call needs: that right alone, and the most rights that a token can have without it. */
+/** For each right that the call needs, returns two grants: only that right, and as much as possible without it. */
 function needsOf(name: Name): { just: Partial<Rights>; without: Partial<Rights> }[] {
   const line = RIGHTS_TABLE[name === 'appendMany' ? 'appendAll' : name]
   const args = (name === 'appendMany' ? [MAIN_KEY] : argsOf(name, MAIN_KEY)) as never
@@ -279,7 +279,7 @@ describe.each([
     const token = await tokenOf()
     const before = await snapshot()
     const outcomes: Record<string, string> = {}
-    // Unknown tokens that arrive together share a refresh.
+    // Send in groups, because unknown tokens that arrive together share one metadata refresh.
     for (let at = 0; at < names.length; at += 16) {
       const tries = names.slice(at, at + 16).map(async (name) => {
         outcomes[name] = (await send(portOf(), name, token, isTls)).outcome

@@ -9,7 +9,7 @@ test.each([
   [3, 1],
   [3, 3],
 ])(
-  'in a cluster of %i nodes, %i without disk space for a batch take few leases, and are not ready until there is space',
+  'in a cluster of %i nodes with %i full disks, the affected nodes take few leases and are not ready until space is freed',
   async (size, full) => {
     const { world, lines, ask, holderOf } = await quietCluster(size)
     const leader = await holderOf('trips')

@@ -183,7 +183,7 @@ test('a replica whose last lease was pruned discards its uncommitted tail', asyn
   await world.pass(500)
   world.kill(away, false)
   world.net.cut.clear()
-  // The node must run so that the others prune. Save its replica, to restore it afterwards.
+  // The others prune only while this node runs. Save its stale replica now, and restore it afterwards.
   const folder = `/data/node-${away.id}/trips`
   const backup = away.disk.clone()
   replayWals({ ...world.nodes[0].program!.machine, fs: backup }, `/data/node-${away.id}`)
@@ -217,7 +217,7 @@ function copyTree(from: WorldNode['disk'], to: WorldNode['disk'], name: string):
   try {
     names = from.list(name)
   } catch {
-    // It is a file.
+    // The entry is a file, not a directory.
   }
   if (names !== undefined) {
     to.removeTree(name)

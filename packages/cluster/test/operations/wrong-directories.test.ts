@@ -111,7 +111,7 @@ test('an empty node at a new address asks its peers before it founds a cluster',
   expect(await exitReasonOf(world, node, new SimulatedDisk())).toMatch(/mount that disk/)
 })
 
-test('a node that founded a cluster on its empty mount point exits when the others return, and never serves from it again', async () => {
+test('a node that founded a cluster on its empty mount point exits when its peers return, and does not start there again', async () => {
   const { world, lines, requireNew } = await scene()
   const [node, ...others] = world.nodes
   const { disk } = node

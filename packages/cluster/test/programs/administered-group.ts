@@ -10,14 +10,14 @@ const TOPIC = { partitions: PARTITIONS.length }
 /** Offsets per block. Resets go to the start of a block, and consumers never leave their block. */
 const BLOCK = 10
 const BLOCKS = 8
-/** The block of a group that is deleted, or has restarted since its deletion. */
+/** The block for a group that is deleted, or was recreated after a deletion. */
 const DELETED = 0
 const NOT_DONE = ['GROUP_ACTIVE', 'UNKNOWN_GROUP', 'NO_QUORUM', 'NOT_CONNECTED']
 
 /** A period in which the group is certainly paused: from the reply to a pause until the operator requests its end. */
 interface Pause {
   isOver: boolean
-  /** The cursors by partition when the resume was requested. Undefined if a change was in doubt then, or has been requested since. */
+  /** Each partition's cursor when the resume was requested. Undefined if another reset or deletion may have taken effect since. */
   cursors?: number[] | undefined
 }
 

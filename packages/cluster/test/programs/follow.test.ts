@@ -73,7 +73,7 @@ test('fetching stops while a reader does not pull, and resumes once it has caugh
   expect(calls('follow').length).toBeGreaterThan(paused)
 })
 
-test('a reader does not use batches requested before it started, because a rescue may have happened since', async () => {
+test('a reader does not reuse batches requested before it started, because a rescue may have replaced them', async () => {
   const { world, client, topic, elsewhere, calls, done } = await scene()
   const values = follow(topic)
   await world.pass(500)
@@ -143,7 +143,7 @@ test('a record that only the leader has is not returned', async () => {
   expect(values).toEqual(['a'])
 })
 
-test("a thousand waiting calls all receive the new end offset, and batches only up to the connection's limit", async () => {
+test("a thousand waiting follow calls all receive the new end offset, but their batches stay within the connection's byte limit", async () => {
   const { world, client, topic, elsewhere, done } = await scene()
   const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
   const followed = Promise.all(Array.from({ length: 1000 }, () => client.destination.follow(place, 0, 65_536)))

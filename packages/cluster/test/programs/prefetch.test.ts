@@ -48,7 +48,7 @@ test('a record that arrives long after the prefetch has expired is still read', 
   expect(await done(next)).toEqual(['xxx'])
 })
 
-test('a reader that is aborted during a prefetch leaves its window to the next reader', async () => {
+test('a reader that is aborted during a prefetch does not disturb the next reader', async () => {
   const { world, client, topic, aborter, next, appendElsewhere, done } = await followingScene()
   aborter.abort(new Error('enough'))
   await expect(done(next)).rejects.toThrow('enough')

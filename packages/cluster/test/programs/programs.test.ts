@@ -181,7 +181,7 @@ test('after a rescue, a group gets the records that replace the lost ones, and r
   if (others.every(({ id }) => copies.includes(id))) await rescue('__cursors')
   const cursorOf = async () => (await done(programs[1].destination.groups('jobs')))[0].cursors[0].offset
   expect(await cursorOf()).toBe(2)
-  // This reader fetches the history before the rescue, and the end offset after it.
+  // This reader fetches the partition's history before the rescue, but its end offset after the rescue.
   const straddling = Promise.allSettled([topics[1].read({ ...following, positions: [position] }).next()])
   await world.pass(500)
   await rescue('jobs')

@@ -14,7 +14,7 @@ const ANY = -1
 const CHECKPOINTS: Checkpoint[] = ['each', { every: 4 }, 'manual']
 /** Error codes that guarantee that an append stored nothing. */
 const NOT_STORED = ['NO_QUORUM', 'NOT_CONNECTED', 'CLOSED']
-/** How often per minute a host restarts its forwarding thread. */
+/** The maximum number of times per minute that a host restarts its forwarding thread. */
 const RESTARTS_MAX = 8
 /** Marks a generation that was released. */
 const NO_MEMBER = -1
@@ -30,7 +30,7 @@ interface Sent {
 
 interface Worker {
   connected: ConnectedProgram
-  /** Each function ends one of the worker's pauses. */
+  /** Functions that wake the worker from its pauses. */
   wakes: (() => void)[]
   /** Resolves when the worker has stopped producing. */
   done: Promise<unknown>
@@ -120,7 +120,7 @@ export class Programs implements Load {
     this.#workers.add(worker)
     worker.done = opened.then((topic) => this.#produce(worker, topic)).catch(fail)
     opened.then((topic) => this.#read(worker, topic)).catch(fail)
-    // Only some clients follow: a following reader keeps the end offsets current, which would hide a missing refresh in other reads.
+    // Only some clients have a tailing reader. It keeps the end offsets current, which would hide a missing refresh in other reads.
     if (followed !== undefined)
       opened.then((topic) => connected.insist(() => this.#follow(followed, topic), ...this.#overtaken)).catch(fail)
     opened.then((topic) => this.#consume(worker, topic)).catch(fail)

@@ -137,7 +137,7 @@ test('a connection to a thread stays open while in use, and closes when idle', a
   expect(warnings).toEqual([])
 })
 
-test('a batch that waits for a new route is credited with the progress of the slow upload ahead of it', async () => {
+test('during a route change, a batch queued behind a slow upload is credited with the progress of that upload', async () => {
   const { world, node, program, client, attempt, done } = await scene()
   node.startThread(FIRST)
   node.routes.set('t/0', FIRST)
@@ -203,7 +203,7 @@ test('a node that reports a stale leader does not interrupt an append at the new
   expect(failures).toEqual([])
 })
 
-test('a hung partition does not block the other partitions in its calls, however much they send', async () => {
+test('a hung partition does not block the other partitions that share its calls, however much data they send', async () => {
   const { node, attempt, done } = await scene(31)
   const calls = watchCalls()
   node.hanging.add('t/0')

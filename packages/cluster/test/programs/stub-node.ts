@@ -18,7 +18,7 @@ export const helloOf = (node: number): Hello => ({ ...VERSIONS, node, generation
 /** The state shared by the stub nodes of a cluster, which has one topic, `t`. */
 export interface StubCluster {
   nodes: StubNode[]
-  /** By partition. */
+  /** The current lease of each partition. */
   leases: { holder: number; lease: number }[]
 }
 

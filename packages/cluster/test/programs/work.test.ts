@@ -87,7 +87,7 @@ test.each([0, 1])(
 
 test('a batch that is refused at once does not delay the next append on its connection', async () => {
   const { world, programs, done } = await withPrograms()
-  // One of these topic names aligns the batch so that it is used in place in the socket's chunk.
+  // Try every alignment by varying the topic name's length. An aligned batch is used directly from the socket's buffer.
   for (let length = 1; length <= 8; length++) {
     const topic = await done(programs[0].open('t'.repeat(length)))
     const fenced = topic.producer({ producerId: 'name' })
@@ -124,7 +124,7 @@ test('a client waits less than a second when the partition leader is killed, eve
   expect(nextMs).toBeLessThan(750)
 })
 
-test('a follower that commits do not wait for syncs rarely, keeps up, and takes over quickly when the other hangs', async () => {
+test('a spare follower syncs rarely but keeps up, and commits switch to it quickly when the other follower hangs', async () => {
   const { world, producer, done, holderOf } = await withPrograms({ syncMsMax: 0.1 })
   const leader = await holderOf('jobs')
   const [quick, slow] = world.nodes.filter((node) => node !== leader)

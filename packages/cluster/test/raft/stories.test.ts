@@ -99,7 +99,7 @@ describe('durability', () => {
     expect(restore([write!, second.write!])).toMatchObject({ term: 2, vote: 1, entries: [{ index: 2 }, { index: 3 }] })
   })
 
-  it("a candidate's own vote counts only once that write is durable, not an earlier one", () => {
+  it('a candidate counts its own vote only once the write that contains the vote is durable', () => {
     const founding = { members: [voter(1)], data: bytes('begin') }
     const raft = new Raft({ id: 1, random: Math.random, stored: restore([]), founding })
     const first = raft.take().write!

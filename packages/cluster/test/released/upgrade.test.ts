@@ -48,7 +48,7 @@ interface Workload {
   end(): Promise<void>
 }
 
-/** Close the client before the test ends, because the cleanup hooks kill the nodes first. */
+/** Connects a client. Close it before the test ends, because the cleanup hooks kill the nodes first. */
 async function connect({ Cluster }: Build, nodes: NodeProcesses, token?: string): Promise<Walrus> {
   const walrus = await Cluster.connect(nodes.addresses(), { timeoutMs: 120_000, token })
   onTestFinished(() => walrus.close())
@@ -219,7 +219,7 @@ async function startKafkaGroup(kafka: Kafka, walrus: Walrus, name: string): Prom
   }
 }
 
-/** Until the last node is upgraded, checks after each restart that requests that an older coordinator would ignore are rejected. */
+/** Checks that a partly upgraded cluster rejects the requests that an older coordinator would ignore. */
 async function startTooEarly(walrus: Walrus): Promise<Workload> {
   const letters = await walrus.topic<number>('letters', { codec: 'json' })
   const headers = { 'walrus-dead-letter': { topic: 'letters', partition: 0, group: 'held' } }

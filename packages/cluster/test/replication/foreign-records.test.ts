@@ -20,7 +20,7 @@ function appendForeign({ disk }: StoryNode, producerId: number): void {
   log.close()
 }
 
-/** Node 3 is down with four records and a foreign one in the epoch of the newest lease. That lease has one batch of `count` records. */
+/** Node 3 is down with four valid records and a foreign one. The newest lease wrote one batch of `count` records in that same epoch. */
 function diverged(producerId: number, count: number) {
   const story = new PartitionStory(1, { nodes: 3, copies: 3, isQuiet: true })
   const [leader, , replica] = story.nodes
@@ -40,7 +40,7 @@ describe('A replica with a record that no leader wrote', () => {
   it.each([
     ['inside a batch of its leader', 3],
     ["after its leader's", 0],
-  ])('is replicated again if its log ends %s, and its old files are kept', (_, count) => {
+  ])('is rebuilt from the leader if its log ends %s, and its old files are kept', (_, count) => {
     const { story, replica } = diverged(NAMED, count)
     story.start(replica)
     // Until it detects the divergence, it treats the foreign record as committed.
@@ -51,7 +51,7 @@ describe('A replica with a record that no leader wrote', () => {
     expect(replica.partition!.log.producers.lastSequence(NAMED)).toBe(-1)
   })
 
-  it('does not fail its leader if it runs an earlier version, which ignores the divergence', () => {
+  it('does not make its leader fail, even if the replica runs an earlier version that ignores the divergence', () => {
     const { story, replica } = diverged(NAMED, 3)
     story.isLost = (_from, _to, { type }) => type === 'diverged'
     story.start(replica)
@@ -62,12 +62,15 @@ describe('A replica with a record that no leader wrote', () => {
     expect(story.nodes[1].partition!.behind).toEqual([replica.id])
   })
 
-  it.each([0, 1, 3])('truncates the record if an unnamed producer appended it, and the leader has %i more', (count) => {
-    const { story, replica } = diverged(NAMELESS, count)
-    replica.watermark = 5
-    story.start(replica)
-    expect(replica.partition!.log.next).toBe(4)
-    story.heal()
-    expect(keptAt(replica)).toEqual([])
-  })
+  it.each([0, 1, 3])(
+    'truncates that record if an unnamed producer appended it and the leader has %i more records',
+    (count) => {
+      const { story, replica } = diverged(NAMELESS, count)
+      replica.watermark = 5
+      story.start(replica)
+      expect(replica.partition!.log.next).toBe(4)
+      story.heal()
+      expect(keptAt(replica)).toEqual([])
+    },
+  )
 })

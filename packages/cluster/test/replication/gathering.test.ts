@@ -25,7 +25,7 @@ describe('the watermarks of a thread', () => {
     return { thread, publisherOf, offsets }
   }
 
-  it('are written with one write per turn, even if unchanged entries lie between them', () => {
+  it('are stored in one write per turn, even if the changed entries are not adjacent', () => {
     const { thread, publisherOf, offsets } = setUp()
     const all = [0, 1, 2, 3].map((partition) => publisherOf(partition))
     for (const { publish } of all) thread.storage.soon(() => publish(1))

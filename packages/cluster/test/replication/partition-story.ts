@@ -53,7 +53,6 @@ interface StoryOptions {
   /** The number of nodes that have a replica at the start. */
   copies: number
   copiesWanted?: number
-  /** The topic's settings. */
   settings?: TopicRequest
   /** No random faults or load: only the test acts. */
   isQuiet?: boolean
@@ -88,11 +87,11 @@ export class PartitionStory {
   trimmed = 0
   recoveries = 0
   damages = 0
-  /** The number of syncs that write-ahead logs served to replicas that have since stopped. */
+  /** How often replicas that have since stopped used the write-ahead log to sync. */
   sharedSyncs = 0
   trace: ((line: string) => void) | undefined
   #damaged: StoryNode | undefined
-  /** For each node, the newest proposed lease in which it is the only replica. The proposal may arrive late. */
+  /** For each node, the newest lease proposal that would make it the only replica. Such a proposal may take effect late. */
   readonly #proposedAlone = new Map<StoryNode, number>()
   #late: { node: StoryNode; lease: Lease }[] = []
   readonly #random: Random
@@ -286,7 +285,7 @@ export class PartitionStory {
   #maybeDamage(node: StoryNode): void {
     const { copies } = this.chain.at(-1)!
     const { synced = 0, epochFenced = 0 } = this.#damaged?.partition?.log ?? {}
-    // A replica that is being replaced counts again only in a later lease, whatever its files still contain.
+    // A replica under repair does not count until a later lease, whatever its files still contain.
     const isRepairing =
       this.#damaged !== undefined && (synced < this.committedRecords.length || epochFenced > this.chain.length + 1)
     const mayBeAlone = (this.#proposedAlone.get(node) ?? 0) > this.chain.length

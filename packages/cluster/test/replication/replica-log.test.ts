@@ -41,7 +41,7 @@ function readToEnd(log: ReplicaLog, from: number, bytesMax: number): number[] {
 }
 
 describe('a replica log', () => {
-  it('continues a read where the last one stopped, even if reads are smaller than a piece', () => {
+  it('continues each read where the last one stopped, even if the reads are small', () => {
     const { log, files } = openLog()
     const bytesBefore = files.bytesRead
     const firsts = readToEnd(log, 0, SMALL_BYTES)

@@ -7,7 +7,7 @@ import { append, folderOf, NODE_FOLDER, StorageThread, textOf } from './storage-
 
 const WAL = `${NODE_FOLDER}/${WAL_FOLDER}`
 const SEGMENT = `${folderOf('trips')}/${segmentFileName(0)}`
-/** Long enough for a checkpoint at which an idle replica leaves. */
+/** Long enough for a checkpoint, at which an idle replica stops using the WAL. */
 const CHECKPOINT_MS = 25_000
 
 const isSegment = (file: string): boolean => file.endsWith('.log')

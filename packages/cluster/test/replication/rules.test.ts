@@ -192,7 +192,7 @@ describe('A full lease', () => {
     story.heal()
   })
 
-  it('is given up by a successor whose disk fails as it takes over', () => {
+  it("moves on to a third node if the successor's disk fails during the takeover", () => {
     const story = replicasOn(3)
     const [, next] = story.nodes
     story.proposals = 'late'
@@ -338,7 +338,7 @@ describe('A failover', () => {
     story.heal()
   })
 
-  it('takes the lease only once all earlier records are on its own disk, and yields if that disk hangs', () => {
+  it("takes the lease only once all earlier records are on the candidate's disk, and yields if that disk hangs", () => {
     const story = replicasOn(3)
     const [leader, next] = story.nodes
     story.fill(3)
@@ -466,7 +466,7 @@ describe('A failover', () => {
     story.heal()
   })
 
-  it('that learns late that it has lost does not replicate its records', () => {
+  it("does not replicate the candidate's records if it learns late that another node has won", () => {
     const story = replicasOn(3)
     const [old, next, other] = story.nodes
     story.fill(3)
@@ -673,7 +673,7 @@ describe('A replica with corrupt files', () => {
     story.heal()
   })
 
-  it('keeps accepting writes if it is the only replica, although no other can join', () => {
+  it('keeps accepting writes if it is the only replica, although no other node can copy its records', () => {
     const story = new PartitionStory(1, { nodes: 2, copies: 1, copiesWanted: 2, isQuiet: true })
     const [leader, late] = story.nodes
     story.stop(late, false)
@@ -743,7 +743,7 @@ describe('A replica with corrupt files', () => {
     story.heal()
   })
 
-  it('also stays out of failovers in the next lease, although that lease relied on its records', () => {
+  it('stays out of failovers in the next lease, even if that lease relied on its records', () => {
     const story = replicasOn(3)
     const [leader, follower] = story.nodes
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message
@@ -808,7 +808,7 @@ describe('A replica with corrupt files', () => {
     story.heal()
   })
 
-  it('is also reported if it has acknowledged records that the others have lost, and its old files are kept', () => {
+  it('is reported if it has acknowledged records that the others have lost, and its old files are kept', () => {
     const story = replicasOn(3)
     const [leader, follower] = story.nodes
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message

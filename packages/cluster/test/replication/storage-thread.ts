@@ -72,7 +72,7 @@ export class StorageThread {
   openInWal(topic = 'trips'): ReplicaLog {
     const log = this.open(topic)
     this.store([log], 'a')
-    // Too large for the WAL, whether or not the ticket has been written yet.
+    // This record is too large for the WAL, so it is always synced in the segment.
     this.store([log], 'b'.padEnd(70_000))
     this.store([log], 'c')
     if (log.sharedSyncs !== 1) throw new Error(`the WAL has served ${log.sharedSyncs} syncs`)

@@ -10,7 +10,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 
 const BLOCK_BYTES = 4096
-/** Less than a full segment of `trips`, and more than a stub or a segment whose first write has failed. */
+/** Smaller than a full segment of `trips`, but larger than a stub or a segment whose first write failed. */
 const SEGMENT_BYTES_MIN = 12_000
 
 const { openSync, closeSync, renameSync, unlinkSync, writeSync, writevSync } = fs

@@ -109,7 +109,7 @@ export class Site {
   readonly directory = fs.realpathSync(temporaryDirectory(this.atEnd))
   readonly bucket = new Bucket()
   ledger = emptyLedger()
-  /** Set by a procedure that leaves the site unfit for the next one. */
+  /** Set by a procedure if the next procedure needs a fresh site. */
   isSpent = false
   /** The actions so far, for the failure report. */
   readonly #history: (() => string)[] = []

@@ -9,7 +9,7 @@ const unavailable = row('`STORE_UNAVAILABLE`')
 const damagedObject = row('`SEGMENT_CORRUPT` names an object')
 
 const checkOf = (url: string): string => unavailable.command('walrus store check').replace('URL', url)
-/** Saves the next host from waiting 30 s for the lease. */
+/** A short lease, so that the next host does not wait 30 s for it to expire. */
 const SHORT_LEASE = { leaseMs: 1000 }
 const STANDBY = { lockWaitMs: 600_000 }
 

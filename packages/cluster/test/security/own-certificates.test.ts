@@ -38,7 +38,7 @@ function watch(texts: Texts) {
     onChange: (own) => changes.push(own),
     onWarning: (message) => warnings.push(message),
   })
-  /** Advances the clock to `day`, and runs the next comparison. */
+  /** Advances the clock to `day`, and runs the watcher's next check of the files. */
   const compare = (day = 0): void => {
     clock.moveTo(day * DAY_MS)
     clock.take().action?.()
@@ -105,7 +105,7 @@ test('a file is reported each time it goes missing', () => {
   expect([watcher.current, changes]).toEqual([{ clientCa: root.cert }, []])
 })
 
-test('the earliest expiry in each file causes daily warnings from 14 days before', () => {
+test('daily warnings begin 14 days before the first certificate in a file expires', () => {
   const middle = root.issue('Intermediate', { ...lasting(80), isCa: true })
   const { cert, key } = middle.issue('node', lasting(90))
   const { watcher, warnings, compare } = watch({ tlsCert: cert + middle.cert, tlsKey: key, tlsClientCa: root.cert })

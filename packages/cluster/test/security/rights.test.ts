@@ -23,14 +23,14 @@ const call = (caller: Caller, name: string, args: unknown[], answer: unknown = n
   runCall(caller, { [name]: () => answer }, name, args)
 const tried = (caller: Caller, name: string, ...args: unknown[]) => outcomeOf(() => call(caller, name, args))
 
-describe('the rights table', () => {
-  test('a denied open suggests each right that would allow it', async () => {
+describe('authorization', () => {
+  test('a denied call to open a topic suggests each right that would allow it', async () => {
     await expect(async () => call(tokenWith({}), 'sizeOf', ['trips~1/0'])).rejects.toThrow(
       /--consume trips to read, or instead with --produce trips to write$/,
     )
   })
 
-  test('requires the documented right for each call', () => {
+  test('each call requires its documented right', () => {
     const byNeed: Record<string, string> = {}
     for (const [name, { needs }] of Object.entries(RIGHTS_TABLE))
       byNeed[needs] = `${byNeed[needs] ?? ''} ${name}`.trim()
@@ -64,7 +64,7 @@ describe('the rights table', () => {
     expect(await tried(ALL, 'read', ['trips/0'], 0)).toBe('INVALID_ARGUMENT')
   })
 
-  test('a partition requires the rights to its topic', async () => {
+  test('access to a partition requires the rights to its topic', async () => {
     const reader = tokenWith({ consume: ['trips', 'orders*'] })
     for (const key of ['trips/0', 'trips~3/12', 'orders/0', 'orders.eu~1/0'])
       expect(await tried(reader, 'read', key, 0)).toBe('done')
@@ -189,7 +189,7 @@ describe('opening a topic', () => {
   const [reader, producer] = [tokenWith({ consume: ['*'] }), tokenWith({ produce: ['*'] })]
   const retention = { bytes: 1024 }
 
-  test('creating needs produce, and changing needs admin', async () => {
+  test('creating a topic needs the produce right, and changing one needs the admin right', async () => {
     const { catalog, open } = begin()
     expect(await open(reader, 'trips')).toBe('FORBIDDEN')
     expect(catalog.topics.size).toBe(0)
@@ -218,7 +218,7 @@ describe('opening a topic', () => {
     expect(outcomes).toEqual(['FORBIDDEN', 'done', 'done'])
   })
 
-  test("a sender can create its entities' topics, and set the owner of those from an earlier version", async () => {
+  test("a sender can create its entities' topics, and set the owner of topics created by an earlier version", async () => {
     const { open } = begin()
     const sender = tokenWith(entityRights({ ask: ['new', 'old'] }))
     const kind = Object.entries({ events: '', states: '.states', answers: '.answers', inbox: '.inbox' })

@@ -205,12 +205,15 @@ test.each([
   ['over TLS', true, true, true],
   ['over a plain link', true, false, false],
   ['without a secret', false, false, true],
-])('whether a refusal is accepted as final: %s', async (_name, hasSecret, hasOther, isFinal) => {
-  const { old, start } = scene()
-  await start(2, hasOther ? [old] : [], { check: () => ({ reason: 'removed', isFinal: true }) })
-  const one = await start(1, hasSecret ? [old] : [], { allowPlain: true })
-  expect(new Set(one.seen.refusals.map((refusal) => refusal.isFinal))).toEqual(new Set([isFinal]))
-})
+])(
+  'a refusal is accepted as final, unless a node with a secret receives it over a plain link: %s',
+  async (_name, hasSecret, hasOther, isFinal) => {
+    const { old, start } = scene()
+    await start(2, hasOther ? [old] : [], { check: () => ({ reason: 'removed', isFinal: true }) })
+    const one = await start(1, hasSecret ? [old] : [], { allowPlain: true })
+    expect(new Set(one.seen.refusals.map((refusal) => refusal.isFinal))).toEqual(new Set([isFinal]))
+  },
+)
 
 test("a client's credentials cannot open a node link", async () => {
   const { world, old, at, start } = scene()

@@ -95,7 +95,7 @@ describe.each([
     expect(tcp.destroyed).toBe(true)
   })
 
-  test.each(['end', 'resetAndDestroy'] as const)('a handshake is lost if the server calls %s', async (ending) => {
+  test.each(['end', 'resetAndDestroy'] as const)('a handshake fails as lost if the server calls %s', async (ending) => {
     const { other, outcome } = await dialling(rigOf())
     await once(other, 'data')
     other[ending]()
@@ -133,7 +133,7 @@ describe.each([
     expect(outcome).toMatchObject({ failure: 'lost', error: { code: 'ECONNREFUSED' } })
   })
 
-  test.each([0, 1])('end %d of a secured connection can be tuned and reset', async (end) => {
+  test.each([0, 1])('end %d of a secured connection supports socket options and a reset', async (end) => {
     const ends = await rigOf().secure({ secret }, server)
     const [{ socket }, { socket: other }] = [ends[end], ends[1 - end]]
     ends[1].socket.write('greeting')
@@ -155,7 +155,7 @@ describe.each([
   })
 
   test.each(['reset', 'end and reset', 'TCP first', 'TLS first'])(
-    'a connection with a write in flight closes: %s',
+    'a connection can be closed while a write is in flight: %s',
     async (way) => {
       const rig = rigOf()
       const { other: tcp, outcome } = await dialling(rig)

@@ -167,7 +167,7 @@ describe('an append that fails', () => {
     expect(signal.aborted).toBe(true)
   })
 
-  it('is the only failure that closes the connection: other requests get ERR', async () => {
+  it('differs from other failed requests, which get ERR and never close the connection', async () => {
     class BrokenHandler extends MemoryHandler {
       override async get(): Promise<Uint8Array | undefined> {
         throw new Error('broken')
@@ -206,7 +206,7 @@ describe('the client listener', () => {
     await server.close()
   })
 
-  it('treats a half-closed client as disconnected if its request stays unanswered for long', async () => {
+  it('treats a half-closed client as disconnected if its request stays unanswered for a long time', async () => {
     const handler = new MemoryHandler()
     let gone: Promise<void> | undefined
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })

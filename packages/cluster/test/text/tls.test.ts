@@ -59,7 +59,7 @@ test('a client without TLS is told that it needs a token', async () => {
 test('a handshake that exceeds the size limit is aborted', async () => {
   const { plain, listener } = await scene()
   const socket = plain().resume()
-  // Records that begin a ClientHello of 64 KiB, which OpenSSL would wait for.
+  // These TLS records announce a 64 KiB ClientHello, which OpenSSL would wait for.
   const record = (body: Buffer): Buffer => Buffer.concat([Buffer.of(0x16, 3, 1, body.length >> 8, body.length), body])
   socket.write(record(Buffer.of(1, 1, 0, 0)))
   // The handshake has begun once a later connection is answered.

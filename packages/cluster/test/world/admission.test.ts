@@ -64,7 +64,7 @@ test('a first frame of more than 4 KiB is refused by its length prefix, even wit
   expect([binary.isClosed, text.isClosed]).toEqual([true, true])
   expect(text.texts).toEqual([expect.stringMatching(/^ERR UNAUTHENTICATED: .*AUTH <token>/)])
   expect(listener.report().refusals.oversized).toBe(2)
-  // These bytes could otherwise push an authenticated client over the node's limit.
+  // The node buffers nothing, so that a stranger cannot use up the memory budget of authenticated clients.
   expect(connections.bytes).toBe(0)
   const open = await portScene({ authenticator: undefined, tls: undefined, binary: { authenticator: undefined } })
   const client = open.plain([long.subarray(0, 8)])

@@ -67,7 +67,7 @@ async function writerOf(
   return { config, append, trim: (before: number) => cluster.trim(places[0], before) }
 }
 
-/** Step n appends an order, an event, and a state that allows the event to be trimmed. Each append waits for the previous one. */
+/** Step n appends an order, an event and a state, and then trims the event. Each append waits for the previous one. */
 async function startChain(world: World, suffix = '') {
   const client = connect(world)
   const orders = await writerOf(world, client, `orders${suffix}`, { ...SMALL, partitions: 3 })
@@ -276,7 +276,7 @@ test("a backup handles deleted and recreated topics, and refuses to overwrite an
   await expect(other.settled('the backup ends', backUp(other, disk))).rejects.toThrow('another cluster')
 })
 
-test('an interrupted first backup, or a backup that lacks a partition, is adopted only with partial', async () => {
+test('an interrupted first backup, or a backup that lacks a partition, is adopted only with the `partial` option', async () => {
   const world = await started(1, 1)
   await startChain(world)
   const disk = new SimulatedDisk()

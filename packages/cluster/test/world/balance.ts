@@ -43,7 +43,7 @@ export async function requireBalanced(world: World, withinMs?: number): Promise<
   const balance = await untilBalanced(world, limitMs)
   const status = await world.settled('the status', world.at(world.serving[0]).status())
   if (status.nodes.some(({ state }) => state === 'draining' || state === 'gone')) return
-  // A node reports itself as up, but counts as down for some seconds after a disk failure. Stories shorten the wait for such a node.
+  // A node counts as down for some seconds after a disk failure, even though it reports itself as up. Wait until it counts as up again.
   if (hasNodeDown(balance)) {
     await untilBalanced(world, limitMs, true)
     return requireBalanced(world, withinMs)

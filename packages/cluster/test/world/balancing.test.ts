@@ -277,7 +277,7 @@ test('a replica is kept until its replacement has caught up, and the next planne
   expect(await counts()).toEqual(['3/1', '3/1', '3/1', '3/1'])
 })
 
-test('a replica that is moving back keeps its records while its answers to the leader are delayed', async () => {
+test('a replica that moves back to its former node keeps its records while its answers to the leader are delayed', async () => {
   const world = await worldOf('---')
   const { done, placements, underLoad, read } = await sceneOf(world, 1, 1)
   await underLoad(() => world.pass(1000))
@@ -367,7 +367,7 @@ test('a former replica keeps its records if a rescue discarded them after it had
   const lost = await leader()
   for (const node of [former, lost]) world.kill(node, false)
   await world.pass(5000)
-  // A rescue needs a replica, and any message creates an empty one.
+  // A rescue needs a replica. Any replication message makes a node create an empty one.
   const [other] = world.serving
   const vacant = { type: 'vacant', lease: 1 } as const
   const { send } = Links.prototype

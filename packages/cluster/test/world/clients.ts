@@ -13,7 +13,6 @@ export { type Ledger, newLedger } from './ledger.js'
 const ANSWER_BYTES_MAX = 1024 * 1024
 /** The client closes its connection after this long without a reply, as real clients do. */
 const TIMEOUT_MS = 20_000
-/** The delay before a failed request is retried. */
 const RETRY_MS = 500
 
 /** A text protocol client. It has one connection at a time, and may choose another node for each. */

@@ -283,7 +283,7 @@ function join(world: World, isJoinForgotten: boolean): (() => void) | undefined 
   if (!isJoinForgotten) return undefined
   return () => {
     if (!node.isAstray) return
-    // Either the node has not founded a cluster yet, or its error will say to start over with an empty directory.
+    // Wipe the node's directory. If the node has founded its own cluster, its error message would advise the same.
     if (node.isAlone) {
       world.kill(node, false)
       node.disk.calmly(() => node.disk.removeTree('/data'))
@@ -359,7 +359,7 @@ function removeWrong({ world, node, other }: Scene): () => void {
   return endFault
 }
 
-/** A node is lost permanently, and the operator removes the wrong one. The loss cannot be detected in the first seconds. */
+/** Destroys one node permanently. Then the operator removes a different node by mistake, once the loss can be detected. */
 async function removeAfterLoss(scene: Scene): Promise<void> {
   const { world, node, other } = scene
   const destroy = (): void => {

@@ -45,7 +45,7 @@ async function filled(nodes: number, copies: number, ways: object = NO_CHECKS) {
   return { ...cluster, done, program, topic, status, replicas, leads }
 }
 
-/** Two replicas, of which the trimmed one leads alone and the complete one is down. */
+/** A topic with two replicas. The trimmed replica is the leader, and the complete replica is down. */
 async function trimmedLeader(shorten: (node: WorldNode) => unknown = trim) {
   const scene = await filled(3, 2)
   const { world, replicas, leads, status } = scene
@@ -168,7 +168,7 @@ test('a cluster-wide trim discards the records that only an absent replica has',
   await world.until('there are two replicas again', async () => (await status()).copies.length === 2)
 })
 
-test('a cluster-wide trim also works on a trimmed leader if the topic could be a journal', async () => {
+test('a cluster-wide trim works on a hand-trimmed leader, even if the topic could be a journal', async () => {
   const { world, ask } = await quietCluster(3, NO_CHECKS)
   const done = <Value>(call: Value | Promise<Value>): Promise<Value> =>
     world.settled('the call completes', Promise.resolve(call))

@@ -3,7 +3,7 @@ import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { CONNECTIONS_MAX } from '#cluster/text/listener.js'
 import { addressOf, CLIENT_PORT, World } from './world.js'
 
-// A client keeps two connections to a node, after a third that discovers the nodes, so it needs three handshakes.
+// Each client needs three handshakes: one to discover the nodes, and two for the connections that it keeps.
 test('as many clients as a port allows can start at once from one address without timing out', async () => {
   const world = new World(1)
   world.useSecret()

@@ -19,7 +19,7 @@ test('a node that starts without a majority lists all members, and fails the hea
   expect(exitCodeOfHealth(healthOf(status))).toBe(1)
 })
 
-test('the status reports no lag for a replica on a dead node, even if the topic is idle', async () => {
+test('the status omits the lag of a replica on a dead node, even if the topic is idle', async () => {
   const { world, statusAt, holderOf } = await quietCluster(3)
   const leader = await holderOf('trips')
   const [gone, there] = world.nodes.filter((node) => node !== leader)

@@ -27,17 +27,17 @@ interface Written {
 /** Everything that any node has ever known about a partition. */
 class History {
   readonly leases: Lease[] = []
-  /** By lease number. */
+  /** The leader of each lease, by lease number. */
   readonly holders = new Map<number, Replica>()
-  /** By epoch, and then by offset. */
+  /** All written records, by epoch and then by offset. */
   readonly written: Map<number, Written>[] = []
-  /** By offset. */
+  /** The committed records, by offset. */
   readonly committed: Written[] = []
   /** The offsets of committed records, by value. */
   readonly offsets = new Map<string, number>()
   /** By node: the last record written at each offset. */
   readonly files = new Map<number, Written[]>()
-  /** The highest epoch against which each node's files were fenced. */
+  /** The highest epoch at which each node's replica was fenced. */
   readonly fences = new Map<number, number>()
   /** By node: the offset that it has reported as synced, lowered by later truncations. */
   readonly kept = new Map<number, number>()
@@ -61,8 +61,8 @@ interface WatchedReplica {
  * Invariants across all nodes, checked after each event:
  *
  * - A term has one Raft leader, and all peers apply the same entry at each index.
- * - All replicas agree on the leases. A lease is taken once, by one leader, which has synced all earlier records and writes each offset
- * once.
+ * - All replicas agree on the leases. Each lease is taken once, by one leader.
+ * - A leader has synced all records before its lease, and writes each offset once.
  * - A fenced replica stays fenced.
  * - Unless a disk was damaged, no replica is corrupt, and each reopens with everything that it had synced to its segments or the WAL.
  * - A lease begins after all previously committed records, and a majority of its replicas has synced those records.
@@ -71,19 +71,19 @@ interface WatchedReplica {
  * The rules do not allow for rescues that discard records, or for deleted topics. The guarantees to clients are in `ledger.ts`.
  */
 export class Rules {
-  /** Counts the brief transitions at which a fault is most revealing: a new term, lease or fence. */
+  /** Counts new terms, leases and fences. Faults at these transitions are the most likely to reveal bugs. */
   turns = 0
   /** The node of the latest transition. */
   turnedNode = 1
-  /** How many syncs of replicas a write-ahead log has served. */
+  /** How often replicas have used the write-ahead log to sync. */
   sharedSyncs = 0
   /** Nodes whose files were damaged on purpose. */
   readonly harmed = new Set<number>()
   readonly #histories = new Map<string, History>()
   readonly #replicas = new Map<number, Map<string, WatchedReplica>>()
-  /** By term. */
+  /** The Raft leader of each term. */
   readonly #leaders: number[] = []
-  /** By index. */
+  /** The applied Raft entries, by index. */
   readonly #applied: Entry[] = []
   #broken: string | undefined
 
@@ -113,7 +113,7 @@ export class Rules {
     return new Map([...this.#histories].map(([key, { committed }]) => [key, committed.length]))
   }
 
-  /** The highest epoch against which the node's replica was fenced. */
+  /** The highest epoch at which the node's replica was fenced. */
   fenceOf(node: number, partition: string): number {
     return this.#histories.get(partition)?.fences.get(node) ?? 0
   }
@@ -193,7 +193,7 @@ export class Rules {
     return replica
   }
 
-  /** Records batches that are about to be appended. `epochHeld` is set if the leader of that lease is writing them. */
+  /** Records the batches that are about to be appended. `epochHeld` is the replica's epoch if it writes them as the leader. */
   #note(replica: WatchedReplica, region: Region, [from, to]: [number, number], epochHeld: number | undefined): void {
     const { key, partition, history, records } = replica
     let offset = partition.log.next

@@ -12,7 +12,7 @@ export function maybeSecured<Story extends { world: World }>(seed: number, story
   return story
 }
 
-/** Runs one seed's story and adds to `counts`. Without `trace`, a failure carries the story's first lines. */
+/** Runs one seed's story, and adds its statistics to `counts`. Without `trace`, the error of a failed story quotes its first events. */
 export async function runStory<
   Story extends { world: World; counts: Iterable<[string, number]>; run(): Promise<void> },
 >(make: (trace: Trace) => Story, counts: Counts, trace: Trace | undefined): Promise<Story> {

@@ -117,7 +117,7 @@ test('a node that restarts without its secret during the secure command either m
 
 test('a cluster can drop its secret, and a new node is not misled by the old metadata', async () => {
   const { world, nodes, serves, restart, askPlain, secure } = await cluster(BOTH)
-  // The last snapshot says that the cluster is secure, so each later start replays that.
+  // Force a snapshot that marks the cluster as secure, so that every later start loads that stale state first.
   world.ways.entriesMax = 1
   expect(await secure(nodes[0])).toEqual({ unconfirmed: [] })
   world.ways.entriesMax = 1000
@@ -131,7 +131,7 @@ test('a cluster can drop its secret, and a new node is not misled by the old met
   expect((await world.settled('the status', world.at(nodes[3]).status())).security).toBe('none')
 })
 
-test('a node that missed the undo learns of it from a follower that still has the secret', async () => {
+test('a node that missed the undo of the secure command learns of it from a follower that still has the secret', async () => {
   const { world, nodes, stop, start, serves, restart, askPlain, secure, status } = await cluster(BOTH)
   await secure(nodes[0])
   await stop(nodes[2])
@@ -147,7 +147,7 @@ test('a node that missed the undo learns of it from a follower that still has th
   expect(await askPlain(nodes[2])).toBe('OK')
 })
 
-test('a node that missed the undo logs how to recover after the secret is gone, and any new secret works for that', async () => {
+test('a node that missed the undo of the secure command logs how to recover without the old secret, and accepts any new one', async () => {
   const { world, lines, nodes, stop, start, serves, restart, askPlain, secure } = await cluster(BOTH)
   await secure(nodes[0])
   await stop(nodes[2])
@@ -165,7 +165,7 @@ test('a node that missed the undo logs how to recover after the secret is gone, 
   expect(await askPlain(nodes[2])).toBe('OK')
 })
 
-test('the last node that drops --allow-plain secures the cluster, but a restart does not cancel an undo', async () => {
+test('the cluster becomes secure when the last node drops --allow-plain, but a restart does not cancel secure --undo', async () => {
   const { nodes, restart, secure, status, requireRefusedStart } = await cluster(BOTH)
   for (const node of nodes) {
     expect((await status(node)).security).toBe('migrating')

@@ -37,7 +37,7 @@ export class SecuringOperator {
     const world = this.#world
     world.say(`OPERATOR: waits until ${what}`)
     while (!(await condition())) {
-      // The node's log advises the operator to join through another member.
+      // Restart the nodes whose join address does not answer, so that they join through another member, as their logs advise.
       for (const node of world.nodes.filter(({ isMisled }) => isMisled && world.serving.length > 0)) {
         world.kill(node, false)
         world.start(node)

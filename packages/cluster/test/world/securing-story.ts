@@ -24,7 +24,7 @@ const PUT_EVERY_MS = 250
 /** One seed in this many has no faults. */
 const FAULTLESS_EVERY = 4
 
-/** Members, disks and addresses are not replaced, so any exclusion is a bug. */
+/** Faults that these stories omit. Without them, no node has a valid reason to be excluded from the cluster. */
 const LEFT_OUT = /removed|drained|address|--join|flipped bit|loses (a topic|its votes|its disk)|cannot be$/
 const SECURING_EVENTS: WorldEvent[] = [
   ...EVENTS.filter(([name]) => !LEFT_OUT.test(name)),
@@ -132,7 +132,7 @@ class Securing implements Load {
     await this.#programs?.redeploy({ tokenFile: TOKEN_FILE })
   }
 
-  /** Reconnects this fraction of the text clients with the token. The others are still active when their access ends. */
+  /** Reconnects a fraction (`share`) of the text clients with the token. The others keep their old credentials until they are denied. */
   #useTextToken(token: string | undefined, share: number): void {
     this.#textToken = token
     for (const client of this.#clients) {
@@ -166,13 +166,13 @@ class Securing implements Load {
       for (const { flags } of [world, ...world.nodes]) flags.allowPlain = world.random() < 0.7
       return
     }
-    // Otherwise a retry that is still queued at a frozen node could run after the next command.
+    // Wait for all nodes, or a retry that is still queued at a frozen node could run after the next command.
     await operator.untilAll('all nodes are secured', ({ security }) => security?.isSecured === true)
     plain.stop()
     this.#stale.delete(plain)
   }
 
-  /** Undoes `secure`, in some stories up to restarting a node without a secret, and then secures the cluster again. */
+  /** Runs `secure --undo`, sometimes restarts a node without a secret, and then secures the cluster again. */
   async #undoAndSecure(): Promise<void> {
     const world = this.#world
     const operator = this.#operator
@@ -214,7 +214,7 @@ class Securing implements Load {
       await operator.command(`token revoke ${name} --older`, (cluster) => cluster.revokeToken(name, true))
     await operator.pause(2000)
     this.#useTextToken(this.#textToken, 1)
-    // Otherwise a retry that is still queued at a frozen node could revoke the next tokens.
+    // Wait for all nodes, or a retry that is still queued at a frozen node could revoke the next tokens.
     await operator.until('the token is refused everywhere', () => leaked.isAppliedEverywhere)
     this.#world.count('(revoked)')
   }

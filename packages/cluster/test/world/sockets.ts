@@ -5,7 +5,6 @@ import type { Address } from '#cluster/net/wire/messages.js'
 import type { Random } from '../../../core/test/support/random.js'
 import type { Owner, VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
-/** The size of the kernel's send buffer. */
 const SEND_BUFFER_BYTES = 64 * 1024
 /** The length of the prefix that names the recipient of a message between nodes. */
 const ADDRESS_BYTES = 20
@@ -106,7 +105,7 @@ export class SimulatedNet {
       new SimulatedServer(
         { owner, accept: args.at(-1), options: args.at(-2) ?? {} } as Listener,
         this.#listeners,
-        // Only the listener for clients passes options.
+        // Only the client listener passes options, so the extra argument gives it an odd port.
         () => THREAD_PORT_MIN + 2 * this.#ports++ + args.length - 1,
       ) as unknown as Server
     return { connect, createServer } as unknown as NodeMachine['net']
@@ -233,7 +232,6 @@ export class SimulatedSocket extends Duplex {
   readonly owner: Owner
   readonly #net: SimulatedNet
   #other: SimulatedSocket | undefined
-  /** Chunks in flight. */
   #inFlight: Piece[] = []
   #inFlightBytes = 0
   #isMoving = false

@@ -29,7 +29,7 @@ export class StaleCallers {
   readonly #what: string
   readonly #access: { token?: string; secret?: string }
   readonly #partition: string
-  /** By host and port. */
+  /** The connections, by host and port. */
   readonly #lines = new Map<string, Line>()
   readonly #textClients = new Map<WorldNode, Client>()
   readonly #routes = new Map<WorldNode, Route>()

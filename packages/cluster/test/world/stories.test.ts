@@ -33,7 +33,7 @@ test('a removed node exits at once, even while it waits for a commit', async () 
 
 const quietClusterOf = (count: number, entriesMax = 1000) => joinedCluster(count, { entriesMax })
 
-test("a connection's entries stay in order if its node learns of their topic between two of them", async () => {
+test("a connection's entries stay in order even if the node learns of the topic between two of them", async () => {
   const { world, ask } = await quietClusterOf(3)
   const [first, , late] = world.nodes
   late.isHanging = true
@@ -286,7 +286,7 @@ test('an entry is delivered even if the first read of it fails', async () => {
   expect(node.disk.counts.get('read error')).toBe(1)
 })
 
-test('an entry is not acknowledged by the reply to an entry that its node sent before a restart', async () => {
+test('a late reply to an entry that a node sent before a restart does not acknowledge a new entry', async () => {
   const { world, ask, holderOf } = await quietClusterOf(3)
   await world.pass(2000)
   const holder = await holderOf('trips')

@@ -211,7 +211,7 @@ test.each([1, 3])('a thread that dies loses nothing, and thread 0 takes its repl
   await world.until('it is ready', () => leader.node!.obstacle === undefined)
 })
 
-test('a leader that is idle when its thread dies does not lead twice in one lease', async () => {
+test('a leader that is idle when its thread dies does not resume the same lease', async () => {
   const { world, add, leaseOf, requireAllStored, holderOf } = await scene()
   await world.moveAll(JOBS, 1)
   const [leader, before] = [await holderOf('jobs'), await leaseOf()]

@@ -89,28 +89,31 @@ const LOSSES: Record<string, (scene: Scene) => unknown> = {
     trimStoppedNode(unlocked(node.disk), { directory: '/data/node-1', topic: TOPIC, before: 59 }),
 }
 
-test.each(Object.keys(LOSSES))('only a partial backup succeeds, and its adoption warns, if %s', async (loss) => {
-  const scene = await tiered(1)
-  const { world, store, client, stop } = scene
-  const node = await stop(world.nodes[0])
-  await store.backUp(node)
-  LOSSES[loss]({ ...scene, node })
-  await expect(store.backUp(node)).rejects.toThrow(/s3:\/\/bucket\/shop.*--partial/)
-  await expect(store.backUp(node, true)).rejects.toThrow('has an earlier backup')
-  expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 0, next: 61 })
+test.each(Object.keys(LOSSES))(
+  'if %s, only a partial backup succeeds, and adopting it prints a warning',
+  async (loss) => {
+    const scene = await tiered(1)
+    const { world, store, client, stop } = scene
+    const node = await stop(world.nodes[0])
+    await store.backUp(node)
+    LOSSES[loss]({ ...scene, node })
+    await expect(store.backUp(node)).rejects.toThrow(/s3:\/\/bucket\/shop.*--partial/)
+    await expect(store.backUp(node, true)).rejects.toThrow('has an earlier backup')
+    expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 0, next: 61 })
 
-  node.disk.removeTree(BACKUP)
-  for (const _ of [1, 2])
-    expect(await store.backUp(node, true)).toMatchObject({ warning: expect.stringContaining(STORE_URL) })
-  expect(isIncomplete(node.disk, BACKUP)).toBe(true)
-  expect(client.readBackup(node.disk, BACKUP).next).toBe(61)
-  const warnings: string[] = []
-  const options = { dataDir: '/backup', namespace: 'default', node: 1, partial: true }
-  adopt(unlocked(node.disk), { ...options, onWarning: (warning) => warnings.push(warning) })
-  expect(warnings).toEqual([expect.stringContaining(STORE_URL)])
-})
+    node.disk.removeTree(BACKUP)
+    for (const _ of [1, 2])
+      expect(await store.backUp(node, true)).toMatchObject({ warning: expect.stringContaining(STORE_URL) })
+    expect(isIncomplete(node.disk, BACKUP)).toBe(true)
+    expect(client.readBackup(node.disk, BACKUP).next).toBe(61)
+    const warnings: string[] = []
+    const options = { dataDir: '/backup', namespace: 'default', node: 1, partial: true }
+    adopt(unlocked(node.disk), { ...options, onWarning: (warning) => warnings.push(warning) })
+    expect(warnings).toEqual([expect.stringContaining(STORE_URL)])
+  },
+)
 
-test('wrong credentials stop a partial backup too', async () => {
+test('wrong credentials fail a backup even if it is partial', async () => {
   const { world, store, stop } = await tiered(1)
   const node = await stop(world.nodes[0])
   store.bucket.outage = 'credentials'

@@ -37,7 +37,7 @@ test.each([
 })
 
 test.each(['put back', 'trimmed'])(
-  'a missing index page whose first records are already dropped keeps the rest on disk until it is %s',
+  'if a lost index page covers records that have left the disks, the remaining records stay on disk until the page is %s',
   async (how) => {
     const { world, store, client, lines, done, retain, dropped } = await uploaded()
     const page = store.objects().findLast(({ level, first }) => level === 2 && first < 16)!

@@ -62,7 +62,7 @@ export class TierStory {
   constructor(seed: number, trace?: (line: string) => void) {
     const world = new World(seed, trace)
     this.world = world
-    // The client would lose the cluster if all nodes changed their addresses.
+    // Nodes keep their addresses, because the client could not find the cluster if all of them changed.
     world.move = () => {}
     world.ways.leaseEntriesMax = oneOf(world.random, [10, 1000])
     world.ways.entriesMax = oneOf(world.random, [5, 100_000])

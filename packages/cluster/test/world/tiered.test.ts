@@ -176,7 +176,7 @@ test('trims, retention and deletion reach the bucket without a sweep', async () 
   await world.until('the bucket is empty', () => store.objects().length === 0)
 })
 
-test('old records on the disks do not expire younger ones in the bucket', async () => {
+test('expiry of old records on the disks does not remove younger records from the bucket', async () => {
   const { world, client, done, status } = await tiered(1)
   await done(client.cluster.openTopic(TOPIC, { localRetention: { bytes: 3000 } }))
   await world.pass(5000)
@@ -249,7 +249,7 @@ test('a manual trim of the only replica loses nothing that the bucket has', asyn
   expect((await status()).first).toBe(0)
 })
 
-/** Rescues from a replica that has missed `missed` batches and a further upload, which was in flight when the leader froze. */
+/** Rescues a partition from a replica that has missed `missed` batches. A later upload was still in flight when the leader froze. */
 async function rescued(missed: number) {
   const { world, client, done, bucket, store, replicas } = await tiered(5)
   const [leader, other, late] = await replicas()

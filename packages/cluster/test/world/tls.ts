@@ -85,7 +85,7 @@ class Handshake {
   succeed(peer: TlsPeer): void {
     const socket = this.#socket
     socket.off('close', this.#onClosed).off('end', this.#onEnd).off('data', this.#onData)
-    // Like a new socket, it flows as soon as it has a listener.
+    // Like a new socket, the stream starts flowing as soon as it has a listener.
     Object.assign(socket, { readableFlowing: null, isEncrypted: true })
     if (this.#received.length > 0) socket.unshift(this.#received)
     socket.stir()

@@ -57,7 +57,7 @@ export class TopicAdminStory {
 
   constructor(seed: number, trace?: (line: string) => void) {
     this.world = new World(seed, trace)
-    // The client would lose the cluster if all nodes changed their addresses.
+    // Nodes keep their addresses, because the client could not find the cluster if all of them changed.
     this.world.move = () => {}
     this.world.ways.leaseEntriesMax = oneOf(this.world.random, [20, 1000])
     this.world.ways.entriesMax = oneOf(this.world.random, [5, 100_000])
@@ -277,7 +277,7 @@ export class TopicAdminStory {
     const delivered: string[] = []
     for (let value = await text.get(TOPIC, signal); value !== undefined; value = await text.get(TOPIC, signal))
       if (value.length > 0) delivered.push(Buffer.from(value).toString())
-    // A producer that was opened twice leaves a hole.
+    // Reopening a producer leaves an offset without a record.
     const kept = Array.from(records).slice(trimmed)
     const values = kept.map((record) => record?.value)
     if (delivered.join() !== values.filter((value) => delivered.includes(value!)).join())

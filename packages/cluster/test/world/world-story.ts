@@ -49,7 +49,7 @@ export class WorldStory {
   sizes: readonly number[] = [1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5]
   readonly #rules = new Rules()
   readonly #traffic: Traffic[] = []
-  /** Each function ends an active fault. */
+  /** Functions that end the active faults. */
   readonly #activeFaults = new Set<() => void>()
   readonly #isLong: boolean
   #load: Load | undefined
@@ -225,7 +225,7 @@ export class WorldStory {
     const isUp = ({ node, isExcluded, isLost, isAstray }: WorldNode): boolean =>
       isExcluded || isLost || (node !== undefined && node.obstacle !== 'this node is stopping' && !isAstray)
     const areUp = (): boolean => {
-      // The node's log advises the operator to join through another member.
+      // Restart the nodes whose join address does not answer, so that they join through another member, as their logs advise.
       for (const node of world.nodes.filter(({ isMisled }) => isMisled && world.serving.length > 0)) {
         world.kill(node, false)
         world.start(node)

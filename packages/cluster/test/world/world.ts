@@ -66,7 +66,7 @@ export interface WorldNode {
   isMisled: boolean
   /** Why its last incarnation exited. */
   ending: string
-  /** The node starts without `--join` until it has served, either as the first node or by mistake. */
+  /** Until it first serves, the node starts without `--join`: it is the first node, or the operator forgot the flag. */
   isAlone: boolean
   /** The node has founded its own cluster by mistake, and clients ignore it. */
   isAstray: boolean
@@ -233,7 +233,7 @@ export class World {
     node.ending = ''
     node.isMisled = false
     this.say(`node ${id} starts`)
-    // As the docs advise, every start except the first node's first names a member to join, and the peers' addresses.
+    // As the docs advise, a node is started with a member to join and its peers' addresses, unless it founds the cluster.
     const isMember = (other: WorldNode): boolean =>
       other !== node && !other.isExcluded && !other.isLost && !other.isAstray
     const others = node.isAlone ? [] : this.nodes.filter(isMember)

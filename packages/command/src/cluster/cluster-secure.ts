@@ -1,4 +1,4 @@
-// `walrus cluster secure`: ends `--allow-plain` on all nodes of a running cluster, or allows it again.
+// `walrus cluster secure`: makes all nodes of a running cluster refuse plain connections, or allow them again.
 
 import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
@@ -30,7 +30,7 @@ async function secure(options: SecretOptions & { undo?: boolean }, context: Comm
   if (options.undo) stdout.line('nodes with --allow-plain accept plain connections again')
   else {
     stdout.line('the cluster is secure. Until now anyone could create a token, so revoke any that you do not know:')
-    // Listed after the change, so that no token can be added unnoticed.
+    // List the tokens after securing the cluster, so that the list includes any that were added while it was still open.
     stdout.line(tokensText(await node.listTokens(), Date.now(), stdout))
   }
   let hasCutOff = false

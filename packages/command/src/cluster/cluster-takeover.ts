@@ -9,7 +9,7 @@ import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { clusterFlags } from '../options/hints.js'
 import { type ClusterOptions, chooseNode, clusterOption, nodeAt, timeoutOption } from '../text-protocol/ask.js'
 
-/** The node lists every object of the cluster twice. */
+/** Long, because the node lists all of the cluster's objects twice. */
 const TIMEOUT_S = 600
 
 interface TakeoverOptions extends ClusterOptions {

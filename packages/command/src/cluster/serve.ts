@@ -198,9 +198,9 @@ function openLogFile(name: string): number {
 }
 
 /**
- * A node's heaps are small and most of its memory is buffers, so V8 would run a full collection several times a second, for a tenth of the
- * node's CPU time. This lets a heap triple between collections, which is within the range that V8 chooses from by itself. V8 reads the flag
- * after each collection. It is set once the node is ready, because threads that start later cannot use Node's code cache.
+ * Lets a heap triple between full collections, which is within V8's usual range. A node has small heaps and many buffers, so V8 would
+ * otherwise run several full collections per second. V8 rereads the flag after each collection. Call this only once the node is ready,
+ * because threads that start after a flag change cannot use Node's code cache.
  */
 async function spaceOutFullCollections(): Promise<void> {
   if (process.execArgv.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return

@@ -34,7 +34,7 @@ export function tokensText(
       return [name, keyId, timeText(createdMs), expires, granted]
     })
   })
-  // Before a cluster is secured, anyone may have written these.
+  // Escape the cells, because anyone can create tokens before a cluster is secured.
   const escaped = rows.map((row) => row.map((cell) => output.escaped(cell)))
   return renderTable(['name', 'key', 'created', 'expires', 'rights'], escaped, output)
 }

@@ -32,7 +32,7 @@ async function runBackup(target: string, options: BackupCommandOptions, context:
   const signal = context.interruptible()
   const reporter = new ProgressReporter(stderr)
   const beganMs = performance.now()
-  // Needed to back up a node's folder. The published package's entry point does the same for applications.
+  // Registers the module that backs up a node's folder. For applications, the package's entry point does this.
   const module = import.meta.resolve('@walrus-log/cluster/internal/client/backup-task.js')
   Object.assign(globalThis, { [Symbol.for('walrus-log.cluster-backup')]: module })
   try {

@@ -72,7 +72,7 @@ async function printItems(
     await stdout.write(`${stdout.escaped(show(item))}\n`)
     if (stdout.isClosed) break
   }
-  // Fail after printing if some of the partition's records are only in the write-ahead log, so that the file is not mistaken for complete.
+  // Fail if some records are only in the write-ahead log, so that the printed segment is not mistaken for complete.
   if (end === Number.POSITIVE_INFINITY && parseBaseOffset(path.basename(file), '.log') !== undefined)
     new WalCheck(fs).require(path.dirname(path.resolve(file)), false)
   return isDamaged ? EXIT_FAILED : EXIT_OK

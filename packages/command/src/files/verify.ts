@@ -51,7 +51,7 @@ async function verify(topics: string[], options: VerifyCommandOptions, context: 
   const check = (directory: string, beside: boolean): Promise<number> =>
     withFiles(directory, (fs) => verifyFiles({ fs, directory, topics: chosen, beside }, options, context))
   if (isUrl(options.dir)) {
-    // The scratch directory of stubs keeps following the bucket's commits during the check.
+    // The log is opened as stubs in a scratch directory, which keeps following the bucket's commits during the check.
     return withLog(options, ({ directory }) => check(directory, true), { readOnly: true, stderr: context.stderr })
   }
   const directory = existingLogDirectory(options)

@@ -43,7 +43,7 @@ export async function withLog<Result>(
   }
 }
 
-/** Shows the store's events on `reporter`. Also warns of other failures, because a log with an event listener does not warn by itself. */
+/** Returns a listener that shows store events on `reporter`. It also warns of other failures, as the log does without a listener. */
 export async function eventReporter(
   options: CommonOptions,
   reporter: ProgressReporter | undefined,

@@ -5,7 +5,7 @@ import { NodeFileSystem, nodeFolderOf, WalrusError } from '@walrus-log/core'
 import type { CommonOptions } from '../context.js'
 import type { Output } from '../output/output.js'
 
-/** These subcommands read the store themselves, refuse such a folder, or concern only its files. */
+/** Subcommands that need no notice, because they read the store themselves, refuse such a folder, or only concern its files. */
 const UNAFFECTED = ['backup', 'restore', 'adopt', 'trim']
 
 function noticeOf({ dir, namespace, cluster }: Partial<CommonOptions>): string | undefined {

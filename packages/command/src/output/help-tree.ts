@@ -47,7 +47,7 @@ export function formatHelpTree(program: Command, help: Help): string {
   ].join('\n\n')}\n`
 }
 
-/** Details after a semicolon in a description appear only in the command's own help. */
+/** A description is cut at its first semicolon. The rest appears only in the command's own help. */
 function rowsOf(command: Command): Row[] {
   const below = command.commands.flatMap(rowsOf).map((row) => ({ ...row, term: `  ${row.term}` }))
   return [{ term: command.name(), description: command.summary() || command.description().split(';')[0] }, ...below]

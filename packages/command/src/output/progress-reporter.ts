@@ -11,7 +11,7 @@ const LINE_EVERY_MS = 1000
 const BAR_EVERY_MS = 100
 const ESTIMATE_FRACTION_MIN = 0.01
 const BAR_LENGTH_MAX = 24
-/** The text's length in a run of millions of records. The bar gets the rest of the line. */
+/** The length of the progress text for millions of records. The bar gets the rest of the line. */
 const TEXT_LENGTH_MAX = 74
 
 /** The progress of a run. `text` is called only when the progress is displayed. */

@@ -18,8 +18,8 @@ const LINE_ENDS = /[\r\n]+/g
 type ValueText = (record: Pick<PrintedRecord, 'value' | 'bytes'>) => string
 
 /**
- * A lookup table avoids comparing the codec's name for each record. While Node 22 optimizes such a comparison, it occasionally gets the
- * wrong result for a string from another thread (about one record in tens of thousands).
+ * A lookup table works around a bug in Node 22: while it optimizes a comparison with a string from another thread, such as the codec's
+ * name, it occasionally gets the wrong result.
  */
 const VALUE_TEXTS: Record<Codec, ValueText> = {
   utf8: ({ value }) => String(value),

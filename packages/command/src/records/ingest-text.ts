@@ -122,7 +122,7 @@ function interruptedText({ records, position }: IngestSummary): string {
   return `interrupted: ${counted(records, 'record')} acknowledged; ${position ? readText(position) : 'nothing read'}`
 }
 
-/** A JSON array may be one unfinished line, so only bytes are shown if no line is complete. */
+/** Shows only bytes if no line is complete, as in a JSON array on a single line. */
 function readText({ file, line, byte }: NonNullable<IngestSummary['position']>): string {
   const bytes = counted(byte, 'byte')
   return `${line > 0 ? `${counted(line, 'line')} (${bytes})` : bytes} of ${file} read`

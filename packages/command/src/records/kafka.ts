@@ -86,7 +86,7 @@ async function run(flags: KafkaFlags, context: CommandContext): Promise<number> 
   return EXIT_OK
 }
 
-/** The listener would refuse these too, but only after a log has been created. */
+/** Checks the options early, because the listener would check them only after a log has been created. */
 async function checkBeforeOpening(options: KafkaOptions): Promise<void> {
   const { checkKafkaOptions } = await import('@walrus-log/kafka/internal/embedded/options.js')
   const { tls, advertise } = options

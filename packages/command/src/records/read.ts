@@ -108,7 +108,7 @@ async function readTopic(name: string, options: ReadOptions, context: CommandCon
   }
 }
 
-/** `beside` runs operations in the application that holds the lock. */
+/** If given, `beside` runs operations in the application that holds the lock. */
 function readLog(
   name: string,
   options: ReadOptions,

@@ -104,7 +104,7 @@ async function showStats(
     stdout.line(JSON.stringify({ dir: locationOf(options), topics, store }))
     return EXIT_OK
   }
-  // The scratch directory of a URL says nothing about the writer's disk.
+  // For a URL, local sizes would describe this command's scratch directory rather than the writer's disk.
   const hasLocal = !isUrl(options.dir) && topics.some(({ localBytes }) => localBytes !== undefined)
   const sizes = ['bytes', 'stored', ...(hasLocal ? ['local'] : [])]
   const head = ['topic', 'partition', 'first offset', 'next offset', 'records', ...sizes, 'segments']

@@ -67,10 +67,7 @@ function trimLog(topic: string, options: TrimOptions, stderr: Output): Promise<T
   })
 }
 
-/**
- * Trims the files directly if a mirrored directory cannot be opened, because its store is down or its disk is too full for the store's
- * note. Rethrows other errors.
- */
+/** Trims the files directly if a mirrored directory cannot be opened because of a store outage or a full disk. Rethrows other errors. */
 async function trimInOutage(
   error: unknown,
   directory: string | undefined,

@@ -84,7 +84,7 @@ async function clusterCheck(credentials: Credentials): Promise<(address: Address
   return (address) => requireSameCluster(address, identity, undefined, credentials)
 }
 
-/** Splits the input into lines of bytes. Readline would also split at other line separators in a payload, and the node validates the encoding. */
+/** Splits the input into lines without decoding it. Readline would also split at other line separators inside a payload. */
 async function* linesOf(input: NodeJS.ReadableStream): AsyncGenerator<Buffer> {
   let begun = ''
   for await (const text of input.setEncoding('latin1') as AsyncIterable<string>) {

@@ -52,7 +52,7 @@ export function startWalrus(commandArguments: string[], options: StartOptions = 
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
     output.stderr += text
   })
-  // A command that exits early does not read its input. Its exit code reveals that.
+  // Ignore write errors: a command that exits early does not read its input, and its exit code shows the failure.
   child.stdin.on('error', () => {})
   const ended = once(child, 'close').then(([code]) => ({ code: code as number | null, ...output }))
   // Wait for the exit, or the command might create a file in a directory that is being removed.

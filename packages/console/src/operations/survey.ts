@@ -38,7 +38,7 @@ export interface GroupSummary extends Pick<GroupDescription, 'group' | 'lag' | '
   members: number
   retrying: number
   rate?: number | undefined
-  /** The entity type that its members deliver to. */
+  /** The entity type to which the group delivers its records. */
   entities?: string | undefined
 }
 
@@ -47,7 +47,7 @@ interface Entry {
   summary: TopicSummary
   topic?: Topic<unknown>
   sampledMs?: number
-  /** At `sampledMs`: the sum of the partitions' end offsets (key null), and each group's handled records. */
+  /** The counts at `sampledMs`: records handled by each group and, under the key null, the sum of the partitions' end offsets. */
   counts: Map<string | null, number>
   holdsLetters?: boolean | undefined
   /** The topic's state when its dead letters were last counted. */
@@ -61,11 +61,11 @@ const ANSWER_MS = 100
 /** The minimum pause between rounds, so that several pages share one round. */
 const ROUND_MS = 1500
 const LISTING_MS = 5000
-/** Each round samples this many of the highest-priority topics, and this many of the others in rotation. */
+/** How many high-priority topics each round samples, and how many of the others, which take turns. */
 const BUSY_TOPICS = 30
 const OTHER_TOPICS = 30
 const SAMPLES_AT_ONCE = 8
-/** Counting reads a whole topic, so it is followed by a pause this many times as long. */
+/** A count reads a whole topic, so the pause before the next count is its duration times this factor. */
 const COUNT_PAUSE_FACTOR = 50
 const LETTERS_EXAMINED_MAX = 2000
 const ERRORS_SHOWN = 20

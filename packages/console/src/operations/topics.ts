@@ -38,7 +38,7 @@ export const TOPIC_OPERATIONS = {
   }),
   deleteTopic: operation(CHANGE, { topic: text }, async ({ walrus }, { topic: name }) => {
     const names = (await walrus.topics().catch(() => [])).map((topic) => topic.name)
-    // A topic with a conflicting name may have no files on a cluster's nodes, and then cannot be opened.
+    // Skip the count for a topic with a conflicting name, which may have no files on the nodes and then cannot be opened.
     const records =
       names.includes(name) && nameConflict(name, names) !== undefined ? null : await recordsOf(walrus, name)
     await walrus.deleteTopic(name)

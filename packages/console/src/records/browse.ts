@@ -25,7 +25,7 @@ export interface RecordPage {
 
 /** The approximate read budget of a page. Its first record may exceed it. */
 const PAGE_BYTES = 8 * 1024 * 1024
-/** In a compacted topic most offsets have no record, so the steps grow. */
+/** Limit on the backward reads of a page. Each covers more offsets than the last, because a compacted topic has few records per offset. */
 const STEPS_MAX = 12
 
 export async function readPage(topic: Topic<unknown>, request: PageRequest, signal: AbortSignal): Promise<RecordPage> {
@@ -48,7 +48,7 @@ export async function readPage(topic: Topic<unknown>, request: PageRequest, sign
     page.records.push(newest.records.pop()!)
     const range = ranges[tails.indexOf(newest)]
     if (newest.records.length > 0 || newest.readFrom <= range.from || page.records.length === limit) continue
-    // This partition may have more records that are newer than those of the other partitions.
+    // This partition's next records may be newer than those of the others, so read further back or end the page.
     if (newest.bytes >= share.bytes) break
     const rest = { records: limit - page.records.length, bytes: share.bytes }
     Object.assign(newest, await readTail(topic, { ...range, to: newest.readFrom }, rest, signal))

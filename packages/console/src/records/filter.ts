@@ -111,11 +111,11 @@ function containing(text: string, mustDecode: boolean): Test {
     if (includes(record.key, needle)) return true
     const { bytes } = record
     const decoded = mustDecode && bytes !== null ? attempt(() => wholeText(record.value)) : undefined
-    // The stored bytes of a number may look like any short text.
+    // Search the raw bytes only when necessary, because an encoded number can match any short text by chance.
     const isAsStored = decoded === undefined || /["\\]/.test(text)
     if (decoded?.includes(text) || (isAsStored && includes(bytes, needle))) return true
     const headers = attempt(() => record.headers)
-    // Batches are skipped if their bytes lack the text, so for consistency numbers in headers never match.
+    // Numbers in headers never match. The batch check could not find them, so results would be inconsistent.
     return headers != null && hasText(headers, text)
   }
 }
@@ -124,7 +124,7 @@ function hasText(value: unknown, text: string, depth = 0): boolean {
   if (typeof value === 'string') return value.includes(text)
   if (types.isUint8Array(value)) return includes(value, Buffer.from(text))
   if (typeof value !== 'object' || value === null || depth > 8) return false
-  // An array's indexes are not stored.
+  // Array indexes are not stored, so they must not match.
   const parts = Array.isArray(value) || types.isTypedArray(value) ? Object.values(value) : Object.entries(value).flat()
   return parts.some((part) => hasText(part, text, depth + 1))
 }
@@ -135,7 +135,7 @@ function tracesOf(wanted: string, codec: Codec): Buffer[] | undefined {
   const number = Number(wanted)
   const isText = !NOT_AS_STORED.test(wanted) && Number.isNaN(number)
   if (codec !== 'msgpack') {
-    // The inner digits are in every usual spelling of an integer, such as 1234500 and 1.2345E6.
+    // Search for the inner digits, which all usual spellings of an integer share, such as 1234500 and 1.2345E6.
     const text = digits ?? (isText && !/\p{Cc}/u.test(wanted) ? wanted : undefined)
     return text === undefined ? undefined : [Buffer.from(text), ...JSON_ESCAPES]
   }

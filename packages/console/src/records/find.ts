@@ -27,7 +27,7 @@ export type Sighting = {
 } & (RecordSighting | LetterSighting | ReminderSighting | ScheduledSighting)
 
 interface RecordSighting {
-  /** An event is a record in the topic of an entity type. */
+  /** `'event'` for a record in an entity type's event topic, and otherwise `'record'`. */
   kind: 'record' | 'event'
   /** The record. */
   record: ShownRecord

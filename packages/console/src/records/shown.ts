@@ -44,7 +44,7 @@ export interface ShownRecord {
 export const PREVIEW_LENGTH = 400
 /** The maximum length of a value shown on its own. Much longer text freezes the page. */
 export const DETAIL_LENGTH = 100_000
-/** A preview does not decode a larger msgpack value, because a list would block its thread for seconds. */
+/** Previews do not decode msgpack values above this size, because a list of them would block the thread for seconds. */
 const PREVIEW_DECODE_BYTES = 256 * 1024
 // biome-ignore lint/suspicious/noControlCharactersInRegex: bytes with these are not shown as text.
 const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/

@@ -19,7 +19,7 @@ export interface Setting {
   /** Whether a disaster may truncate the log. If not, a consumer that is past the end fails the story. */
   mayShorten?: boolean
   count(what: string): void
-  /** With trims, a member that has lost its partition may be out of range. Such fetches are retried, so an out-of-range owner hangs the story. */
+  /** Whether the topic is trimmed. If so, out-of-range fetches are retried, because a member that has lost its partition may send them. */
   hasTrims?: boolean
 }
 
@@ -43,11 +43,10 @@ export type ResultName = ErrorName | 'NO_ANSWER'
 export class Brokers {
   readonly program: Program
   readonly setting: Setting
-  /** By partition. */
+  /** The leader of each partition. */
   readonly leaders: Leader[] = []
   topicId: string | undefined
   controllerId = -1
-  /** The number of connections closed so far. */
   disconnects = 0
   readonly #addresses = new Map<number, string>()
   readonly #connections = new Map<string, Connection>()

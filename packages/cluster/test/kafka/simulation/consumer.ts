@@ -13,10 +13,10 @@ interface Owned extends Ownership {
   /** Undefined until fetched from the coordinator. `EARLIEST` if the group has no commit, and `LATEST` if the position was out of range. */
   position?: number
   committed?: number
-  /** The leader epoch of the last record, and the epoch of the leader that confirmed it has that record. */
+  /** The leader epoch of the last record read, and the epoch of the latest leader that confirmed that record. */
   recordEpoch: number
   validatedEpoch: number
-  /** Set until the leader that sent `recordEpoch` is asked for that epoch's end offset. Java only asks later leaders, which may have lost records. */
+  /** Set until `recordEpoch` is validated with the leader that sent it. This is stricter than Java, which asks only later leaders. */
   isEpochNew?: boolean
   isRevoking: boolean
 }
@@ -25,7 +25,7 @@ interface Owned extends Ownership {
 export abstract class KafkaConsumer {
   readonly brokers: Brokers
   readonly ledger: GroupLedger
-  /** By partition. */
+  /** The partitions that this member owns. */
   readonly owned = new Map<number, Owned>()
   protected memberId = ''
   /** The classic protocol's generation, or the member's epoch. */

@@ -17,10 +17,10 @@ import { KafkaProducer } from './producer.js'
 
 const PARTITIONS = 2
 const LATEST = -1
-/** Faults are injected for `BUSY_MS` after the topic is created, but not beyond `BUSY_UNTIL_MS` into the story. */
+/** Faults last for `BUSY_MS` after the topic is created, and end no later than `BUSY_UNTIL_MS` after the story starts. */
 const BUSY_MS = 4000
 const BUSY_UNTIL_MS = 30_000
-/** The part of a story's recovery time that groups may spend waiting for the sessions of dead members to expire. */
+/** How long groups may wait for the sessions of dead members to expire. */
 const SESSIONS_END_MS = 45_000
 const RETRIABLE_FOR_ADMIN = ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT', 'KAFKA_STORAGE_ERROR'] as const
 /** Errors that guarantee that a native append was not stored. */
@@ -164,7 +164,7 @@ class KafkaClients implements Load {
     for (const client of this.#clients) client.start(this.#learnPartitions(client))
   }
 
-  /** Replaces Java's metadata refresh every five minutes. */
+  /** Refreshes the metadata until all partitions are known. Java does this every five minutes. */
   async #learnPartitions(client: Brokers): Promise<void> {
     await client.pause(this.#world.random() * 2000)
     while (client.leaders.length < this.#partitions) await client.refresh()
@@ -212,7 +212,7 @@ class KafkaClients implements Load {
     }
   }
 
-  /** The offset up to which every group has finished, extended over any offsets without a record. */
+  /** The offset below which every group has handled all records. */
   #trimmable(partition: number): number {
     const isStarting = ({ brokers, owned }: KafkaConsumer): boolean =>
       !brokers.program.isOver && owned.has(partition) && (owned.get(partition)!.position ?? -1) < 0
@@ -239,7 +239,7 @@ class KafkaClients implements Load {
     this.#producers.add(producer)
     const produce = async (): Promise<void> => {
       for (await producer.open(); this.#isProducing; await this.#rest(brokers, 2000)) {
-        // The producer may then find a new leader while batches are in flight to the old one, so that later batches overtake them.
+        // After a refresh, later batches may go to a new leader and overtake those still in flight to the old one.
         if (!producer.isDone) brokers.start(brokers.refresh())
         for (let count = below(random, oneOf(random, [1, 8])); count >= 0; count--)
           producer.send(below(random, brokers.leaders.length), 1 + below(random, 3), random() < 0.03)
@@ -315,7 +315,7 @@ class KafkaClients implements Load {
     const { random } = this.#world
     const member = oneOf(random, [...group.members])
     const { program } = member.brokers
-    // A dead KIP-848 member keeps its partitions for 45 s, which makes the story long.
+    // Members are rarely killed, because a dead KIP-848 member keeps its partitions for 45 s, which makes the story long.
     const fate = oneOf(random, ['stays', 'closes', 'closes', random() < 0.3 ? 'is killed' : 'stays'] as const)
     this.#world.say(`EVENT: a member joins group ${group.ledger.name}, and client ${program.host} ${fate}`)
     if (fate !== 'stays') group.members.delete(member)

@@ -7,11 +7,11 @@ export interface Sent {
   /** `refused` means that every response said that the record was not stored. */
   outcome: 'unknown' | 'acknowledged' | 'refused'
   offset?: number | undefined
-  /** The producer abandoned an earlier batch and resent this one in a new epoch. Kafka can also store a duplicate in that case. */
+  /** Set if the batch was resent in a new producer epoch. Kafka itself may store a duplicate in that case. */
   mayRepeat?: boolean
 }
 
-/** By offset. Some offsets have no record. */
+/** A partition's values, indexed by offset. Some offsets have no record. */
 export type Values = readonly (string | undefined)[]
 
 export class RecordLedger {
@@ -65,7 +65,7 @@ export interface Ownership {
 
 class Progress {
   readonly handled: (string | undefined)[] = []
-  /** Offset ranges that a member passed without receiving a record. */
+  /** Offset ranges that a member skipped without receiving a record. */
   readonly jumps: [from: number, to: number][] = []
   readonly owners: Ownership[] = []
   /** Lower and upper bounds for the group's committed offset. */

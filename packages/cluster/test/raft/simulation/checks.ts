@@ -24,7 +24,7 @@ export class Checks {
   reads = 0
   readonly #leaders = new Map<number, number>()
   readonly #entries = new Map<string, { entry: Entry; previousTerm: number | undefined }>()
-  /** Terms by index. */
+  /** The term of each committed entry, by index. */
   readonly #committed: number[] = []
   /** By index, the term of the leader that committed it. */
   readonly #committedIn: number[] = []
