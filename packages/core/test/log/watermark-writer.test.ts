@@ -44,6 +44,7 @@ function setUp(partitions: number) {
   }
   const slots = places.map((place) => new WatermarkSlot(place))
   return {
+    disk,
     slots,
     writes,
     offsets,
@@ -82,6 +83,16 @@ describe('the watermark writer', () => {
       one.flush()
       expect(offsets()).toEqual([round, 11, 20 + round, 30 + round])
     }
+  })
+
+  it('keeps synced entries through a power failure', () => {
+    const { disk, slots, offsets, writerOf } = setUp(1)
+    const writer = writerOf(imageOf(1))
+    writer.set(slots[0], watermark(1))
+    writer.flush()
+    writer.sync()
+    disk.losePower(() => 0.1)
+    expect(offsets()).toEqual([1])
   })
 
   it('reports a failed write, and continues after it', () => {

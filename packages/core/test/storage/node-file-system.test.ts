@@ -156,6 +156,15 @@ describe('the file system', () => {
 })
 
 describe('a sync', () => {
+  it('fails if the OS cannot write the data back', () => {
+    const { file } = created()
+    vi.spyOn(fs, 'fdatasyncSync').mockImplementation(() => {
+      throw Object.assign(new Error('EIO'), { code: 'EIO' })
+    })
+    expect(() => file.sync()).toThrow('EIO')
+    file.close()
+  })
+
   it('of a removed file fails, because its data would be unreachable', () => {
     const { name, file } = created()
     file.write(Buffer.from('data'), 0, 4, 0)

@@ -31,6 +31,7 @@ import { isOffloaded, Offloading } from '../../../actors/dist/log/maintenance/of
 import type { ReaderPool } from '../../../actors/dist/log/pool/reader-pool.js'
 import { storeCalls } from '../../../actors/dist/log/pool/store-calls.js'
 import { appendSynced, openPartition, readRecords, START_MS } from '../../../core/test/support/partition.js'
+import { checkPowerFailures } from '../../../core/test/support/power-failures.js'
 import { randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { type Objects, stubAll, upload, uploadSegment } from '../support/stubbing.js'
@@ -195,6 +196,19 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
   })
 })
 
+test('a power failure during a recall leaves the stub or the whole segment, and after it the segment', () => {
+  const { disk, fs, objects } = Fixture.restored()
+  checkPowerFailures(
+    disk,
+    () => recallNext(fs, PARTITION, 30, () => false),
+    (after, isDone) => {
+      const fixture = new Fixture(after, objects)
+      expect(fixture.values(30)).toEqual(VALUES.slice(30))
+      if (isDone) expect(fixture.stubs()).toEqual([0, 10, 20])
+    },
+  )
+})
+
 test('a stub opened without its store fails with a clear error in every recovery mode', () => {
   const { disk } = Fixture.restored()
   const needsStore = coded('INVALID_ARGUMENT', "its 'store' option")
@@ -319,6 +333,19 @@ describe('creating stubs', () => {
     ensureReserve(fixture.fs, LOG)
     expect(fixture.disk.list(LOG)).toContain(RESERVE_FILE)
     expect(fixture.values()).toEqual(VALUES)
+  })
+
+  test('the reserve makes room on a file system that frees space only when the removal is synced', () => {
+    const fixture = Fixture.written()
+    const { disk } = fixture
+    ensureReserve(fixture.fs, LOG)
+    // Before each call, the disk is full unless the reserve's removal is durable.
+    disk.trace = () => {
+      const after = disk.clone()
+      after.losePower(() => 0.9)
+      disk.bytesFree = after.exists(path.join(LOG, RESERVE_FILE)) ? 0 : 2 ** 20
+    }
+    expect(stubSegment(fixture.fs, LOG, PARTITION, fixture.upload(0))).toBe(true)
   })
 
   test('localRetention selects segments by local bytes or by age, and keeps the last sealed segment', () => {

@@ -1,0 +1,230 @@
+// Operations that remove or rename several files, with a power failure during or after them.
+
+import path from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { trimCursorLog } from '#core/cursor/cursor-store.js'
+import { WATERMARKS_FILE } from '#core/format/watermarks-file.js'
+import { beginPartition } from '#core/log/begin-partition.js'
+import { loadProducers } from '#core/log/producers/producer-file.js'
+import { putAside } from '#core/log/recovery/put-aside.js'
+import { removeTrimmed } from '#core/log/retention/trim.js'
+import { STATE_FILE, writeState } from '#core/log/state-file.js'
+import { findMissingPartitions, openKnownPartitions } from '#core/log/topics/known-partitions.js'
+import { TopicStore } from '#core/log/topics/topic-store.js'
+import type { WalOptions } from '#core/log/wal/wal.js'
+import { WAL_FOLDER } from '#core/log/wal/wal-folder.js'
+import { replayWal } from '#core/log/wal/wal-replay.js'
+import { openWatermarks } from '#core/log/watermarks/watermarks.js'
+import { finishReplacement } from '#core/segment/replace-segment.js'
+import { loadIndex, loadSegmentHeader } from '#core/segment/seal.js'
+import { segmentBases, segmentFileName } from '#core/segment/segment-name.js'
+import { publishFile, readWholeFile } from '#core/storage/publish-file.js'
+import { verifyLog } from '#core/verify/verify-log.js'
+import { appendKeyed, compact } from '../support/keyed.js'
+import { openPartition, readValues, refusal, START_MS } from '../support/partition.js'
+import { checkPowerFailures } from '../support/power-failures.js'
+import { SimulatedDisk } from '../support/simulated-disk.js'
+import { WalFixture } from '../support/wal-fixture.js'
+
+const LOG = path.resolve('/log')
+const PARTITION = path.join(LOG, 't0', '0')
+const BASES = [0, 2, 4, 6]
+
+/** A synced topic with the segments of `BASES`. Each sealed one has a `.producers` file, and two records with the same key. */
+function written(): SimulatedDisk {
+  const disk = new SimulatedDisk()
+  new TopicStore(disk, LOG).open('t0', { segmentBytes: 4096 }, { durability: 'disk' }, 1)
+  const log = openPartition(PARTITION, { fs: disk, segmentBytes: 4096, segmentEntries: 2, producersSince: 0 })
+  for (let n = 0; n < 7; n++) appendKeyed(log, [{ key: `${n >> 1}`, value: `${n}` }])
+  log.close()
+  return disk
+}
+
+const basesOf = (disk: SimulatedDisk): number[] => segmentBases(disk.list(PARTITION))
+
+function flip(disk: SimulatedDisk, file: string, at: number): void {
+  const bytes = readWholeFile(disk, file)
+  bytes[at] ^= 1
+  publishFile(disk, path.dirname(file), path.basename(file), bytes)
+}
+
+function valuesOf(fs: SimulatedDisk): string[] {
+  const log = openPartition(PARTITION, { fs, segmentBytes: 4096 })
+  log.close()
+  return readValues(PARTITION, log, fs)
+}
+
+function openLog(disk: SimulatedDisk, opening: number): void {
+  openKnownPartitions(disk, LOG, opening)
+  openWatermarks(disk, LOG, { opening, pid: 1, openedMs: 1 })
+}
+
+describe('a power failure in a partition', () => {
+  it("leaves the producers' state for any segment that comes back from a trim", () => {
+    const disk = written()
+    writeState(disk, PARTITION, { offsetFirst: 4 })
+    checkPowerFailures(
+      disk,
+      () => expect(removeTrimmed(disk, PARTITION, 6, 0)).toBe(2),
+      (after) => {
+        for (const base of basesOf(after).filter((base) => base > 0))
+          expect(loadProducers(after, PARTITION, base), `at ${base}`).toBeDefined()
+      },
+    )
+  })
+
+  it('leaves no hole in a cursor log that is being trimmed', () => {
+    const disk = written()
+    checkPowerFailures(
+      disk,
+      () => expect(trimCursorLog(disk, PARTITION, 6)).toBe(3),
+      (after) => expect(basesOf(after)).toEqual(BASES.slice(-basesOf(after).length)),
+    )
+  })
+
+  it('leaves no hole in a log that a repair is cutting', () => {
+    const disk = written()
+    flip(disk, path.join(PARTITION, segmentFileName(0)), 64 + 100)
+    checkPowerFailures(
+      disk,
+      () => [...verifyLog({ fs: disk, directory: LOG, repair: 'cut', nowMs: START_MS })],
+      (after, isDone) => expect(basesOf(after)).toEqual(isDone ? [0] : BASES.slice(0, basesOf(after).length)),
+    )
+  })
+
+  it('brings back no file of a partition that was restarted', () => {
+    const disk = written()
+    writeState(disk, PARTITION, { offsetFirst: 4 })
+    removeTrimmed(disk, PARTITION, 6, 0)
+    beginPartition(disk, PARTITION, { offset: 0, producers: [], offsetPurged: 0 })
+    disk.losePower(() => 0.9)
+    expect(disk.list(PARTITION)).toEqual([STATE_FILE])
+  })
+
+  it('leaves a segment that is being compacted with its own index', () => {
+    const disk = written()
+    checkPowerFailures(
+      disk,
+      () => compact(PARTITION, { openBaseOffset: 4 }, { fs: disk }),
+      (after, isDone) => {
+        // The next open does this.
+        finishReplacement(after, PARTITION, 0)
+        const { generation } = loadSegmentHeader(after, PARTITION, 0)!
+        expect(loadIndex(after, PARTITION, 0)!.generation).toBe(generation)
+        if (isDone) expect(generation).toBe(1)
+      },
+    )
+  })
+})
+
+describe('after a power failure, the markers of known partitions', () => {
+  it('reveal a folder that has gone missing since the log was opened', () => {
+    const disk = written()
+    openLog(disk, 1)
+    disk.losePower(() => 0.9)
+    disk.removeTree(PARTITION)
+    expect(findMissingPartitions(disk, LOG)).toMatchObject([{ directory: PARTITION }])
+  })
+
+  it('reveal the missing folder of a new partition that has records in the WAL', () => {
+    const disk = new SimulatedDisk()
+    disk.makeDirectory(LOG)
+    openLog(disk, 1)
+    const fixture = new WalFixture(disk, LOG, 1).fill()
+    disk.losePower(() => 0.9)
+    disk.removeTree(PARTITION)
+    expect(replayWal(disk, LOG, START_MS).failures).toMatchObject([{ directory: PARTITION }])
+    expect(fixture.files).toHaveLength(1)
+  })
+
+  it('do not report a deleted topic', () => {
+    const disk = written()
+    openLog(disk, 1)
+    checkPowerFailures(
+      disk,
+      () => new TopicStore(disk, LOG).delete('t0', START_MS),
+      (after) => expect(findMissingPartitions(after, LOG)).toEqual([]),
+    )
+  })
+
+  it('do not report a topic that an earlier release deleted, even if its opening number is drawn again', () => {
+    const disk = written()
+    openLog(disk, 1)
+    // The earlier release leaves the markers alone.
+    disk.remove(path.join(LOG, WATERMARKS_FILE))
+    openWatermarks(disk, LOG, { opening: 2, pid: 1, openedMs: 1 })
+    disk.removeTree(path.dirname(PARTITION))
+    disk.syncDirectory(LOG)
+    checkPowerFailures(
+      disk,
+      () => openLog(disk, 2),
+      (after) => expect(findMissingPartitions(after, LOG)).toEqual([]),
+    )
+  })
+})
+
+describe('a power failure with a WAL', () => {
+  const filled = (options: Partial<WalOptions> = {}) => new WalFixture(new SimulatedDisk(), LOG, 2, options).fill()
+
+  /** Renames the topic's folder, but fails to sync that. */
+  function halfDelete(disk: SimulatedDisk): void {
+    disk.coming.set('directory sync error', 0)
+    expect(() => new TopicStore(disk, LOG).delete('t0', START_MS)).toThrow('EIO')
+  }
+
+  it.each<[string, (fixture: WalFixture<SimulatedDisk>) => unknown]>([
+    ['a replay', ({ fs }) => replayWal(fs, LOG, START_MS)],
+    ['a checkpoint', (fixture) => fixture.wait(60_000).wait(60_000)],
+  ])('brings back a deleted topic only with its records, although %s removes the WAL', (_, removeWal) => {
+    const fixture = filled()
+    const [partition] = fixture.partitions
+    // The ticket stays, because it cannot be cleared.
+    fixture.fs.rates.set('write error', 2)
+    expect(() => partition.log!.close()).toThrow('EIO')
+    fixture.fs.rates.clear()
+    halfDelete(fixture.fs)
+    checkPowerFailures(
+      fixture.fs,
+      () => removeWal(fixture),
+      (after) => {
+        if (after.exists(PARTITION)) expect(valuesOf(after)).toEqual(partition.values)
+      },
+    )
+    expect(fixture.files).toEqual([])
+  })
+
+  it('does not hide a damaged file from the next replay, and keeps it under the reported name', () => {
+    // The checkpoint never ends, so there are two files.
+    const fixture = filled({ checkpointMs: 1, checkpointSyncs: 0 }).wait(1).round()
+    const { fs, files } = fixture
+    expect(files).toHaveLength(2)
+    fs.losePower(() => 0.1)
+    const positionIn = (file: string) => Buffer.from(readWholeFile(fs, file)).indexOf(fixture.partitions[0].values[1])
+    const older = files.find((file) => positionIn(file) >= 0)!
+    flip(fs, older, positionIn(older))
+    const kept: string[] = []
+    checkPowerFailures(
+      fs,
+      () => kept.push(...replayWal(fs, LOG, START_MS).kept),
+      (after, isDone) => {
+        if (isDone) expect(kept.map((file) => after.exists(file))).toEqual([true])
+        expect(refusal('SEGMENT_CORRUPT', () => valuesOf(after)).message).toContain(WAL_FOLDER)
+      },
+    )
+  })
+
+  it('leaves a partition that is being put aside either refused or empty', () => {
+    const { fs, files } = filled()
+    fs.losePower(() => 0.1)
+    fs.remove(files[0])
+    fs.syncDirectory(path.join(LOG, WAL_FOLDER))
+    checkPowerFailures(
+      fs,
+      () => putAside(fs, PARTITION, 1, START_MS),
+      (after) => {
+        if (basesOf(after).length > 0) refusal('SEGMENT_CORRUPT', () => valuesOf(after))
+      },
+    )
+    expect(valuesOf(fs)).toEqual([])
+  })
+})
