@@ -375,6 +375,19 @@ describe('A failover', () => {
     story.heal()
   })
 
+  it('does not continue alone while a replica that has replied still lacks records', () => {
+    const story = replicasOn(3)
+    story.isLost = (_from, to, message) => to === 3 && 'batches' in message
+    story.fill(3)
+    story.stop(story.nodes[0], false)
+    story.pass(3000)
+    expect(story.chain).toHaveLength(1)
+    story.isLost = () => false
+    story.until('there is another lease', () => story.chain.length === 2)
+    expect(story.chain[1]).toMatchObject({ first: 3, copies: [1, 2, 3] })
+    story.heal()
+  })
+
   it('waits while a majority of the replicas is silent', () => {
     const story = replicasOn(3)
     story.isLost = (_from, to, message) => to === 2 && 'batches' in message
@@ -774,6 +787,27 @@ describe('A replica with corrupt files', () => {
     }
     story.until('a record is acknowledged', story.put())
     story.until('there are three replicas again', () => story.chain.at(-1)!.copies.length === 3)
+    story.heal()
+  })
+
+  it('does not make an intact leader resign if most replicas are corrupt', () => {
+    const story = replicasOn(3)
+    const [leader, ...others] = story.nodes
+    story.fill(8)
+    story.until('all have it', () => others.every(({ partition }) => partition!.log.synced === 8))
+    for (const node of others) story.stop(node, false)
+    for (const node of others) {
+      story.loseFiles(node)
+      story.start(node)
+    }
+    const sent = new Set<string>()
+    story.isLost = (from, _to, { type }) => {
+      if (from === leader.id) sent.add(type)
+      return false
+    }
+    story.until('there is another lease', () => story.chain.length === 2)
+    expect(story.chain[1]).toMatchObject({ holder: 1, first: 8, copies: [1] })
+    expect(sent).not.toContain('vacant')
     story.heal()
   })
 

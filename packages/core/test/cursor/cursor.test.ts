@@ -42,6 +42,18 @@ describe('a cursor record', () => {
       refusal('SEGMENT_CORRUPT', () => decodeCursor(key(text), 5))
     }
   })
+
+  it('of form 0 has an unknown format, but is corrupt if it is too short to hold a key', () => {
+    const value = encodeCursor({ ...KEY, offset: 1, generation: 1 }).with(0, 0)
+    refusal('FORMAT_VERSION', () => decodeCursor(value, 5))
+    refusal('SEGMENT_CORRUPT', () => decodeCursor(value.subarray(0, 32), 5))
+  })
+
+  it("of a Kafka client is corrupt if its offset's sign is neither 0 nor 1", () => {
+    const value = encodeCursor({ ...KEY, offset: 1, generation: 1, metadata: 'm' })
+    expect(decodeCursor(value.with(32, 1), 5).negativeOffset).toBe(-1)
+    refusal('SEGMENT_CORRUPT', () => decodeCursor(value.with(32, 2), 5))
+  })
 })
 
 describe('a cursor table', () => {

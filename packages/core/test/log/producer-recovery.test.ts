@@ -479,3 +479,21 @@ describe('a producer registry', () => {
     }
   })
 })
+
+describe('an open that cannot save a rebuilt .producers file', () => {
+  test('fails on a disk error, but not on a full disk', () => {
+    const directory = temporaryDirectory()
+    written(directory)
+    for (const name of producersFiles(directory)) fs.rmSync(path.join(directory, name))
+    const failingWith = (code: string) =>
+      new TracedFileSystem(({ name, file }) => {
+        if (name === 'create' && file.includes('.producers')) throw Object.assign(new Error(code), { code })
+      })
+    expect(() => open(directory, { fs: failingWith('EIO') })).toThrow('EIO')
+    for (const code of ['ENOSPC', 'EDQUOT']) {
+      const log = open(directory, { fs: failingWith(code) })
+      expect(log.producers.lastSequence(A)).toBe(39)
+      log.abandon()
+    }
+  })
+})
