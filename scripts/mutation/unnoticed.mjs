@@ -58,4 +58,23 @@ export const REASONS = [
     1,
     'destructuring null throws, and the catch block below returns the same result',
   ],
+  [
+    'backup/backup-log.js',
+    'without fs.syncDirectory(folderPath)',
+    1,
+    "the first partition's directory is created next, which syncs the topic's directory even if it exists; in a staged backup, the " +
+      'removal marker is already synced, and a staged file that reappears is removed again or dropped with the stage',
+  ],
+  [
+    'segment/scan.js',
+    `without "checkBatchHeader(this.region, this.at, this.#available) !== 'sound'"`,
+    1,
+    'the only caller, findNext, also requires checkAt to pass, which checks the same header first; findMagic has already loaded all of it',
+  ],
+  [
+    'log/topics/topic-store.js',
+    `without "typeof parsed !== 'object'"`,
+    1,
+    'a number, string or boolean has no version, so the version check below throws the same error',
+  ],
 ]
