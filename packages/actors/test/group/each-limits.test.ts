@@ -132,7 +132,7 @@ test('invalid limits are rejected with the name of the option', () =>
       for (const field of ['timeoutMs', 'ratePerSecond'])
         await expectRefusal(topic.consumer('g').each(never, { [field]: value }), 'INVALID_ARGUMENT', { field })
     }
-    await expect(topic.consumer('g').each(never, { timeoutMs: 0 })).rejects.toThrow(/above 0 and up to \d+, got 0/)
+    await expect(topic.consumer('g').each(never, { timeoutMs: 0 })).rejects.toThrow(/above 0 and up to \d+; got 0/)
     await using consumer = topic.consumer('g')
     await expectRefusal(consumer.close({ deadlineMs: -1 }), 'INVALID_ARGUMENT', { field: 'deadlineMs' })
   }))

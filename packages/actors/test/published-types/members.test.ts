@@ -39,6 +39,7 @@ const echo = defineActor<{ echo(word: string): string }>(() => ({ echo: (word) =
 /** For each options type, a call that accepts it. `unset` has every option of that type set to undefined. */
 const calls: Record<string, (unset: object) => unknown> = {
   OpenOptions: async (unset) => (await Walrus.open(temporaryDirectory(), unset)).close(),
+  LogOptions: async (unset) => (await Walrus.open(temporaryDirectory(), unset)).close(),
   LogActorsOptions: (unset) => openLog(undefined, { actors: unset }),
   HeapLimits: (unset) => openLog(undefined, { actors: { resourceLimits: unset } }),
   TopicOptions: (unset) => logOf().topic(newName(), unset),

@@ -34,7 +34,10 @@ const fileOf = (declaration: ts.Declaration): string => declaration.getSourceFil
 const isOurs = ({ declarations: [first] = [] }: ts.Symbol): boolean =>
   first !== undefined && fileOf(first).startsWith(declarations)
 
-const isForCompiler = (symbol: ts.Symbol): boolean => symbol.getJsDocTags().some(({ name }) => name === 'ignore')
+const isInternal = (symbol: ts.Symbol): boolean =>
+  symbol
+    .getJsDocTags()
+    .some(({ name, text }) => name === 'ignore' || ts.displayPartsToString(text).startsWith('Internal to'))
 
 /** Which side creates values of a type: the user's program or the package. This is unknown for type-only exports. */
 type Maker = 'program' | 'package' | 'unknown'
@@ -51,7 +54,7 @@ export function publishedMembers(): Member[] {
 
   /** Returns undefined if the symbol is declared elsewhere or is not public. */
   function add(symbol: ts.Symbol, owner: string): Member | undefined {
-    if (!isOurs(symbol) || /^(#|__@)/.test(symbol.name) || isForCompiler(symbol)) return undefined
+    if (!isOurs(symbol) || /^(#|__@)/.test(symbol.name) || isInternal(symbol)) return undefined
     const [declaration] = symbol.declarations!
     if (ts.getCombinedModifierFlags(declaration) & (ts.ModifierFlags.Private | ts.ModifierFlags.Protected))
       return undefined
