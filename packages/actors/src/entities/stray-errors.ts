@@ -64,7 +64,7 @@ function isOwnFault(error: unknown): boolean {
   return isError(error) && error.message.startsWith('invariant broken')
 }
 
-/** If the thread has other actors, the error may come from one of them, and the thread has to restart. */
+/** Whether this thread runs only entities. If not, the error may have come from another actor, and the thread has to restart. */
 function hasOnlyRunners(): boolean {
   return [...kernel.cells].every(
     (cell) => cell === kernel.root || runners.has(cell) || (cell.parent !== null && cell.parent !== kernel.root),

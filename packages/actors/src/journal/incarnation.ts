@@ -151,7 +151,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     return result
   }
 
-  /** All user code must run through here. Otherwise it would inherit the cause of whatever ran earlier in the thread. */
+  /** All user code must be called through this method. Otherwise it would inherit the `Cause` of the code that ran before it. */
   #within(
     cause: Cause | undefined,
     command: object | undefined,
@@ -170,7 +170,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
   #causeNow(): Cause | undefined {
     const cause = tracing.isOn ? traces.getStore()?.cause : undefined
     if (cause?.store !== this.#store) return undefined
-    // Stop an async handler that was rerun to recover its answer, if it persisted different events than the first time.
+    // An async handler may be rerun to recover its answer. Stop it if it persisted different events than in its first run.
     if (cause.unanswered?.isFound === false && !this.#commits!.isCollecting) throw ended()
     return cause.isOver ? undefined : cause
   }
@@ -285,7 +285,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
       if (isAlone) commits.abort(toError(error))
       throw error
     }
-    // The waiter is not released before the command has ended.
+    // The waiter is released only after the command has ended.
     const persisted = new LaterAnswer()
     const command = then && tracing.isOn ? traces.getStore()?.command : undefined
     commits.wait(new Persisting(this, persisted, then, cause, command))
@@ -312,7 +312,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     return Promise.resolve(value).then((made) => this.#durably(made))
   }
 
-  /** Returns a handler for an error from `then` that nothing awaits. */
+  /** Returns a handler that fails the actor. It is for errors that no caller would see, such as an unawaited error from `then`. */
   #failIfUnhandled(): (error: unknown) => void {
     return (error) => {
       if (this.#commits!.failure === undefined) this.#failLater(error).catch((late) => this.#context.fail(late))

@@ -145,7 +145,7 @@ export class JournalLog {
   }
 }
 
-/** Recovery would refuse a newer journal too, but only after fencing the newer actor, which may still be running. */
+/** Throws if a newer version wrote the journal. Recovery checks this too, but only after fencing the newer actor, which may be running. */
 async function refuseNewerJournal(topic: Topic<unknown>, definition: Versioned): Promise<void> {
   const { first, next } = topic.offsets()[0]
   if (first === next) return

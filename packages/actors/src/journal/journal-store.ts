@@ -42,7 +42,7 @@ export interface Decision {
 /** A message that may be redelivered but must be handled only once, so its events identify it. */
 export interface Cause {
   readonly store: JournalStore
-  /** Whether it was answered or refused. Later events do not belong to it. */
+  /** Whether the message has been answered or refused. Events that are persisted after that do not belong to it. */
   readonly isOver: boolean
   /** Set if its events are already stored. */
   readonly unanswered: Unanswered | undefined
@@ -53,7 +53,7 @@ export interface Unanswered {
   /** The state that its handler saw. */
   readonly before: unknown
   hasEvents(events: readonly unknown[]): boolean
-  /** Set by the incarnation: whether the handler's result is the command's answer. */
+  /** Whether rerunning the handler has recovered the command's answer. The incarnation sets it. */
   isFound: boolean
 }
 
@@ -65,12 +65,12 @@ export interface ReminderTime {
 
 /** The reminder operations of a journal. `cause` is the message on whose behalf the current code is running. */
 export interface ReminderStore {
-  /** Holds the change until the command next persists events, or ends. */
+  /** Sets a reminder. The change is buffered until the command next persists events, or until it ends. */
   set(cause: Cause | undefined, name: string, time: ReminderTime, method: string, args: unknown[]): void
   cancel(cause: Cause | undefined, name: string): void
-  /** Stores the held changes that no event has carried. Called when a command returns, unless it returns a promise of its own. */
+  /** Stores the buffered changes that were not stored with an event. Called when a command returns, unless it returns its own promise. */
   commit(cause: Cause | undefined): void
-  /** Discards the held changes. */
+  /** Discards the buffered changes. */
   abort(cause: Cause | undefined): void
   /** Whether the message is a reminder that was cancelled or replaced while it waited in the mailbox. */
   isObsolete(cause: Cause | undefined): boolean

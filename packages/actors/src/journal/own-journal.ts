@@ -104,7 +104,7 @@ export class OwnJournal implements JournalStore {
     log.snapshot(stored).then(
       () => {
         const events = keepEvents === true ? Number.POSITIVE_INFINITY : Number(keepEvents)
-        // Earlier snapshots take up offsets between the events.
+        // Allow for earlier snapshots, which also occupy offsets.
         const kept = events + Math.floor(events / snapshotEvery)
         // If the trim fails, the next snapshot retries it.
         if (offset - kept > 0) void this.#trim(log, offset - kept)

@@ -27,9 +27,9 @@ import type {
 
 /** The default number of partitions. More partitions need more syncs, and fewer leave cores idle. */
 const PARTITIONS = 4
-/** The segment size of all topics except the events. Small, because only sealed segments are compacted or trimmed. */
+/** The segment size of every topic except the events topic. It is small because only sealed segments are compacted or trimmed. */
 const SEGMENT_BYTES = 8 * 1024 * 1024
-/** Small, because looking up one state reads and checksums its whole batch. */
+/** The batch size of the states topic. It is small because looking up one state reads and checksums its whole batch. */
 const STATES_BATCH_BYTES = 2048
 /** The name of the producer that writes a partition, and of the group that assigns the partitions. */
 const NAME = 'entities'
@@ -71,7 +71,7 @@ export async function openEntityLog(
   }
 }
 
-/** Joins the inbox's consumer group for the assignment only. The shards read the inbox themselves. */
+/** Joins the inbox's consumer group, but only to be assigned partitions. The shards read the inbox themselves. */
 async function join(inbox: Topic<unknown>, onChange: () => void): Promise<Member> {
   const { client, access, place } = inbox.parts
   const { groups } = access

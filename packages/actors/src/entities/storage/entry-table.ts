@@ -18,7 +18,7 @@ import type { TurnWriter } from './turn-writer.js'
 
 /** How many entities a checkpoint loads and saves at once. Messages are handled between these steps. */
 const SAVES_AT_ONCE = 512
-/** A checkpoint takes at least this many steps per `replayMax`, so that small partitions exercise the same code as large ones. */
+/** Limits a checkpoint's step size to `replayMax` divided by this number, so that small partitions exercise the same code as large ones. */
 const STEPS_MIN = 16
 
 /** The current position of the partition's store. */
@@ -45,9 +45,9 @@ export class EntryTable {
   #states!: TurnWriter
   #index!: StateIndex
   #loader!: EntityLoader
-  /** The records that followed the checkpoint when the partition was opened. Kept until the next checkpoint. */
+  /** The records that were found after the checkpoint when the partition was opened. They are kept until the next checkpoint. */
   #backlog: Record<keyof Position, Backlog> | undefined
-  /** Shared by states that need no other headers, so that it is encoded only once. */
+  /** The headers that all plain states share. Reusing one object means that they are encoded only once. */
   #plainHeaders: StateHeaders | undefined
 
   constructor(type: EntityType, log: EntityPartition, progress: StoreProgress) {
@@ -65,7 +65,7 @@ export class EntryTable {
     this.#loader = new EntityLoader(this.#type, this.#log, index, this.#lookup, claimVersion)
   }
 
-  /** Filled while the partition is being opened. */
+  /** Returns the backlog, which the store fills while it opens the partition. */
   backlog(random: () => number): Record<keyof Position, Backlog> {
     this.#backlog ??= { events: new Backlog(random), answers: new Backlog(random) }
     return this.#backlog
@@ -118,7 +118,7 @@ export class EntryTable {
     else if (memory !== undefined) this.#failing.delete(key)
   }
 
-  /** For the metrics. A key that is not loaded counts as one overdue reminder, however many it has. */
+  /** Counts failing and overdue reminders for the metrics. An unloaded key counts as one overdue reminder, however many it has. */
   countReminders(nowMs: number): { failing: number; overdue: number } {
     const sinceMs = nowMs - OVERDUE_MS
     let failing = 0
@@ -167,13 +167,13 @@ export class EntryTable {
     return this.#loader.load(entry)
   }
 
-  /** Like `load`, for a load outside any message, which the next shard would repeat after a crash. */
+  /** Like `load`, but under the crash guard. It is for loads that no message triggered, which the next shard would repeat after a crash. */
   loadGuarded(entry: Entry): Promise<void> | undefined {
     if (entry.memory !== undefined || entry.loading !== undefined) return entry.loading
     return this.#progress.guardLoad(entry.key, () => this.load(entry))
   }
 
-  /** Returns or creates the key's entry. The caller must give a new entry a holder or unsaved data. */
+  /** Returns the key's entry, creating it if necessary. If it is new, the caller must set its `holder` or add unsaved data to it. */
   entryOf(key: string): Entry {
     let entry = this.#entries.get(key)
     if (entry === undefined) {
@@ -197,7 +197,7 @@ export class EntryTable {
     this.#entries.delete(entry.key)
     if (entry.memory === undefined || !this.#progress.checkpoint().hasControl) return
     this.#noteFailing(entry)
-    // Track the due time by the stored state from now on, instead of by the key.
+    // From now on, track the due time under the stored state instead of under the key.
     this.#index.setDue(entry.keyBytes, entry.memory.dueMs())
     this.due.setKey(entry.key, Number.POSITIVE_INFINITY)
   }
@@ -208,7 +208,7 @@ export class EntryTable {
     if (this.#progress.failure() !== undefined || entry.memory === undefined) return
     const { keyBytes } = entry
     const { keepDeletedMs } = this.#type.settings
-    // Correct reminder times before saving. On open, wrong times are noticed only in states with a future timestamp.
+    // Correct the reminder times before saving. When a partition is opened, only states with a future timestamp are checked.
     this.#correctReminders(entry)
     if (entry.memory.isDeleted && keepDeletedMs !== undefined)
       entry.memory.expiresMs ??= thisClock.dateMs() + keepDeletedMs
@@ -247,7 +247,7 @@ export class EntryTable {
   async saveChanged(): Promise<void> {
     await this.#saveAll(this.#entriesOfBacklog())
     this.#backlog = undefined
-    // These come second, because an entity that was activated in the meantime has taken its records out of the backlog.
+    // Save the in-memory entries last, because an entity that was activated meanwhile has moved its records out of the backlog.
     await this.#saveAll([...this.#entries.values()].filter(isUnsaved))
   }
 
@@ -284,7 +284,7 @@ export class EntryTable {
   }
 
   #loadAndSave(entry: Entry): Promise<void> | undefined {
-    // Skip it if it was saved in the meantime (the key may have a new entry by now), or if it remains `behind`.
+    // Skip the entry if it was saved meanwhile (the key may have a new entry by now), or if it still has unread records.
     if (!isUnsaved(entry) || entry.unreadTo !== undefined) return undefined
     const save = (): undefined => {
       if (entry.isChanged) this.#save(entry)

@@ -12,9 +12,9 @@ export class Entry {
   /** Records taken from the backlog. Kept until a stored state includes them. */
   events: StoredRecord[] | undefined
   answers: StoredRecord[] | undefined
-  /** Set if its state could not be written for a checkpoint. The stored state lacks the records from this position on. */
+  /** Set if a checkpoint could not write this key's state. The stored state lacks the records from this position on. */
   behindFrom: Position | undefined
-  /** Its records from `behindFrom` up to this position have not been read yet. */
+  /** If set, the key's records between `behindFrom` and this position have not been read yet. */
   unreadTo: Position | undefined
   /** Whether `memory` has changes that no stored or in-flight state includes. */
   isChanged = false
@@ -26,7 +26,7 @@ export class Entry {
   pins = 0
   /** The names of its reminders that are being changed or handled. */
   busyReminders: { has(name: string): boolean } | undefined
-  /** The shard's entity, from `entryOf` until `release`. */
+  /** The entity that is using this entry. It is set after `entryOf`, and cleared by `release`. */
   holder: object | undefined
 
   constructor(key: string) {

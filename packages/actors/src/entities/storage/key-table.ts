@@ -16,7 +16,7 @@ class Slots {
 
   constructor(count: number) {
     this.count = count
-    // A page that is read before it is written costs two faults.
+    // Write every page now, because a page that is read before it is written causes two page faults.
     this.hashes = new Int32Array(4 * count).fill(0)
     this.offsets = new Float64Array(this.hashes.buffer)
   }

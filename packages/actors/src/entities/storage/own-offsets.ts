@@ -1,7 +1,7 @@
 import { assert, WalrusError } from '@walrus-log/core'
 import type { LogPartition, SoleWriter } from './entity-log.js'
 
-/** The records from this sequence up to the next run have consecutive offsets. */
+/** A series of records with consecutive offsets. It starts at `sequence`, and ends where the next run starts. */
 interface Run {
   readonly sequence: number
   readonly offset: number
@@ -39,7 +39,7 @@ export class OwnOffsets {
     return runs[index].offset + sequence - runs[index].sequence
   }
 
-  /** Notes that the records below `sequenceEnd` are stored, and end at `offsetEnd` if that is known. Calls must not overlap. */
+  /** Notes that all records below `sequenceEnd` are stored. `offsetEnd` is the offset after them, if known. Calls must not overlap. */
   place(sequenceEnd: number, offsetEnd: number | undefined): Promise<void> | undefined {
     if (sequenceEnd <= this.#sequenceEnd) return undefined
     if (offsetEnd !== this.#offsetEnd + sequenceEnd - this.#sequenceEnd) return this.#read(sequenceEnd)

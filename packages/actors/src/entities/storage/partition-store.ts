@@ -125,7 +125,7 @@ export class PartitionStore {
     guard?.open(found.checkpoint.marks)
     for (const [key, from] of found.checkpoint.behind) {
       Object.assign(this.entries.entryOf(key), { behindFrom: from, unreadTo: found.checkpoint })
-      // Check the key immediately, because its unread events may contain reminders.
+      // Make the key due now, because its unread events may contain reminders.
       if (found.checkpoint.hasControl) this.entries.due.lowerKey(key, 0)
     }
     const forgotten = new Map<string, number>()
@@ -204,7 +204,7 @@ export class PartitionStore {
     return this.#claiming
   }
 
-  /** Before the first reminder or deletion, writes a checkpoint that earlier releases cannot open, because they would lose such records. */
+  /** Before the first reminder or deletion is stored, writes a checkpoint that locks out earlier releases, which would lose such records. */
   #claimControl(): void {
     if (this.#checkpoint.hasControl) return
     this.#checkpoint = { ...this.#checkpoint, hasControl: true }
@@ -295,7 +295,7 @@ export class PartitionStore {
     })
   }
 
-  /** Notes that the shard has read this inbox record. If that makes a checkpoint due, the next append to the answers starts it. */
+  /** Notes that the shard has read this inbox record. If a checkpoint is now due, it starts when the next answer is appended. */
   noteMessage(offset: number, key: Uint8Array | null, bytes: Uint8Array | null): void {
     this.inboxEnd = offset + 1
     this.#trimmer.inbox.add(key, bytes, this.inboxEnd)
@@ -312,10 +312,10 @@ export class PartitionStore {
     await this.#answers.settled()
   }
 
-  /** With `isOrderly`, all entries must have been released, and a checkpoint is written unless that would be slow. Never rejects. */
+  /** Closes the store, and never rejects. If `isOrderly`, all entries must be released first, and a checkpoint is written if that is quick. */
   async close(isOrderly: boolean): Promise<void> {
     if (!isOrderly) this.#failure ??= new WalrusError('CLOSED', 'the partition is closed; send the message again')
-    // In this order, because the last answers may start a checkpoint.
+    // Wait for the appends first, because the last answers may start a checkpoint.
     if (this.#answers !== undefined) await this.settled()
     await this.#moving
     if (this.#failure === undefined && this.#recordsToReplay() > 0 && this.entries.isQuickToSave)
@@ -328,7 +328,7 @@ export class PartitionStore {
     return this.#eventsEnd - this.#checkpoint.events + this.#answersEnd - this.#checkpoint.answers
   }
 
-  /** Starts a checkpoint at half of `replayMax`, since more records arrive while states are written, or when the trimmer needs one. */
+  /** Starts a checkpoint if the trimmer needs one, or if half of `replayMax` is used. The other half is for records that arrive meanwhile. */
   #maybeMoveCheckpoint(): void {
     if (2 * this.#recordsToReplay() >= this.#type.settings.replayMax || this.#trimmer.wantsCheckpoint)
       this.#moveCheckpointSoon()
@@ -343,10 +343,10 @@ export class PartitionStore {
 
   #moveCheckpointSoon(): void {
     if (this.#moving !== undefined) return
-    // Deferred, because the records that were acknowledged together with this one have not been applied to their entries yet.
+    // Defer the checkpoint, because other records from the same acknowledgement have not been applied to their entries yet.
     this.#moving = Promise.resolve()
       .then(async () => {
-        // Otherwise a burst during a checkpoint would stay on disk until the next message.
+        // Repeat if necessary. Otherwise records that arrived during the checkpoint would not be trimmed until the next message.
         do await this.#moveCheckpoint()
         while (this.#trimmer.wantsCheckpoint)
       })
@@ -361,7 +361,7 @@ export class PartitionStore {
     const [events, answers] = [this.#eventsEnd, this.#answersEnd]
     const mark = this.#trimmer.mark(this.inboxEnd)
     await this.entries.saveChanged()
-    // Set it before the append. A key that falls behind during the append has already been saved up to this position.
+    // Update `#checkpoint` before the append. A key that falls behind during the append is already saved up to this position.
     this.#checkpoint = { ...this.#checkpoint, events, answers, behind: this.entries.behind() }
     await this.#appendCheckpoint()
     this.#trimmer.trim(this.#checkpoint, mark, this.#services.nowMs())

@@ -94,7 +94,7 @@ export function newReminder(
 export function afterSuccess(reminder: Reminder, nowMs: number): ReminderChange {
   const [name, atMs, everyMs, method, args] = reminder
   if (everyMs === 0) return [name]
-  // The reminder ran early, so its next call is more than a period away. Omit `WITHIN_PERIOD`, or that time would be corrected.
+  // The reminder ran early, so its next call is more than a period away. Omit `WITHIN_PERIOD`, so that this is not seen as clock skew.
   if (dueMsOf(reminder) < atMs && nowMs < atMs) return [name, atMs + everyMs, everyMs, method, args]
   const periods = Math.max(Math.floor((nowMs - atMs) / everyMs), 0) + 1
   return [name, atMs + periods * everyMs, everyMs, method, args, undefined, undefined, WITHIN_PERIOD]

@@ -30,7 +30,7 @@ export function isCovered(
   return false
 }
 
-/** An in-place fast path of `withRecord` for a record that follows the only mark. Returns whether it applied. */
+/** A fast path of `withRecord`: if there is only one mark and the record follows it, advances the mark in place and returns true. */
 export function maybeAdvance(marks: readonly SourceMark[], { offset, epoch, timeMs }: SourcePosition): boolean {
   const mark = marks[0]
   if (marks.length !== 1 || offset <= mark[0] || epoch !== mark[1]) return false

@@ -9,7 +9,7 @@ import type { TurnWriter } from './turn-writer.js'
 /** Where a key's newest state is expected. */
 export interface StateLocation {
   readonly offset: number
-  /** Undefined if the offset was read from the record itself, when the partition was opened. */
+  /** The state's sequence. Undefined if the state was found while the partition was being opened, so that its offset is certain. */
   readonly sequence: number | undefined
 }
 
@@ -17,11 +17,11 @@ export interface StateLocation {
 const WRITTEN = 2 ** 52
 
 /**
- * Finds each key's newest state. A state that was written since the partition was opened is indexed by its sequence, which the writer
- * assigned, so that a wrong offset cannot make an older state of the key pass for the newest.
+ * Finds each key's newest state. States written since the partition was opened are indexed by the sequence that the writer assigned.
+ * If they were indexed by offset, a wrong offset could cause an older state of the key to be mistaken for the newest.
  */
 export class StateIndex {
-  /** Items that refer to a state always refer to the key's newest state. */
+  /** The keys that have due times. If an item refers to a state, that is always the key's newest state. */
   readonly due = new DueKeys()
   #dueStates: DueStates | undefined
   readonly #table: KeyTable

@@ -22,14 +22,14 @@ export interface Checkpoint extends Position {
   version?: number | undefined
   /** Set if the partition may contain reminders or deletions. */
   hasControl?: true
-  /** Set while a shard watches for a crash. Earlier releases preserve but ignore it. */
+  /** Set while a shard is watching for a crash. Earlier releases ignore this field, but preserve it. */
   marks?: CrashMarks
 }
 
 /** See `crash-guard.ts`. The numbers identify messages. */
 export interface CrashMarks {
   running: number[]
-  /** The running message that was started alone. */
+  /** The message that is running in isolation, if there is one. */
   alone?: number | undefined
   /** The number of crashes in which each suspect was involved. */
   crashes: [token: number, count: number][]
@@ -98,9 +98,9 @@ export async function readStates(
 }
 
 /**
- * States may include events that the log has lost, after a power failure with `'os'` or in a backup, which copies the topics one by one.
- * New events reuse those offsets and would be mistaken for old ones, so these states are rewritten with the current end offset.
- * Returns the keys whose tombstone is ahead in this way: the log may have lost their deletion but kept their earlier events.
+ * A state may include events that the log has lost: after a power failure with `'os'` durability, or in a backup (copied topic by topic).
+ * New events would reuse those offsets and be mistaken for old ones, so this rewrites such states with the current end offset.
+ * Returns the keys whose tombstones are ahead of the log. The log may have lost their deletions but kept their earlier events.
  */
 async function rewriteStatesAhead(
   states: LogPartition,

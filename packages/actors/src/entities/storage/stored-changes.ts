@@ -43,7 +43,7 @@ export async function changeEntity(
       if (reminder !== undefined) return senders.runReminder(key, reminder, { timeout, signal })
       return senders.delete(key, { timeout, signal }).then(() => true)
     }
-    // Joining a group that has a runner would take partitions away from it.
+    // Do not join the group if it has a runner, because that would take partitions away from the runner.
     const outcome = hasMembers
       ? undefined
       : await unlessAborted(

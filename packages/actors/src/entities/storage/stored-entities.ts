@@ -47,7 +47,7 @@ interface Query {
 }
 
 const REMINDERS_LIMIT = 100
-/** A read is retried if a newer checkpoint caused its events to be trimmed in the meantime. */
+/** The maximum number of read attempts. A read is retried if the events that it needs were trimmed after a newer checkpoint. */
 const ATTEMPTS_MAX = 3
 /** Compaction may remove a state before it is read, in favour of a newer one past the end of the read. Each further pass is much shorter. */
 const PASSES_MAX = 4
@@ -74,7 +74,7 @@ export async function openStoredEntities(
   }))
   return storedEntitiesOf(name, partitions, change, (what) => {
     events.parts.client.requireWritable(what)
-    // A change would open these as entity topics, so check that they are. Topics from earlier releases have no `owner`.
+    // Check that the topics belong to an entity type, because a change treats them as such. Earlier releases did not set `owner`.
     if (events.config.owner === 'events' || names.has(`${name}.inbox`)) return
     const message = `topic ${name} has no entities, because there is no topic ${name}.inbox; name the topic that is passed to walrus.entities`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
@@ -192,7 +192,7 @@ class Found {
   eventCount = 0
   state: StoredValue | undefined
   events: StoredValue[] | undefined
-  /** Kept packed, which takes a fraction of the memory. */
+  /** The reminder changes. They stay packed, which takes a fraction of the memory. */
   #changes: Uint8Array[] | undefined
 
   /** Decoded on each access. */
@@ -227,7 +227,7 @@ async function readKeys(log: Partition, query: Query): Promise<Map<string, Found
   for (let attempt = 1; ; attempt++) {
     const found = new Map<string, Found>()
     try {
-      // States first, so that the events that are read reach at least as far as every state.
+      // Read the states first, so that the events read afterwards are at least as recent as every state.
       const from = await unlessAborted(query.signal, readStatesOf(log, found, query))
       await unlessAborted(query.signal, readEventsOf(log, from, found, query))
       return found
@@ -237,7 +237,7 @@ async function readKeys(log: Partition, query: Query): Promise<Map<string, Found
   }
 }
 
-/** Returns the offset of the first event that the wanted keys' states may lack. */
+/** Reads the states of the wanted keys into `found`. Returns the offset of the first event that those states may not include. */
 async function readStatesOf(
   { states }: Partition,
   found: Map<string, Found>,

@@ -8,10 +8,10 @@ import type { Checkpoint, Position } from './states.js'
 
 /** Answers and messages are kept this long for slow senders, unless `keepBytes` of newer ones arrive first. */
 const KEEP_MS = 60_000
-/** Large records trigger this many checkpoints per `keepBytes`. More would trim closer to the limit, but write the states more often. */
+/** How many checkpoints large records trigger per `keepBytes`. A higher number would trim more precisely, but write states more often. */
 const CHECKPOINTS_PER_KEEP = 8
 
-/** The records below `offset` have been unneeded since `timeMs`. `bytes` is the byte count up to that offset. */
+/** Marks the records below `offset` as no longer needed since `timeMs`. `bytes` is the total size of the records below that offset. */
 interface Release {
   readonly offset: number
   readonly timeMs: number
@@ -47,7 +47,7 @@ export class TrimDelay {
     return this.bytes - this.#releasedBytes >= this.#keepBytes / CHECKPOINTS_PER_KEEP
   }
 
-  /** Adds a release, and returns the offset that may now be trimmed to, or 0. */
+  /** Adds a release. Returns the offset below which records may now be trimmed, or 0 if there is none. */
   release(release: Release): number {
     const isOver = ({ timeMs, bytes }: Release): boolean =>
       release.timeMs - timeMs >= KEEP_MS || this.bytes - bytes >= this.#keepBytes
@@ -82,8 +82,8 @@ export class Trimmer {
   }
 
   /**
-   * Whether trimming needs a checkpoint. The inbox is never replayed, but it needs one too: a successful checkpoint proves that no later
-   * shard owns the partition, so none of that shard's unread messages is trimmed.
+   * Whether trimming needs a checkpoint. The inbox needs one too, although it is never replayed. A successful checkpoint proves
+   * that no newer shard owns the partition, so trimming cannot delete messages that such a shard has yet to read.
    */
   get wantsCheckpoint(): boolean {
     return this.answers.isDue || this.inbox.isDue

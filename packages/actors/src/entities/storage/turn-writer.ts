@@ -24,7 +24,7 @@ export class TurnWriter {
   #last = Promise.resolve()
   #failure: Error | undefined
   #gate = Promise.resolve()
-  /** The number of batches that are waiting for the gate of `holdUntil`, plus one while the gate is closed. */
+  /** The number of batches that are held back by `holdUntil`, plus one while its `gate` is still pending. */
   #gated = 0
 
   /** `offsetEnd`: the end of the partition after `writer` acquired it. `onFailure` is called once, before any append's callback gets the error. */

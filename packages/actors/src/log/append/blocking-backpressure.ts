@@ -12,7 +12,7 @@ import type { PartitionLane } from '../lanes/partition-lane.js'
 
 /** How long a blocked sender sleeps before it checks whether the log was closed. */
 const BLOCK_MS_MAX = 1000
-/** Replaces `BLOCK_MS_MAX` with an inline writer. It is short because a failed sync wakes only the writer, not the blocked sender. */
+/** Used instead of `BLOCK_MS_MAX` if the writer is inline. It is short because a failed sync wakes only the writer, not the sender. */
 const INLINE_BLOCK_MS_MAX = 10
 
 /**
@@ -63,7 +63,7 @@ export function blockForRoom(
     if (leftMs <= 0) return false
     const lane = wanted.lane()
     Atomics.store(words, blockedForAt, lane === undefined ? 0 : lane.lane + 1)
-    // `hasRoom` may send queued appends and fill another lane. Stop waiting then, because the doorbell rings only for this lane.
+    // `hasRoom` may send queued appends and fill another lane. If so, stop waiting, because the doorbell rings only for this lane.
     blockUntilRung(words, doorbellAt, () => wanted.hasRoom() || wanted.lane() !== lane, leftMs)
     Atomics.store(words, blockedForAt, 0)
   }

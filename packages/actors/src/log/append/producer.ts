@@ -28,7 +28,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   // The fields that `send` reads come first and are adjacent. With a thousand producers used in turn, each field stored
   // elsewhere costs a cache miss.
   readonly #records: RecordWriter
-  /** Nothing can be sent: the producer is closed, fenced, or still opening its `producerId`. Implied by `#isClosed`. */
+  /** Set while the producer is closed, fenced, or still opening its `producerId`. Nothing can be sent while it is set. */
   #isBlocked = false
   /** Once set, no new records are accepted. Otherwise a busy sender would keep the producer open forever. */
   #closing: Promise<void> | undefined
@@ -309,9 +309,9 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
       if (!this.#isClosed) await this.#flush(mayRepeat)
     } finally {
       this.leave()
-      // The writers settle the records in the lanes. Queued appends will never get there.
+      // The writers settle the records that are in the lanes. Queued appends will never reach a lane, so reject them here.
       for (const { reject } of this.#backpressure.takeQueued()) reject(closedError())
-      // Otherwise stay registered, so that the closing log rejects the unsettled records.
+      // If records are still unsettled, stay registered, so that the log rejects them when it closes.
       if (!this.hasUnsettled) this.#onClose(this)
     }
   }
@@ -338,7 +338,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     return this.#records.hasQueuedAppends || this.#lanes.hasUnsettled
   }
 
-  /** Called by the doorbell. Settles what it can, and returns whether anything is still waiting. */
+  /** Called when the doorbell rings. Settles the appends that have an outcome, and returns whether anything is still waiting. */
   poll(): boolean {
     // A `send` from within a poll can trigger a nested poll.
     if (this.#isPolling) return true

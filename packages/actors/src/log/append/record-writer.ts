@@ -59,7 +59,7 @@ export class RecordWriter implements OpenBatches {
   #nextPartition = 0
   /** The partition whose lane was full at the last failed send, or `ANY`. */
   #fullPartition = NONE
-  /** The number of records with options that are skipped before the next check for unknown options. */
+  /** How many more records with options to let through before checking for unknown options again. */
   #unchecked = 0
   #optionChecks = 0
 

@@ -90,7 +90,7 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   openTopic(name: string, request: TopicRequest, create?: boolean): Promise<TopicPlace>
   /** Resolves when every thread can use the added partitions. */
   alterTopic(topic: TopicSlot, request: TopicRequest): Promise<TopicConfig>
-  /** A secured cluster lists only the topics that the client may access. It rejects with `FORBIDDEN` rather than omit the `wanted` one. */
+  /** A secured cluster lists only the topics that the client may access. If it may not access `wanted`, this rejects with `FORBIDDEN`. */
   topics(wanted?: string): Promise<TopicConfig[]>
   topicStats(topic: TopicSlot): Promise<TopicStats>
   /** The history of each partition, as of the call. */

@@ -11,7 +11,7 @@ export interface KnownTopic {
   /** Undefined if the topic could not be opened. */
   partitions: PartitionPlace[] | undefined
   owner: TopicOwner | undefined
-  /** Whether recovery would rebuild the partitions' producer tables. Until then no idempotent batch may be appended. */
+  /** Whether recovery would rebuild the partitions' producer tables. No idempotent batch may be appended while this is false. */
   recoversProducers: boolean
 }
 

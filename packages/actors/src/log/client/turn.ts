@@ -6,7 +6,7 @@ import { performance, setImmediate } from '../../runtime/timers.js'
  * because a lane that is drained as fast as it is filled is never full.
  */
 const TURN_MS_MAX = 1
-/** Sends between two reads of the clock. Reading the clock costs as much as a send. */
+/** The number of sends between two reads of the clock. Reading the clock costs as much as a send. */
 const SENDS_PER_CHECK = 64
 
 let sendsLeft = SENDS_PER_CHECK

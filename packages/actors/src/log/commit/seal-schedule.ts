@@ -18,7 +18,7 @@ export interface WaitingSeal {
 /** Appends a segment to the queue, which is ordered oldest first. Returns the time at which the next seal is due. */
 export function awaitSeal(waiting: WaitingSeal[], segment: RolledSegment, nowMs: number): number {
   waiting.push({ segment, dueMs: nowMs + SEAL_DELAY_MS })
-  // Each call adds one segment, so all older segments are already due.
+  // Only one segment can newly exceed the limit, because each call adds one. Any older segments are already due.
   const surplus = waiting.at(-1 - SEALS_WAITING_MAX)
   if (surplus !== undefined) surplus.dueMs = Math.min(surplus.dueMs, nowMs)
   return waiting[0].dueMs

@@ -162,7 +162,7 @@ export class SyncLoop {
         this.#partitions.set(message.slot, partition)
         this.#watermarks.add(message.slot, message.watermark)
         this.#ready.include(message.slot)
-        // A ready bit that was set before this message arrived was ignored.
+        // Set the ready bit again, because it was ignored if it was set before this message arrived.
         setBit(this.#memory.words, this.#at + SYNC_READY_AT, message.slot)
         if (partition.everyMs !== undefined) this.#schedule(message.slot, partition.everyMs)
         return
@@ -289,7 +289,7 @@ export class SyncLoop {
     if (this.#watermarks.hasFailed) shared.setPublishWanted()
     acknowledge(this.#memory, this.#writer, shared, snapshot, reached)
     shared.release()
-    // Check only after releasing the state: a writer that failed to acquire it has set the flag by then.
+    // Check the flag only after releasing the sync state. If the writer failed to acquire the state, it has set the flag by now.
     if (shared.isPublishWanted) this.#callWriter(slot)
     this.#reportSealed()
     // The writer does not acknowledge data that it wrote while this thread held the state, so check for new data now.
@@ -371,7 +371,7 @@ export class SyncLoop {
   #guarded(partition: WatchedPartition, action: () => void): boolean {
     const { shared } = partition
     const mayWork = shared.beginWork()
-    // The writer resends `watch` before it clears its truncation request, which discards the segments rolled earlier.
+    // The writer resends `watch` before it clears its truncation request. That message discards the segments rolled earlier.
     this.#receive()
     const isRunning = mayWork && this.#partitions.get(partition.slot) === partition
     let failure: { error: unknown } | undefined
@@ -382,7 +382,7 @@ export class SyncLoop {
       // Notify the writer, which may be about to truncate and seal this segment and must not assume that it is durable.
       shared.noteFailedSync()
     }
-    // End the work before waiting for the sync state, to avoid a deadlock: the writer may hold the state and wait for the work.
+    // Call `endWork` before waiting for the sync state. The writer may hold the state while it waits for that call, which would deadlock.
     shared.endWork()
     this.#reportSealed()
     if (failure !== undefined && shared.holdForFailure()) this.#fail(partition, failure.error)

@@ -3,7 +3,7 @@ import type { Machine } from '../shared/machine.js'
 
 /** The number of responses cached per partition. A reader that lags further reads from the cluster. */
 export const ANSWERS_MAX = 8
-/** The limit across all partitions. */
+/** The size limit of the cache, across all partitions. */
 const BYTES_MAX = 8 * 1024 * 1024
 const KEEP_MS = 1000
 

@@ -35,7 +35,7 @@ const UNSTAMPED: BatchStamp = { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch
 interface SentBatch {
   bytes: number
   recordCount: number
-  /** The batch was at the head of the lane when it was sent. */
+  /** Whether the batch was at the head of the lane when it was sent. */
   isFirst: boolean
   outcome: number | undefined
 }

@@ -60,7 +60,7 @@ interface OpenPartition {
   isFollowed: boolean
   /** Wakes the fetches that wait for its end to move. */
   waiting: Set<() => void>
-  /** How many more responses may include batches. Only a reader at the end renews the credit, so lagging readers cause no prefetch. */
+  /** How many more responses may include batches. Only a reader that has caught up renews the credit, so lagging readers cause no prefetch. */
   credit: number
   /** The offset from which the request in flight asks for batches, or infinity if there is no such request. */
   askedFrom: number
@@ -329,7 +329,7 @@ export class ForwardingLoop {
     ) {
       try {
         const wantsBatches = partition.credit > 0 && this.#options.destination.follow !== undefined
-        // Wait at `from`, not at the high watermark, which may already cover this process's own appends that are not fetched yet.
+        // Wait at `from` instead of the high watermark, which may already include local appends that have not been fetched yet.
         const answer = await (wantsBatches
           ? this.#followFrom(partition, from)
           : this.#ends(partition, shared.durableOffset))
@@ -380,7 +380,7 @@ export class ForwardingLoop {
   async #fetch({ slot, offset: from, timestampMs, highWatermark, waitMs, into }: FetchRequest): Promise<FillReply> {
     const partition = this.#require(slot)
     const { shared, drops } = partition
-    // The reader is registered as a waiter, so `#follow` is moving the high watermark.
+    // The reader is registered as a waiter, so `#follow` is already keeping the high watermark up to date.
     if (waitMs !== undefined && shared.durableOffset <= from) await this.#waitAmong(partition.waiting, waitMs)
     // A request in flight is about to return this batch, so wait for it instead of fetching the batch twice.
     if (partition.askedFrom <= from && from < shared.durableOffset)

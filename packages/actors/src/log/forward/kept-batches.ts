@@ -1,6 +1,6 @@
 import type { Machine } from '../shared/machine.js'
 
-/** How long a batch stays cached. A reader retries at once, unless its thread is busy or has ended. */
+/** How long a batch stays cached. A reader normally retries at once, but its thread may be busy or may have ended. */
 const KEEP_MS = 5000
 
 /** Caches batches that were too large for a reader's window until the reader retries with a larger one, so that they cross the network only once. */
@@ -19,7 +19,7 @@ export class KeptBatches {
     this.#dropLater(key, turn)
   }
 
-  /** A separate method, so that the timer's closure does not retain the batches. */
+  /** This is a separate method so that the timer's closure does not retain the batches. */
   #dropLater(key: string, turn: number): void {
     this.#machine.after(KEEP_MS, () => {
       if (this.#kept.get(key)?.turn === turn) this.#kept.delete(key)

@@ -16,7 +16,7 @@ export interface ForwardedPartition extends AssignedPartition {
   isFixed?: boolean
 }
 
-/** A topic has at least this many partitions. */
+/** Reports that a topic now has at least `partitions` partitions. */
 export interface Growth {
   topic: string
   createdMs: number

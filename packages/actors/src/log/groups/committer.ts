@@ -12,7 +12,7 @@ export class Committer {
   readonly #writer: Writer
   readonly #key: Omit<CursorKey, 'partition'>
   #commit: Promise<void> | undefined
-  /** A commit was requested while another was in flight. The caller may never request it again. */
+  /** Set if a commit was requested while another was in flight. It is remembered because the caller might not ask again. */
   #isMoreWanted = false
 
   constructor(progress: Progress, writer: Writer, key: Omit<CursorKey, 'partition'>) {

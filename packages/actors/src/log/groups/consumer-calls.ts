@@ -114,7 +114,7 @@ export class ConsumerCalls<Value> {
     if (this.#busy > 0 || this.#state !== 'open') return
     this.#exclusive(async () => {
       this.requireUsable()
-      // Records in flight may still be handled; the next call then sees the aborted signal.
+      // If records in flight may still be handled, the abort is left to the next call.
       if (this.#isAborted) this.#requireNotAborted()
       await this.session.maybeRebalance()
     }).catch(() => {})
@@ -201,7 +201,7 @@ export class ConsumerCalls<Value> {
     }
   }
 
-  /** The signal has aborted, and no record is in flight that might still be handled. */
+  /** Whether the signal has aborted and there are no records in flight that might still be handled. */
   get #isAborted(): boolean {
     return this.#options.signal?.aborted === true && !this.session.hasInFlight()
   }

@@ -58,7 +58,7 @@ export class ConsumerFetch<Value> {
     return this.#waitFor(this.#options.follow, signal, take, isStreamed)
   }
 
-  /** Whether the loop will continue after the records that are already known. */
+  /** Whether the loop will continue after the current record: it follows the topic, or more records are known to exist. */
   get #isFollowing(): boolean {
     return this.#options.follow || this.#session.held.hasMore
   }

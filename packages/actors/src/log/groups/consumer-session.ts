@@ -33,7 +33,7 @@ export interface SessionOptions extends HeldPartitionsOptions {
  * limit is twice the time needed to reassign the partitions of a member that died together with its coordinator.
  */
 const ASSIGNMENT_WAIT_MS_MAX = 20_000
-/** The longest interval between two polls that counts towards the wait. Longer ones mean an outage, or a caller that was not waiting. */
+/** At most this much of the time between two polls counts as waiting. A longer gap means an outage, or that the caller was not waiting. */
 const POLL_INTERVAL_MS_MAX = 1_000
 
 /**
@@ -43,7 +43,7 @@ const POLL_INTERVAL_MS_MAX = 1_000
 export class ConsumerSession<Value> {
   readonly progress: ConsumerProgress
   readonly held: HeldPartitions<Value>
-  /** Whether the last rebalance found the partitions revoked because the group is paused. */
+  /** Whether the last rebalance found that the partitions were revoked because the group is paused. */
   isPaused = false
   readonly #options: SessionOptions
   /** The partitions' end offsets when the consumer was created, so that records appended during the join are not skipped. */
@@ -55,7 +55,7 @@ export class ConsumerSession<Value> {
   #hasNotice = false
   /** A partition still has to be added or released. The next request for records retries the rebalance. */
   #isRebalancePending = false
-  /** The caller has abandoned the records in flight: they are redelivered, unless `commit` counts them as handled. */
+  /** Set if the caller has abandoned the records in flight. They are redelivered, unless `commit` marks them as handled first. */
   #isAbandoned = false
   /** The time spent waiting for the assignment, as of the last poll. */
   #waitedMs = 0

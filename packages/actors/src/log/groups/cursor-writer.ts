@@ -77,7 +77,7 @@ export class CursorWriter {
       if (values.length === 1) return await producer.append(values[0])
       return (await producer.appendBatch(values))[values.length - 1]
     } catch (error) {
-      // The committer gets this error, so clear it here to keep `close` from reporting it again.
+      // The caller that committed gets this error. Clear it here, so that `close` does not report it again.
       await producer.flush().catch(() => {})
       if (producer !== this.#producer || systemErrorCode(error) !== 'FORBIDDEN') throw error
       // All groups share the lane, so the missing permission may belong to another group's commit. Retry on a separate lane.
@@ -98,7 +98,7 @@ export class CursorWriter {
       (compactAt) => {
         this.#compactAt = compactAt
       },
-      // After a failed compaction the log only stays longer. A later commit tries again.
+      // A failed compaction only leaves the log longer than necessary. A later commit tries again.
       () => {
         this.#compactAt = offset + RETRY_COMMITS
       },

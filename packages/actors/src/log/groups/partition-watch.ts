@@ -32,12 +32,12 @@ export class PartitionWatch {
     return this.#waiting && this.#generation
   }
 
-  /** Makes the next `wait` resolve on any change from now on. Returns the generation of the watched partitions. */
+  /** Starts watching, so that any later change resolves the next `wait`. Returns the generation of the watched partitions. */
   arm(): number {
     const { generation, places } = this.#held
     if (this.#wait === undefined || this.#generation !== generation) {
       this.close()
-      // With no partitions assigned, watch the first one to notice when the log closes or the topic is deleted.
+      // If no partitions are assigned, watch the topic's first partition, in order to detect a closed log or a deleted topic.
       const watched = places.length > 0 ? places : this.#topic.partitions.slice(0, 1)
       this.#wait = new WatermarkWait(this.#client, watched, undefined)
       this.#generation = generation

@@ -1,4 +1,4 @@
-/** High enough for disk waits to overlap, and low enough not to delay the reader pool's other work. */
+/** The maximum number of concurrent changes. It is high enough to overlap disk waits, and low enough not to delay the reader pool. */
 const AT_ONCE_MAX = 16
 
 /** Runs topic changes serially within a topic, and concurrently across topics. */

@@ -128,7 +128,7 @@ export class ForwardingHost implements LogHost {
       await this.#drop(name)
       const place = { config, partitions: await Promise.all(ends.map((end, index) => this.#open(config, index, end))) }
       this.#topics.set(name, place)
-      // The loop ends with the forwarding thread, which reports its own failure.
+      // The loop ends when the forwarding thread does. That thread reports its own failure.
       this.#watching ??= this.#watchGrowth().catch(() => {})
       return place
     })

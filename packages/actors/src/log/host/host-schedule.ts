@@ -49,7 +49,7 @@ export interface HostScheduleOptions {
 
 /** The interval at which batch positions in the open segment are cached. */
 const POSITION_INTERVAL_BYTES = 16 * 1024
-/** Each writer needs a lane, and the default `laneBytesMax` allows about 5,000 lanes. */
+/** The maximum number of writers. Each needs a lane, and the default `laneBytesMax` allows about 5,000 lanes. */
 const WRITERS_MAX = 1024
 /** These errors cause no warning, because the next attempt handles them. */
 const EXPECTED = /^(CLOSED|UNKNOWN_TOPIC)$/
@@ -142,7 +142,7 @@ export class HostSchedule {
     const place = await open(SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST)
     const [{ slot, directory }] = place.partitions
     const shared = new SharedPartition(client.memory, slot)
-    // Not registered with the client, whose producers are closed while requests may still be pending.
+    // The client does not track this producer, because it closes its producers while requests may still be pending.
     const producer: OwnProducer<Uint8Array> = new Producer<Uint8Array>(client, place, { partition: 0 }, () => {})
     return {
       first: shared.firstOffset,

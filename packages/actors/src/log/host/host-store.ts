@@ -19,13 +19,13 @@ import { hasLocalLimits } from '../shared/store-options.js'
 import { type LogLocation, openStore } from './store-opening.js'
 import { StoreWaits } from './store-waits.js'
 
-/** Kept small, because a new host must download the open segments before it can append. */
+/** The default segment size with an object store. It is small because a new host must download the open segments before appending. */
 export const STORE_SEGMENT_BYTES = 128 * 1024 * 1024
 /** A scratch directory keeps the open segment, plus the previous one for readers that lag slightly. */
 const SCRATCH_RETENTION = { bytes: 1 }
 /** The longest interval between two timeout checks. */
 const CHECK_MS_MAX = 500
-/** The last commit gets one attempt, even if closing has used up the time limit. */
+/** The minimum time allowed for the last commit, so that it is attempted even if closing has used up the time limit. */
 const LAST_COMMIT_MS_MIN = 1000
 
 const WAIT_MS_MAX = 2 ** 31 - 1
@@ -71,9 +71,9 @@ export class HostStore {
   readonly #checkMs: number
   readonly #timer: NodeJS.Timeout
   readonly #keepAlive = new KeepAlive()
-  /** When appends began to wait continuously for the store. */
+  /** When the current wait for the store began. Undefined while no append is waiting. */
   #laggingSinceMs: number | undefined
-  /** The change count at the last `beforeExit` wait. */
+  /** The number of changes that the log had when `beforeExit` last waited for a commit. */
   #changesAtExit = 0
 
   private constructor(store: OpenStore, isScratch: boolean, memory: SharedMemory, notices: Notices) {
@@ -204,7 +204,7 @@ export class HostStore {
     const { progress, hasDamage } = this.store.health()
     this.#waits.check({ ...this.store.stats(), progress }, nowMs, lagging.length > 0)
     this.#laggingSinceMs = lagging.length > 0 ? (this.#laggingSinceMs ?? nowMs) : undefined
-    // Extend the appends' timeout while uploads make progress. Not if a topic is damaged, because its records are not uploaded.
+    // Extend the appends' timeout while uploads make progress, unless a topic is damaged: its records are never uploaded.
     const isExtended = this.#waits.hasRecentProgress(nowMs) && !hasDamage
     const waitMs =
       this.store.timeoutMs + (isExtended ? Math.ceil(nowMs - (this.#laggingSinceMs ?? nowMs)) + this.#checkMs : 0)

@@ -274,7 +274,7 @@ export class Host implements LogHost, GroupHost {
   async openTopic(name: string, request: TopicRequest, create = true): Promise<TopicPlace> {
     requireNotReserved(name)
     return this.change(name, async () => {
-      // Throws `UNKNOWN_TOPIC`. Deletions are changes too, so the topic cannot be deleted before it is opened.
+      // This throws `UNKNOWN_TOPIC` if the topic is missing. A deletion cannot intervene, because changes run one at a time.
       if (!create) await this.#pool.store.topic(name)
       return this.#feed.opened(await this.#openTopic(name, request))
     })
@@ -504,7 +504,7 @@ export class Host implements LogHost, GroupHost {
     if (!request.isOwner) await this.#pool.store.requireSafeTrim(topic.config, keptRange(this.memory, topic, request))
     const trimmed = await trimTopic(this.memory, topic, request, (slot, before) => this.maintenance.trim(slot, before))
     await this.#histories.saveUnsaved((name, action) => this.change(name, action))
-    // An owner's trim only frees space, and needs no commit of its own.
+    // A trim by the topic's owner only frees space, so it does not need to wait for the store.
     if (topic.config.durability === 'store' && !request.isOwner) await this.stored(false, request.topic)
     return trimmed
   }
@@ -587,7 +587,7 @@ export class Host implements LogHost, GroupHost {
   }
 }
 
-/** The lock is polled, because Node cannot block on it without a separate thread. */
+/** How often the lock is polled. Node cannot block on it without a separate thread. */
 const LOCK_POLL_MS = 25
 
 /** Throws `LOCKED` if the directory is still locked after `waitMs`. */

@@ -2,7 +2,7 @@ import { closeSync, openSync } from 'node:fs'
 import { withCode } from '@walrus-log/core'
 import { loadPart } from '../../runtime/load-part.js'
 
-/** More file descriptors than a module and its dependencies open at once. */
+/** How many file descriptors must be free. This is more than a module and its dependencies open at once. */
 const FILES_FREE_MIN = 32
 
 /**

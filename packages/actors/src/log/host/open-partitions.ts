@@ -70,7 +70,7 @@ export class OpenPartitions {
     throw failed.reason
   }
 
-  /** Changes the durability of open partitions, including that of records already acknowledged. */
+  /** Changes the durability of open partitions. The change also applies to records that are already acknowledged. */
   async setDurability(places: readonly PartitionPlace[], durability: Durability): Promise<void> {
     if (durability === 'store') for (const { slot } of places) this.#store?.awaiting.add(slot)
     await Promise.all(places.map(({ writer, slot }) => this.#writers[writer].setDurability(slot, durability)))

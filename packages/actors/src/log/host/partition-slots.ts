@@ -4,16 +4,16 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { performance } from '../../runtime/timers.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 
-/** How long a closed partition's words stay unused, because the sync thread and the store thread learn of the close asynchronously. */
+/** How long to wait before reusing a closed partition's memory. The sync and store threads learn of the close asynchronously. */
 const REUSE_DELAY_MS = 60_000
-/** A slot is stored in a signed word. */
+/** The highest slot number. It must fit in a signed 32-bit word. */
 const SLOT_MAX = 2 ** 31 - 2
 
 /**
  * Allocates a slot for each partition of an open log. Owned by the host.
  *
- * Slot numbers are never reused, so a stale lane, reader or call cannot reach another partition. Numbers that differ by a multiple of
- * `PARTITIONS_OPEN_MAX` share their words in memory, which are reused only after all others have been used.
+ * Slot numbers are never reused, so a stale lane, reader or call cannot reach another partition. Slots whose numbers differ by a multiple
+ * of `PARTITIONS_OPEN_MAX` share one entry in shared memory. An entry is reused only after all other entries have been used.
  */
 export class PartitionSlots {
   /** The number of partition entries in shared memory that have ever been used. */

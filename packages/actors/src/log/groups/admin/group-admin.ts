@@ -39,7 +39,7 @@ import {
 /** How long a pause and a reset wait for the records that are in flight. */
 const RELEASE_MS = 5000
 const POLL_MS = 25
-/** Idle members release their partitions within a few turns. The first polls use no timer, because the test kit's clock does not advance. */
+/** How many polls run without a timer, since the test kit's clock does not advance. Idle members release partitions within a few turns. */
 const QUICK_POLLS = 16
 const LAG_READ_MS = 5000
 

@@ -21,10 +21,10 @@ import { letterMatcher, type RedriveOptions } from './letter-options.js'
 import { Origins } from './origins.js'
 import { type LetterRange, letterOf, pendingSpans, planLetters, readSpans, spansWithin } from './pending-letters.js'
 
-/** This many letters share a sync and a commit, and may be redriven twice after a crash. */
+/** How many letters are redriven per sync and commit. After a crash, up to this many may be redriven twice. */
 const LETTERS_AT_ONCE = 100
 const BYTES_AT_ONCE = 1024 * 1024
-/** Discarded letters only need the commit. */
+/** How many letters are discarded per commit. It is higher because discarding appends no records. */
 const DISCARDS_AT_ONCE = 10_000
 /** How long a call waits for partitions that another call holds. */
 const BUSY_MS = 30_000
@@ -122,7 +122,7 @@ export class LetterRun {
     const next = highWatermark(client, place.partitions[partition])
     const spans = pendingSpans(this.#topic, partition, share, next)
     const matches = letterMatcher(this.#options)
-    // The pending offsets are `kept`, and the part of `spans` from `position` on.
+    // The offsets that are still pending are those in `kept`, plus those in `spans` at or after `position`.
     const kept = spansWithin(spans, 0, from)
     let position = from
     let chosen: LogRecord<unknown>[] = []
@@ -170,7 +170,7 @@ export class LetterRun {
     this.#options.signal?.throwIfAborted()
     if (cursor.marks !== undefined && cursor.marks.open.length > 2 * OPEN_SPANS_MAX) throw this.#tooManyGaps()
     if (cursor.marks !== undefined && openCount(cursor.marks) > OPEN_RECORDS_MAX && !this.#hasCheckedNodes) {
-      // Older coordinators would ignore this cursor. To detect them, resume the unpaused group: a no-op that fails on old nodes.
+      // Older coordinators would ignore this cursor. Detect them by resuming the group: this changes nothing, but fails on old nodes.
       await client.control
         .changeGroup({ ...key, cursors: [], isWhole: false, pause: { isPaused: false, generation: 0 } })
         .catch((error) => Promise.reject(error?.code === 'UNKNOWN_MESSAGE' ? this.#tooOld(error) : error))

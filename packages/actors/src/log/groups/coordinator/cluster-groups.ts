@@ -64,7 +64,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
 
   async cursorLog(): Promise<CursorLogPlace> {
     this.#cursors ??= await this.#options.openCursorTopic()
-    // With a threshold of 0, the first commit requests a compaction and so learns the real threshold.
+    // A threshold of 0 makes the first commit request a compaction, and the reply contains the real threshold.
     return { place: this.#cursors, compactAt: 0 }
   }
 
@@ -153,7 +153,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     for (const member of this.#members.values()) {
       const { topic, shares, isAssigned } = member.state
       if (topic !== config.name || member.failure !== undefined) continue
-      // A member that is still joining has a call in flight.
+      // Skip members that are still joining, because they already have a call in flight.
       if (shares !== null) this.#heartbeat(member, { partitions: partitions.length, isAssigned: isAssigned && false })
     }
   }

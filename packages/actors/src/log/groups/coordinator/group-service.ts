@@ -134,7 +134,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     if (this.#kafka === undefined) await this.#loaded()
     const result = await (this.#kafka![method] as (...args: unknown[]) => Promise<unknown>)(...args)
     if (method === 'commit') await this.#stored((args[1] as { topic: string }[]).map(({ topic }) => topic))
-    // Some of the deleted cursors may be those of a `'store'` topic.
+    // Some of the deleted cursors may belong to a topic with `'store'` durability.
     if (method === 'remove' && result === null && this.#client.memory.hasStore)
       await this.#client.control.stored!(false, CURSOR_TOPIC)
     return result
@@ -159,7 +159,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     const { memory, control } = this.#client
     if (!memory.hasStore) return
     const places = await Promise.all([...new Set(topics)].map((topic) => this.#host.placeOf(topic)))
-    // The durability of a topic that is not open is not known here.
+    // Also wait if a topic is not open, because its durability is then unknown.
     if (
       places.some((place) => place === undefined || new SharedPartition(memory, place.partitions[0].slot).awaitsStore)
     )
@@ -174,7 +174,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 
   async groupCursors(topic: string, createdMs: number): Promise<GroupCursors[]> {
     await this.#placeOf(topic, createdMs)
-    // Opening a topic ignores an unreadable cursor log. Here it must raise an error instead of returning no groups.
+    // An unreadable cursor log is ignored when a topic is opened. Here it must cause an error, not an empty list of groups.
     if (!this.#isAbsent) await this.#loaded()
     return (await this.#cursors(topic)).filter((group) => group.createdMs === createdMs)
   }
@@ -248,7 +248,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 
   /** Rewinds cursors that are past the end of a topic that lost records. Must run before any append, or groups would skip the new records. */
   async rewind(place: TopicPlace): Promise<void> {
-    // If the cursor log cannot be read, the topic stays closed until it is repaired.
+    // If the cursor log cannot be read, the topic cannot be opened until the cursor log is repaired.
     const log = await this.#load(false)
     if (log === undefined) return
     const moved = await this.#pastEnd(place)

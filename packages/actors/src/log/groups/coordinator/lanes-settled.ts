@@ -16,7 +16,7 @@ import { sleep } from '../../../runtime/timers.js'
 import type { PartitionPlace } from '../../client/place.js'
 import { openLanes } from '../../lanes/lane-table.js'
 
-/** Polling is enough: threads rarely die with batches in flight, and a sync takes milliseconds. */
+/** The polling interval. Polling is good enough, because threads rarely die with batches in flight, and a sync takes milliseconds. */
 const POLL_MS = 2
 
 /**

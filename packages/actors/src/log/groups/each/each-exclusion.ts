@@ -11,7 +11,7 @@ export interface Contender {
   onExclusion(): void
 }
 
-/** Limits the wait for the other consumers' calls, and then for the suspect's call. A call may itself be waiting for another consumer. */
+/** The time limit for the other consumers' calls to finish, and again for the suspect's call. Without it, dependent calls could deadlock. */
 export const EXCLUSION_MS_MAX = 30_000
 
 const exclusions = new WeakMap<LogClient, Exclusion>()

@@ -26,7 +26,7 @@ export interface EachParts {
   use: (action: () => Promise<void>) => Promise<void>
 }
 
-/** Reading the clock costs a third as much as a delivery. */
+/** How many calls run between two reads of the clock. Reading it costs a third as much as a delivery. */
 const CALLS_PER_CLOCK_CHECK = 16
 
 /**

@@ -7,13 +7,13 @@ import type { AssignedPartition } from '../assigned-partition.js'
 
 /** The number of records read from one partition before moving to the next. */
 const TURN_RECORDS = 64
-/** To skip more handled records than this, an index lookup is faster than reading them. */
+/** If more than this many handled records must be skipped, an index lookup is faster than reading them. */
 const SEEK_RECORDS_MIN = 4096
 
 export class Prefetcher {
   readonly deliveries: RetryScheduler<LogRecord>
   readonly #hasKeys: boolean
-  /** For each partition, the bytes offered since its open records were last copied out of their batches. */
+  /** For each partition, the number of bytes offered since the last time that its open records were copied out of their batches. */
   readonly #offered = new WeakMap<OpenRecords<LogRecord>, number>()
   #turn = 0
 
@@ -32,7 +32,7 @@ export class Prefetcher {
     partitions: readonly AssignedPartition<unknown>[],
     fill: (partition: AssignedPartition<unknown>) => Promise<unknown>,
   ): Promise<void> {
-    // Handlers keep running during a `fill` and ask for more. Limiting the fills lets the consumer rebalance in between.
+    // Handlers keep running during a `fill`, and ask for more records. Limit the fills, so that the consumer gets to rebalance.
     let fills = partitions.length
     for (let idle = 0; idle < partitions.length && this.deliveries.wantsMore; ) {
       this.#turn = (this.#turn + 1) % partitions.length
