@@ -2,11 +2,11 @@ import type { Clock, Timer } from '@walrus-log/core'
 import { after } from './timers.js'
 
 export type DueClock = Pick<Clock, 'dateMs' | 'after'> & {
-  /** The longest sleep while something is pending. A virtual clock that never jumps can make it infinite. */
+  /** The longest time that a set alarm sleeps between checks. It can be infinite for a virtual clock that never jumps. */
   readonly recheckMs?: number | undefined
 }
 
-/** Timers do not notice when the date jumps, so an item is late by up to this much after a jump. */
+/** How often the wall clock is checked. Timers do not notice when it jumps, so after a jump an item may be late by up to this much. */
 export const RECHECK_MS = 500
 
 export const thisClock: DueClock = { dateMs: () => Date.now(), after }

@@ -55,14 +55,14 @@ export class DueIndex {
     this.#sift(entry === 0 ? this.#size++ : entry - 1, id, dueMs, bucket)
   }
 
-  /** Grows the capacity to at least `count` items. */
+  /** Makes room for at least `count` items. */
   reserve(count: number): void {
     let capacity = this.#ids.length
     while (capacity < count) capacity *= 2
     if (capacity > this.#ids.length) this.#resize(capacity)
   }
 
-  /** Sets many items with at most one resize. */
+  /** Adds or updates many items, and resizes at most once. */
   load({ ids, dueMs }: DueItems): void {
     this.reserve(this.#size + ids.length)
     for (let at = 0; at < ids.length; at++) this.set(ids[at], dueMs[at])

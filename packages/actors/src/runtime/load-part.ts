@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { WalrusError } from '@walrus-log/core'
 
-/** Defined only in a webpack bundle. There, a module's URL is that of its source file, so finding files beside it proves nothing. */
+/** Defined only in a webpack bundle. Webpack gives a module the URL of its source file, so checking for nearby files would be misleading. */
 declare const __webpack_require__: unknown
 
 function hasOwnFiles(): boolean {
@@ -15,7 +15,7 @@ function hasOwnFiles(): boolean {
   }
 }
 
-/** Every thread starts from a file of this package, and bundlers leave those files out. */
+/** Throws `BUNDLED` if the package was bundled. Every thread starts from a file of this package, and bundlers leave those files out. */
 function requireOwnFiles(): void {
   if (hasOwnFiles()) return
   throw new WalrusError(

@@ -9,11 +9,11 @@ export type OnFailure = 'restart' | 'resume' | 'stop' | 'escalate'
 export interface SupervisionOptions {
   /** Default: `'restart'`. */
   onFailure?: OnFailure | undefined
-  /** Limit on restarts within `windowMs`. Beyond it the actor is stopped and its parent is notified. Default: 8. */
+  /** Limit on restarts within `windowMs`. If it is exceeded, the actor is stopped and its parent is notified. Default: 8. */
   restartsMax?: number | undefined
   /** The window in which restarts are counted, in milliseconds. Default: 60,000. */
   windowMs?: number | undefined
-  /** Delay before the first restart in a window, in milliseconds. It doubles with each further restart; half of it is random. */
+  /** Delay before the first restart in a window, in milliseconds. It doubles with each restart, and is randomly shortened by up to half. */
   pauseMs?: number | undefined
   /** The longest delay before a restart, in milliseconds. */
   pauseMsMax?: number | undefined
@@ -62,9 +62,9 @@ export interface Failure {
   readonly random: number
   /** Whether there is state to resume with. False if the actor had not started, or its thread has ended. */
   readonly hasState: boolean
-  /** The actor timed out waiting for a cluster. That is not its fault, and is too slow to cause a restart loop. */
+  /** The actor timed out waiting for a cluster. The actor is not at fault, and such timeouts are too slow to cause a restart loop. */
   readonly isOutage?: boolean
-  /** The actor only rejected a message. Bad input must not delay or stop it. */
+  /** The actor only rejected a message. Bad input must not delay or stop the actor. */
   readonly isRefusal?: boolean
 }
 

@@ -56,7 +56,7 @@ export class TimerQueue {
     while (this.#heap.length > 0 && this.#heap[0].call === undefined) this.#removeFirst()
   }
 
-  /** Drops all cancelled alarms whenever the queue has doubled, so that those with distant times do not pile up. */
+  /** Drops all cancelled alarms whenever the queue has doubled in size, so that those due far in the future do not pile up. */
   #sweep(): void {
     const kept = this.#heap.filter((alarm) => alarm.call !== undefined)
     this.#heap = []

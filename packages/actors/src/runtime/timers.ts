@@ -20,7 +20,7 @@ export function after(ms: number, action: () => void): Timer {
   return { cancel: () => clearTimeout(timer) }
 }
 
-/** Keeps the process alive while it waits. */
+/** Resolves after `ms`, and keeps the process alive until then. */
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, ms))
 
 const currentTimers = () => ({

@@ -26,7 +26,7 @@ export class DeliveryWindow {
     return this.#inFlight
   }
 
-  /** The length of the answered prefix. */
+  /** The number of leading messages that have all been answered. */
   get handled(): number {
     return this.#handled
   }

@@ -16,7 +16,7 @@ export type SubscribeOptions = {
   batch?: number | undefined
   /** Limit on unanswered messages. Default: 4. */
   inFlight?: number | undefined
-  /** Limit on delivered records whose commit is not yet durable, and so on redeliveries after a crash. Default: 1,000. */
+  /** Limit on delivered records whose commit is not yet durable. It also limits redeliveries after a crash. Default: 1,000. */
   commitEvery?: number | undefined
   /** Where the group starts in a partition for which it has no cursor. Default: `'start'`. */
   from?: ConsumeFrom | undefined

@@ -24,9 +24,9 @@ export interface SubscribedRecord<Value = unknown> {
   offset: number
   /** Milliseconds since 1970. */
   timestamp: number
-  /** The key's bytes; null for a record without one. */
+  /** The key's bytes; null if the record has no key. */
   key: Uint8Array | null
-  /** The headers that its producer set; null for a record without headers. */
+  /** The headers that the producer set; null if the record has none. */
   headers: Record<string, unknown> | null
   /** The value, decoded by the topic's codec. */
   value: Value
@@ -36,9 +36,9 @@ export interface SubscribedRecord<Value = unknown> {
 export interface SubscriptionEnd {
   /** It was stopped by `stop` or its signal, its actor ended, the log was closed, or it failed. */
   reason: 'stopped' | 'actor-ended' | 'closed' | 'failed'
-  /** With `'actor-ended'`: why the actor ended. */
+  /** Why the actor ended, if `reason` is `'actor-ended'`. */
   actor?: End
-  /** With `'closed'` and `'failed'`: the error. */
+  /** The error, if `reason` is `'closed'` or `'failed'`. */
   error?: Error
 }
 
@@ -51,7 +51,7 @@ export interface SubscriptionParts<Value> {
   options: FilledSubscribeOptions
 }
 
-/** Limit on the key and value bytes in one message, unless it has a single record. A quarter of an actor's mailbox. */
+/** Limit on the key and value bytes in a message with more than one record. It is a quarter of an actor's mailbox. */
 const MESSAGE_BYTES_MAX = 64 * 1024
 /** How many rounds of messages are read at once. All are answered before the next read. */
 const WINDOW_ROUNDS = 8
@@ -59,7 +59,7 @@ const WINDOW_ROUNDS = 8
 const PAUSE_MS = 20
 const PAUSE_MS_MAX = 5_000
 
-/** How many microtask turns a refusal needs to pass through the spans of the ask and the delivery. */
+/** How many microtask turns it takes for a refusal to propagate through the tracing spans of the ask and the delivery. */
 const TRACED_REFUSAL_TURNS = 3
 
 type AskMethod = (records: readonly SubscribedRecord[]) => Promise<unknown>
@@ -107,7 +107,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
   #changes = 0
   #wake: () => void = () => {}
   #retries = 0
-  /** Whether the deadline of a stop has passed. */
+  /** Whether the deadline passed to `stop` has expired. */
   #isCutOff = false
   readonly #removeAbortListener: (() => void) | undefined
 
@@ -218,7 +218,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
       const seen = this.#changes
       if (this.#end === undefined) await this.#sendSome(window, messages)
       else if (this.#end.reason !== 'stopped' || window.inFlight === 0 || this.#isCutOff) break
-      // A record that keeps failing would block the group's pause, and thus the reset that is meant to skip it.
+      // A record that keeps failing would keep the group from pausing, and so block the reset that is meant to skip that record.
       if (window.isStuck && this.#consumer.holdsUpPause) break
       if (window.isStuck && this.#end === undefined) await this.#rewind(window, messages)
       else if (!window.isDone && this.#changes === seen) await this.#change()
@@ -269,7 +269,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     this.#stats.redelivered += countBefore(messages, handled + resent) - countBefore(messages, handled)
   }
 
-  /** Counts records of the answered prefix only, because those that were answered after a failed message are resent. */
+  /** Counts records as handled. Records that were answered after a failed message do not count, because they will be resent. */
   #count(records: number): void {
     this.#unhandled -= records
     this.#stats.handled += records
@@ -314,7 +314,7 @@ function countBefore(messages: Messages<unknown>, end: number): number {
   return count
 }
 
-/** Whether the handler succeeded, and only its answer, which is ignored, could not be sent. */
+/** Whether the error only means that the handler's answer could not be sent. The handler succeeded, and its answer is ignored anyway. */
 function isHandled(error: unknown): boolean {
   const { code, field } = error as Partial<WalrusError>
   return code === 'ACTOR_FAILED' && field === 'answer'

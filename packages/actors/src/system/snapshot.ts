@@ -58,7 +58,7 @@ export interface SubscriptionSnapshot extends SubscriptionStats {
   inHand: number
   /** Acknowledged records in the assigned partitions that the actor has not handled. */
   lag: number
-  /** The actor. */
+  /** The subscribed actor. */
   ref: ActorRef<object>
 }
 
@@ -77,7 +77,7 @@ export interface SubscriptionNode extends Omit<SubscriptionSnapshot, 'ref'> {
 
 /** A snapshot of an actor system. Each thread reports separately, so it is not a consistent cut. */
 export interface ActorSystemSnapshot {
-  /** When it was taken, as by `Date.now`. */
+  /** When the snapshot was taken, as returned by `Date.now`. */
   timeMs: number
   /** The top-level actors. If the system has a log, the last is `/$log`, with the log's own threads. */
   actors: ActorNode[]

@@ -5,7 +5,7 @@ import { ACTOR_CONTROL_WORDS, ACTOR_MEMORY_MAGIC, HEADER_MAGIC_AT } from './tran
 
 /** What another thread needs to attach to an actor system. Send it through `workerData` or `postMessage`. */
 export interface ActorSystemHandle {
-  /** Distinguishes it from other messages. */
+  /** Distinguishes a handle from other messages. */
   kind: 'walrus-actor-system-handle'
   /** Identifies the system within the process. */
   system: number

@@ -29,7 +29,7 @@ import { ActorMemory } from './transport/actor-memory.js'
 
 /** How long a thread has to return its snapshot before it is shown as silent. */
 const INSPECT_MS = 1_000
-/** Replaces `INSPECT_MS` when a close lists the actors that did not stop. */
+/** The shorter timeout that replaces `INSPECT_MS` when `close` lists the actors that did not stop. */
 const INSPECT_LATE_MS = 200
 /** The minimum time that threads without actors get to exit cleanly. */
 const THREAD_END_MS = 1_000
@@ -54,7 +54,7 @@ export class SystemHost {
 
   constructor(options: FilledSystemOptions, code?: ThreadCode) {
     const { onEvent } = options
-    // The kernels' own roots are not the application's actors.
+    // Drop events about the kernels' own root actors, which do not belong to the application.
     this.#onEvent =
       onEvent && ((event) => ('path' in event && event.path === '' ? undefined : notifyUser(onEvent, event)))
     const system = newPortName()

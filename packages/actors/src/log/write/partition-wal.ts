@@ -24,7 +24,7 @@ export class PartitionWal implements WalOwner {
   readonly #files: PartitionFiles
   /** A `requestSync` is outstanding. */
   #isRequested = false
-  /** The end of the last write that needed a sync. */
+  /** The end offset of the last write that needed a sync. */
   #offsetAwaited = 0
   #offsetAcknowledged = 0
 
@@ -35,7 +35,7 @@ export class PartitionWal implements WalOwner {
     this.#files = files
   }
 
-  /** Returns whether the write-ahead log will handle the request in its next turn. If that makes the writes durable, it clears `syncNeeded`. */
+  /** Asks the write-ahead log for a sync, and returns whether it will try in its next turn. A successful sync clears `syncNeeded`. */
   requestSync(): boolean {
     const { log, hasUnsealed } = this.#files
     const member = log?.wal
@@ -48,7 +48,7 @@ export class PartitionWal implements WalOwner {
     return this.#isRequested
   }
 
-  /** Reports what the sync thread has synced since the last call. */
+  /** Tells the write-ahead log how far the sync thread has synced, if that has changed since the last call. */
   noteSyncThread(): void {
     const offset = this.#shared.localOffset
     if (offset <= this.#offsetAcknowledged) return

@@ -43,7 +43,7 @@ import { WriteFailures } from './write-failures.js'
 /** Blocks are pre-filled for synced writes up to this size. For larger writes, filling costs more than it saves. */
 const SMALL_BYTES_MAX = 8 * 1024
 
-/** `'store'` includes `'disk'`, so that a strict recovery succeeds after any power failure. */
+/** The durability level on the local disk. `'store'` implies `'disk'`, so that a strict recovery succeeds after any power failure. */
 const localLevel = ({ durability, isScratch }: PartitionAssignment): number =>
   durability === 'store' && !isScratch ? LEVEL_DISK : durabilityLevel(durability)
 
@@ -72,7 +72,7 @@ export class PartitionWriter {
   readonly #region: Region
   #level: number
   readonly #staged: StagedWrite
-  /** The first `#touchedCount` entries are the lanes of this pass. Emptying the array would free its memory. */
+  /** The lanes read in this pass are the first `#touchedCount` entries. The array is never emptied, as that would free its memory. */
   readonly #touched: (WriterLane | undefined)[] = []
   #touchedCount = 0
   #idlePeriod = { offsetFirst: 0, endMs: 0 }
@@ -112,7 +112,7 @@ export class PartitionWriter {
       log = this.#files.open(resume ? (region, at) => found.add(region, at) : undefined)
     } catch (error) {
       if (!resume) throw error
-      // The sync of the dead writer's data may have failed. A second sync would succeed and prove nothing.
+      // An earlier sync of the dead writer's data may have failed. A second sync would report success even if data was lost.
       this.#failures.failResumed(error)
       return
     }
@@ -162,7 +162,7 @@ export class PartitionWriter {
   #stage(lane: WriterLane, at: number, region: Region): void {
     const log = this.#files.log
     if (log === undefined) {
-      // Without the files, there is no way to know whether a dead writer had written this batch.
+      // While the files are not open, there is no way to know whether a dead writer had already written this batch.
       const isUnknown = lane.hasInherited && isBatchOfNamed(region, at)
       lane.setOutcome(isUnknown ? encodeRefusal('unknown') : this.#failures.refusal)
       return
@@ -180,7 +180,7 @@ export class PartitionWriter {
       lane.setOutcome(baseOffset)
     } catch (error) {
       if (systemErrorCode(error) === 'EEXIST') {
-        // A failed attempt could not remove its file, which blocks the roll until the files are truncated.
+        // A failed attempt left its file behind. That file blocks the roll until the partition is truncated.
         this.#failures.poison('open', this.#openError ?? error)
         return this.#stage(lane, at, region)
       }
@@ -195,7 +195,7 @@ export class PartitionWriter {
     if (needsSync(this.#level, batchDurability(region, at))) this.syncNeeded = true
   }
 
-  /** Whether to write an idempotent producer's batch. If it is a duplicate or is rejected, sets its outcome. */
+  /** Returns whether an idempotent producer's batch should be written. For a duplicate or rejected batch, it sets the outcome instead. */
   #admits(log: PartitionLog, lane: WriterLane, region: Region, at: number, recordCount: number): boolean {
     const dateMs = Date.now()
     this.#forgetIdleProducers(log, dateMs)
@@ -231,7 +231,7 @@ export class PartitionWriter {
     const log = this.requireLog()
     const { assignment } = this
     assignment.producers ??= { since, epochs: new Map() }
-    // Overwrite `since`: after a power loss, the log may end below its earlier value.
+    // Always overwrite `since`, because after a power loss the log may end before the previous value.
     assignment.producers.since = since
     assignment.producers.epochs.set(producerId, epoch)
     log.producers.fence(producerId, epoch)
@@ -267,7 +267,7 @@ export class PartitionWriter {
     try {
       log.roll()
     } catch (error) {
-      // The next segment could not be created. The next batch retries.
+      // The next segment could not be created. The next batch triggers another attempt.
       this.#openError = error
     }
     this.#progress.moveWritten()
@@ -301,7 +301,7 @@ export class PartitionWriter {
     return this.#wal.requestSync()
   }
 
-  /** Syncs if necessary, and acknowledges all written data. The caller holds the sync state, which this releases. */
+  /** Syncs if necessary, and acknowledges all written data. The caller must hold the sync state, and this method releases it. */
   syncAndAcknowledge(): void {
     if (this.syncNeeded) {
       try {
@@ -340,12 +340,12 @@ export class PartitionWriter {
     if (offset > this.#files.log.acknowledgedOffset) this.#files.log.acknowledgedOffset = offset
   }
 
-  /** Acquires the sync state, and first handles any failure that the sync thread has left there. */
+  /** Acquires the sync state. If the sync thread has reported a failure, handles it before returning. */
   hold(): void {
     this.#failures.hold()
   }
 
-  /** Skips the batches at the head of each lane that the dead writer had already written, so that they are stored once. */
+  /** Skips the batches at the head of each lane that the dead writer had already written, so that they are not stored twice. */
   #resumeLanes(found: FoundBatches): void {
     const { lanes, laneOf } = this.#context
     for (const id of lanes.of(this.slot)) {
@@ -359,7 +359,7 @@ export class PartitionWriter {
     return typeof this.assignment.durability === 'object' && this.shared.setSyncScheduled()
   }
 
-  /** Also requests a sync, which covers the data that the previous durability left unsynced. */
+  /** Changes the durability, and requests a sync for any data that was left unsynced under the previous setting. */
   setDurability(durability: Durability): void {
     this.assignment.durability = durability
     this.#level = localLevel(this.assignment)
@@ -393,7 +393,7 @@ export class PartitionWriter {
   }
 }
 
-/** The base offsets of batches that a dead writer wrote but may not have released from their lanes, by producer and first sequence. */
+/** Batches that a dead writer wrote but may not have released from their lanes. Maps producer and first sequence to base offset. */
 class FoundBatches {
   readonly #offsets = new Map<number, Map<number, number>>()
 

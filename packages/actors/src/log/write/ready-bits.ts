@@ -9,9 +9,9 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { setBit } from '../../runtime/memory/slot-bits.js'
 
 /**
- * A writer's ready bits, one per lane. Only words that have ever held one of this writer's lanes are scanned. No wake-up is lost: a sender
- * increments `LANES_CHANGED`, sets its bit, and then checks the doorbell, while the writer announces its sleep and then scans. So either
- * the writer sees the new lane, or the sender sees the sleep and rings.
+ * A writer's ready bits, one per lane. A scan skips the words that none of this writer's lanes has ever used. No wake-up is lost: a sender
+ * increments `LANES_CHANGED`, sets its bit, and then checks the doorbell, while the writer announces that it is going to sleep and then
+ * scans. So either the writer sees the new lane, or the sender sees that the writer is asleep and rings.
  */
 export class ReadyBits {
   readonly #memory: SharedMemory

@@ -33,7 +33,7 @@ export class StagedWrite {
     this.bytes += length
   }
 
-  /** Writes the staged batches, and resets. */
+  /** Writes the staged batches to the log, and clears them. */
   writeTo(log: PartitionLog): void {
     if (this.#views === undefined) log.writeStagedSpan(this.#arena.u8, this.#spanAt, this.#spanEnd - this.#spanAt)
     else {

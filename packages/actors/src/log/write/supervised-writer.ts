@@ -51,7 +51,7 @@ export interface SupervisedWriterOptions<Assignment extends AssignedPartition = 
   fileSystem: string | undefined
   /** The maximum number of open files per thread. */
   filesMax: number
-  /** Starts the writer, and restarts it. */
+  /** Starts the writer. Called again for each restart. */
   start: StartWriter<Assignment>
   onEvent: (event: WriterEvent) => void
   machine?: Machine
@@ -83,7 +83,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
   /** The times of the restarts that still count towards the limit. */
   #restartsMs: readonly number[] = []
   #threads: WriterThreads
-  /** The number of partitions with regular syncs that have been assigned a sync thread. */
+  /** How many regularly synced partitions have been assigned a sync thread so far. */
   #syncedPartitions = 0
   #isStopping = false
   /** The writer has settled all accepted batches, so its threads are not restarted, however they end. */
@@ -173,8 +173,8 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
   }
 
   /**
-   * Returns a proxy for the writer's calls other than `WriterCalls`. Calls are resent after a restart, and reject with `CLOSED` if the
-   * writer stops before it replies. With `keepsAlive`, a pending call keeps the process alive.
+   * Returns a proxy for calling the writer's methods that are not in `WriterCalls`. Calls are resent after a restart, and reject with
+   * `CLOSED` if the writer stops before it replies. With `keepsAlive`, a pending call keeps the process alive.
    */
   asking<Table extends CallTable<Table>>({ keepsAlive = true } = {}): Remote<Table> {
     return remoteOf<Table>(async (name, args: readonly unknown[]) => {
@@ -253,7 +253,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
     })
   }
 
-  /** The threads have stopped as requested. Their exit may have been reported before their last reply. */
+  /** Called when the threads have stopped as requested. Their exit may be reported before their last reply arrives. */
   #finish(): void {
     this.#calls.rejectAll(closedError(), (to) => to === 'beside')
     for (const [, id] of this.#calls.open) this.#calls.receive(['answer', id, undefined])

@@ -11,7 +11,7 @@ import type { PartitionFiles } from './partition-files.js'
 import type { PartitionProgress } from './partition-progress.js'
 import type { StagedWrite } from './staged-write.js'
 
-/** The part of `PartitionWriter` that a failure reads or resets. */
+/** The part of `PartitionWriter` that failure handling reads or resets. */
 interface FailingWriter {
   readonly assignment: PartitionAssignment
   readonly shared: SharedPartition
@@ -29,7 +29,7 @@ export class WriteFailures {
   #failure: number | undefined
   /** A sync has failed, and the files have not been truncated since: see `cutPartition`. */
   #hasSyncFailed = false
-  /** A dead writer's failure is being handled. Some batches that it acknowledged may not be settled yet. */
+  /** A restarted writer is handling its predecessor's failure. Some batches that the predecessor acknowledged may not be settled yet. */
   #isResuming = false
 
   constructor(
@@ -59,7 +59,7 @@ export class WriteFailures {
     throw decodeRefusal(this.refusal, this.#writer.assignment.topic)
   }
 
-  /** Handles a failure in a restarted writer. Until the files are truncated, batches in the lanes may also be in the files. */
+  /** Handles a failure in a restarted writer. Until the files are truncated, they may contain batches that are also still in the lanes. */
   failResumed(error: unknown): void {
     this.#isResuming = true
     this.poison('sync', error)
@@ -81,7 +81,7 @@ export class WriteFailures {
    * the sync state.
    */
   poisonHeld(kind: RefusalKind, error: unknown): void {
-    // Set first, so that a restarted writer finishes the work.
+    // Set this flag first, so that a restarted writer finishes the work if this one dies.
     this.#shared.setCutWanted(error)
     const refusal = encodeRefusal(kind, error)
     this.#staged.clear()
@@ -105,7 +105,7 @@ export class WriteFailures {
     return this.#shared.syncError
   }
 
-  /** Acquires the sync state, and first handles any failure that the sync thread has left there. */
+  /** Acquires the sync state. If the sync thread has reported a failure, handles it before returning. */
   hold(): void {
     const syncError = this.#holdAfterSync()
     if (syncError === undefined) return
@@ -113,7 +113,7 @@ export class WriteFailures {
     this.reportSyncFailed(syncError)
   }
 
-  /** Notifies the host, because no producer is waiting for a scheduled sync. */
+  /** Reports a failed scheduled sync to the host, since there is no waiting producer to receive the error. */
   reportSyncFailed(error: unknown): void {
     const { topic, partition } = this.#writer.assignment
     this.#context.onNotice({ type: 'sync-failed', topic, partition, code: systemErrorCode(error) })
@@ -131,7 +131,7 @@ export class WriteFailures {
   tryAgain(): void {
     const syncError = this.#holdAfterSync()
     this.#cutAndOpen()
-    // The acknowledged point may be in another file now, and the next truncation must return to that one.
+    // The acknowledged point may now be in another file, and the next truncation must go back to that file.
     this.#progress.acknowledgeAll()
     this.#shared.release()
     if (syncError !== undefined) this.reportSyncFailed(syncError)
@@ -148,21 +148,21 @@ export class WriteFailures {
     const failure = this.#files.cutAndOpen(isRewritten)
     const lacksSpace = failure !== undefined && !failure.isUntouched && isOutOfSpace(failure.error)
     if (failure === undefined) this.#hasSyncFailed = false
-    // Truncation syncs too, and that sync may be what failed.
+    // Truncation includes a sync, which may be the step that failed.
     else if (!lacksSpace) this.#hasSyncFailed = true
     this.#writer.syncNeeded = false
     this.#writer.unsyncedBytes = 0
     this.#progress.moveWritten()
     this.#context.onPoisoned(this.#writer.assignment)
-    // Cleared last: a restarted writer either truncates again, or finds the written point within the file.
+    // Clear the flag last, so that a restarted writer either truncates again or finds the written point within the file.
     if (failure === undefined) this.#shared.setCutDone()
     return failure === undefined || (lacksSpace && !isRewritten)
   }
 }
 
 /**
- * Whether the disk had no space to create or write a file, such as the index of a truncated segment. That is not a
- * failed sync: on a disk that stays full, a segment must not be rewritten on each attempt.
+ * Whether the disk had no space to create or write a file, such as the index of a truncated segment. This must not count as a failed sync,
+ * or the segment would be rewritten on every attempt while the disk stays full.
  */
 function isOutOfSpace(error: unknown): boolean {
   const { syscall } = error as { syscall?: unknown }

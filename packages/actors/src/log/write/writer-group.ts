@@ -13,7 +13,7 @@ export class WriterGroup implements WriterThreads {
   readonly ended: Promise<ThreadEnd>
   readonly #start: WriterStart
   readonly #alive = new Set<StartedThread>()
-  /** The first unexpected exit, if there was one, or else a normal exit. */
+  /** How the group ended: the first unexpected exit if there was one, and otherwise a normal exit. */
   #end: ThreadEnd | undefined
   #resolveEnded: (end: ThreadEnd) => void = () => {}
 

@@ -87,7 +87,7 @@ export class WriterLoop {
   readonly #fs: BoundedFileSystem
   readonly #wal: WriterWal
   readonly #acknowledgements: Acknowledgements
-  /** The writer has performed a sync itself since it last slept. A producer was waiting for it, and may soon append again. */
+  /** Whether the writer has run a sync itself since it last slept. If so, the producer that waited for the sync may soon append again. */
   #hasSynced = false
   #controlSeen = 0
   readonly #methods: Omit<WriterCalls, 'stop'> & StateCalls = {
@@ -176,7 +176,7 @@ export class WriterLoop {
     return true
   }
 
-  /** The time until the write-ahead log needs a turn. Undefined if the writer may sleep until its doorbell rings. */
+  /** The time until the write-ahead log needs its next turn. Undefined if the writer may sleep until its doorbell rings. */
   get sleepMsMax(): number | undefined {
     const { dueInMs } = this.#wal
     return dueInMs === Number.POSITIVE_INFINITY ? undefined : dueInMs
@@ -244,7 +244,7 @@ export class WriterLoop {
     if (partition.isDirty && !wasDirty) this.#dirty.add(partition)
   }
 
-  /** Returns undefined if the lane is not open. Its next incarnation sets the ready bit again. */
+  /** Returns undefined if the lane is not open. If the lane is reopened, its ready bit is set again. */
   #lane(id: number): WriterLane | undefined {
     const known = this.#lanes.get(id)
     if (known?.isAlive) return known
@@ -267,8 +267,8 @@ export class WriterLoop {
   }
 
   /**
-   * Syncs or acknowledges a partition whose sync state the caller holds. Call it after holding the state for any reason, because the sync
-   * thread may have failed to acquire it meanwhile, and left the new data to this thread.
+   * Syncs or acknowledges a partition. The caller must hold its sync state. Always call this after holding that state, because the sync
+   * thread may have failed to acquire it in the meantime and left the new data to this thread.
    */
   #settleHeld(partition: PartitionWriter): void {
     if (partition.syncNeeded) {
@@ -370,8 +370,8 @@ export class WriterLoop {
   }
 
   /**
-   * Fences earlier producers with this `producerId`. Their published batches are written, and later ones are rejected. The returned
-   * sequence has the topic's durability, so that a producer does not continue after records that a crash could lose.
+   * Fences earlier producers with this `producerId`: batches that they have already published are written, and later ones are rejected. The
+   * returned sequence is as durable as the topic requires, so a producer never continues after records that a crash could lose.
    */
   #openProducer(slot: number, producerId: number, epoch: number, since: number): number {
     const partition = this.#partitions.get(slot)
@@ -393,7 +393,7 @@ export class WriterLoop {
     writeState(this.#fs, directory, { offsetFirst: Math.max(offsetFirst, loadState(this.#fs, directory).offsetFirst) })
   }
 
-  /** First syncs the records acknowledged under the previous durability, so that the new durability holds for all records. */
+  /** Changes a partition's durability. Records that were acknowledged earlier are synced first, so the new setting holds for them too. */
   #setDurability(slot: number, durability: Durability): void {
     const partition = this.#partitions.get(slot)
     if (partition === undefined) return
@@ -450,7 +450,7 @@ class Acknowledgements {
     this.#watermarks = watermarks
   }
 
-  /** Call it once everything that the partition has written has its required durability. Takes over the partition's sync state. */
+  /** Adds a partition and takes over its sync state. All its written data must already be as durable as required. */
   add(partition: PartitionWriter): void {
     partition.setWatermark()
     this.#partitions.add(partition)

@@ -9,13 +9,13 @@ import { SharedPartition } from '../shared/shared-partition.js'
 import { type CheckpointSync, CheckpointSyncs } from './checkpoint-syncs.js'
 import type { PartitionAssignment } from './messages.js'
 
-/** Simulations lower these. */
+/** The thresholds of the write-ahead log that simulations can lower. */
 export type WalThresholds = Pick<WalOptions, 'checkpointBytes' | 'checkpointMs' | 'scoreToEnter'>
 
 export interface WriterWalOptions {
   memory: SharedMemory
   writer: number
-  /** Has no limit on open files, because the current file must stay open. */
+  /** A file system without a limit on open files, because the current file must stay open. */
   fs: FileSystem
   /** The writer's limit on open files. */
   filesMax: number
@@ -25,23 +25,23 @@ export interface WriterWalOptions {
   count: (counter: number, by: number) => void
 }
 
-/** If `directory` is missing, the failure may affect any partition. */
+/** A failure to replay the write-ahead log. If `directory` is missing, any partition may be affected. */
 interface ReplayFailure {
   directory?: string
   error: unknown
 }
 
-/** The descriptors reserved for other files, because partitions with a ticket keep their segments open. */
+/** The number of file descriptors reserved for other files. Partitions with a ticket keep their segments open, and could use them all. */
 const FILES_SPARE = 4
 
 /** Manages a segment writer's write-ahead log, from replaying a dead writer's files to removing its own. Owned by the writer thread. */
 export class WriterWal {
   readonly #options: WriterWalOptions
   readonly #checkpoints: CheckpointSyncs[]
-  /** Created with the first partition, from which the namespace's directory is derived. */
+  /** Created when the first partition opens, because the namespace's directory is derived from the partition's. */
   #wal: Wal | undefined
   #syncsCounted = 0
-  /** The namespace's directory, while a dead writer's files are still in it. */
+  /** The namespace's directory if it still contains a dead writer's files, and otherwise undefined. */
   #unreplayed: string | undefined
 
   constructor(options: WriterWalOptions) {
@@ -82,8 +82,8 @@ export class WriterWal {
   }
 
   /**
-   * Replays the write-ahead log of a dead writer that had these partitions. A partition whose replay fails is marked for truncation, which
-   * retries the replay. The truncation is needed because a failed sync may also have dropped writes that are not in that log.
+   * Replays the write-ahead log of the dead writer that owned these partitions. If the replay fails for a partition, it is marked for
+   * truncation, which retries the replay. Truncating is needed because a failed sync may also have dropped writes outside that log.
    */
   resume(assignments: readonly PartitionAssignment[]): void {
     if (assignments.length === 0) return
@@ -115,7 +115,7 @@ export class WriterWal {
     for (const checkpoint of this.#checkpoints) checkpoint.poll()
   }
 
-  /** Removes the files, once all partitions are closed. After a failure they stay, and the next open replays them. */
+  /** Removes the write-ahead log's files once all partitions are closed. After a failure they are kept, and the next open replays them. */
   close(): void {
     try {
       this.#wal?.close()

@@ -24,7 +24,7 @@ export function ring(words: Int32Array, at: number): void {
   }
 }
 
-/** The doorbells to ring at `releaseRings`. Undefined while this thread rings immediately. */
+/** The doorbells that `releaseRings` will ring. Undefined unless this thread is deferring its rings. */
 let held: { words: Int32Array; at: number }[] | undefined
 
 /**
@@ -62,8 +62,8 @@ export function isSleeping(words: Int32Array, at: number): boolean {
 
 /**
  * Spins for about 125 µs, checking for work. A thread that has just replied often gets the next request at once, and waking it is slow. The
- * spin has to outlast the caller's wake-up and its next send (30 to 50 µs each), or it only delays a caller on the same core. Only for
- * threads that may block.
+ * spin must last until the caller has woken up and sent again (30 to 50 µs each). A shorter spin would only delay a caller on the same
+ * core. Only for threads that may block.
  */
 export function spinForWork(hasWork: () => boolean): boolean {
   assert(!isMainThread, 'the main thread never blocks')
@@ -188,8 +188,8 @@ export class EventedDoorbell {
   }
 
   /**
-   * Runs work that this thread does for its own waiters, with ringing suppressed, and then polls them. An armed doorbell is set back to
-   * SLEEPING before the poll, so the poll sees the data of any sender that found it awake.
+   * Runs work on behalf of this thread's own waiters with ringing suppressed, and then polls the waiters. An armed doorbell is set back to
+   * SLEEPING before the poll, so the poll sees the data of any sender that found the doorbell awake.
    */
   serve(work: () => boolean): boolean {
     if (!this.#isArmed || this.#isClosed) {
@@ -217,7 +217,7 @@ export class EventedDoorbell {
   }
 
   #poll(): void {
-    // Listeners go first, because they may complete what the waiters wait for.
+    // Poll the listeners first, because they may complete the work that the waiters are waiting for.
     for (const listener of this.#listeners) listener.poll()
     for (const waiter of this.#waiters) if (!waiter.poll()) this.#waiters.delete(waiter)
   }

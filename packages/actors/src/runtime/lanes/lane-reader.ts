@@ -64,7 +64,7 @@ export class LaneReader {
     this.#words.storeRelease(this.#location.headAt, this.#cursor)
   }
 
-  /** Where `release` will put the head. */
+  /** The position to which `release` will move the head. */
   get cursor(): number {
     return this.#cursor
   }

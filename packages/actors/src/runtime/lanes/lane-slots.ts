@@ -38,8 +38,8 @@ export interface LaneOwner {
 
 const KIB = 1024
 /**
- * Ring sizes by the number of existing lanes. Rings above 1 MiB overflow the cache that both cores share. Rings below 128 KiB slow down the
- * writer, because it gets too few bytes from each lane at a time.
+ * The size of a new ring, depending on how many lanes exist. Rings above 1 MiB overflow the cache that both cores share. Rings below 128
+ * KiB slow down the writer, because it gets too few bytes from each lane at a time.
  */
 const RING_BYTES_BELOW_LANE = [
   { lane: 32, ringBytes: 1024 * KIB },
@@ -47,7 +47,7 @@ const RING_BYTES_BELOW_LANE = [
   { lane: 224, ringBytes: 256 * KIB },
   { lane: 1024, ringBytes: 128 * KIB },
 ]
-/** A ring of this size and its acknowledgement slots fit in one arena chunk, which allows thousands of lanes. */
+/** The smallest ring size. Such a ring and its acknowledgement slots fit in one arena chunk, which allows thousands of lanes. */
 const RING_BYTES_MIN = ARENA_CHUNK_BYTES / 2
 /** A new ring uses at most 1/128 of the free memory, so that a few large rings cannot exhaust it. */
 const LANE_FREE_SHARE = 128
@@ -97,7 +97,7 @@ export function releaseLaneSlot({ words, chunks }: SharedMemory, lane: number, w
   Atomics.store(words, at + LANE_STATE_AT, LANE_FREE)
 }
 
-/** Lower numbers are claimed first, so a lane's number approximates how many lanes exist. */
+/** Chooses the size of a lane's ring. Lower lane numbers are claimed first, so the number approximates how many lanes exist. */
 function ringBytesOf(lane: number, freeBytes: number): number {
   let ringBytes = RING_BYTES_BELOW_LANE.find((row) => lane < row.lane)?.ringBytes ?? RING_BYTES_MIN
   while (ringBytes > RING_BYTES_MIN && ringBytes > freeBytes / LANE_FREE_SHARE) ringBytes /= 2

@@ -11,9 +11,9 @@ import { KIND_PADDING, type LaneFraming, type LaneLocation, POSITION_SHIFT, type
  * the receiver owns the bytes in [head, position), and the sender owns all others.
  */
 export class LaneWriter {
-  /** The end of the space that the last `claim` found. Entries that end by here need no new claim. */
+  /** The end of the space that the last `claim` found. Entries that end at or before this position need no new claim. */
   limit = 0
-  /** Half the ring, so that an entry and the padding before it always fit in an empty ring. */
+  /** The maximum entry size. It is half the ring, so that an entry and the padding before it always fit in an empty ring. */
   readonly entryBytesMax: number
   #position: number
   #headSeen: number
@@ -79,7 +79,7 @@ export class LaneWriter {
     this.#words.storeRelease(this.#location.tailAt, this.#position)
   }
 
-  /** The lane position of an unpublished byte, up to `limit`. */
+  /** Converts the address of an unpublished byte to a lane position. `at` must not exceed `limit`. */
   positionAt(at: number): number {
     return (this.#position + ((at - (this.#location.ringAt + this.#offset)) >>> POSITION_SHIFT)) | 0
   }

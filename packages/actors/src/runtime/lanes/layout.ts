@@ -20,13 +20,13 @@ export const KIND_PADDING = 0x5041_4421
 
 /** Access to the words that both ends of a lane share. */
 export interface SharedWords {
-  /** Everything the other side did before its `storeRelease` of this word is visible after this. */
+  /** Loads a word. Everything that the other side did before its `storeRelease` of that word becomes visible. */
   loadAcquire(at: number): number
-  /** Everything this side did before is visible to a thread that reads this value. */
+  /** Stores a word. A thread that reads the new value also sees everything that this side did before the store. */
   storeRelease(at: number, value: number): void
 }
 
-/** Sequentially consistent, like all JavaScript atomics. The doorbell protocol depends on that. */
+/** Accesses the words with `Atomics`, which are sequentially consistent. The doorbell protocol depends on that. */
 export class AtomicWords implements SharedWords {
   readonly #words: Int32Array
 
@@ -46,7 +46,7 @@ export class AtomicWords implements SharedWords {
 /** The location of a lane's ring in the arena, and of its head and tail in the shared words. */
 export interface LaneLocation {
   ringAt: number
-  /** A power of two. It limits the entry size; see `LaneWriter.entryBytesMax`. */
+  /** The ring's size, a power of two. It limits the entry size; see `LaneWriter.entryBytesMax`. */
   ringBytes: number
   /** Written by the sender. */
   tailAt: number

@@ -11,7 +11,7 @@ export class DueQueue {
     return this.#timers.nextMs
   }
 
-  /** A slot that is already queued keeps the earlier of the two times. */
+  /** Queues a slot. If it is already queued, it keeps the earlier of the two times. */
   add(slot: number, dueMs: number): void {
     const queued = this.#alarms.get(slot)
     if (dueMs >= (queued?.timeMs ?? Number.POSITIVE_INFINITY)) return

@@ -50,7 +50,7 @@ export const DOORBELL_SLEEPING = 1
 
 // A writer's slot: its doorbell, its lanes' ready bits, its counters, and the words of its sync threads.
 export const WRITERS_AT = LINE_WORDS
-/** Written by: the writer (sleeping), any sender (awake). */
+/** The writer sets it to SLEEPING. Senders set it to AWAKE. */
 export const WRITER_DOORBELL_AT = 0
 /** Incremented by the host after each control message to the writer, which compares it with the last value it saw. */
 export const WRITER_CONTROL_AT = LINE_WORDS
@@ -81,18 +81,18 @@ export const LATENCY_WORDS = 1024
 /** One counter per 32 lanes. A thread that opens or closes a lane to this writer increments it before `LANES_CHANGED`. */
 export const WRITER_LANE_GROUPS_AT = WRITER_LATENCIES_AT + LATENCY_WORDS
 /**
- * One bit per partition slot, cleared by the writer. Set before the writer's `CONTROL` is incremented, by a sync thread that failed or by
- * the host to roll a segment. For a forwarding writer, it is set by a thread that waits for the partition's end to advance.
+ * One bit per partition slot, cleared by the writer. A sync thread sets it after a failure, and the host sets it to roll a segment. Both
+ * then increment the writer's `CONTROL`. For a forwarding writer, it is set by a thread that waits for the partition's end to advance.
  */
 export const WRITER_ATTENTION_AT = WRITER_LANE_GROUPS_AT + READY_WORDS
 // The words of each sync thread, within its writer's slot.
-/** File systems merge concurrent syncs into one commit, so a third thread gains nothing. */
+/** The maximum number of sync threads per writer. File systems merge concurrent syncs into one commit, so a third gains nothing. */
 export const SYNC_THREADS_MAX = 2
-/** Written by: the sync thread (sleeping), the writer (awake). */
+/** The sync thread sets it to SLEEPING. The writer sets it to AWAKE. */
 export const SYNC_DOORBELL_AT = 0
 /** Incremented by the writer after each message to the sync thread. */
 export const SYNC_CONTROL_AT = LINE_WORDS
-/** Doubles, written by the sync thread only. */
+/** Statistics as doubles, written only by the sync thread. */
 export const SYNC_COUNTERS_AT = 2 * LINE_WORDS
 export const COUNTER_SYNCS = 0
 export const COUNTER_SYNC_BUSY_MS = 1
@@ -117,7 +117,7 @@ export const CLIENT_RING_BYTES_AT = 2
 export const CLIENT_LIFE_AT = 3
 /** The lane that the client's thread is blocked on, plus one; 0 if it may be waiting for anything. Written by the client. */
 export const CLIENT_BLOCKED_FOR_AT = 4
-/** Written by: the client (sleeping), writers, sync threads and the host (awake). */
+/** The client sets it to SLEEPING. Writers, sync threads and the host set it to AWAKE. */
 export const CLIENT_DOORBELL_AT = LINE_WORDS
 /** The lanes to and from the host. The sender writes the tail, and the receiver writes the head. */
 export const CLIENT_TO_HOST_TAIL_AT = 2 * LINE_WORDS
@@ -128,7 +128,7 @@ export const CLIENT_WORDS = 6 * LINE_WORDS
 
 // A partition's slot. 64-bit values are at even word offsets.
 export const PARTITIONS_AT = CLIENTS_AT + CLIENTS_MAX * CLIENT_WORDS
-/** See `SYNC_*`: who may sync and acknowledge. Changed by compare-and-exchange. */
+/** The sync state (`SYNC_*`), which determines who may sync and acknowledge. Changed by compare-and-exchange. */
 export const PARTITION_SYNC_STATE_AT = 0
 export const SYNC_IDLE = 0
 /** The sync thread or the writer is handling the partition's acknowledgements. */
@@ -147,8 +147,8 @@ export const CUT_WANTED = 1
 /** A flag in `CUT_WANTED`: a sync failed while the sync thread did not hold the sync state. Set before that thread clears `SYNC_BUSY`. */
 export const CUT_AFTER_FAILED_SYNC = 2
 /**
- * 1: the sync thread is using the partition's files without the sync state, for a scheduled sync or a late seal. It sets this before it
- * reads `PARTITION_CUT_WANTED_AT`. The writer sets that word first, and truncates only once this one is 0.
+ * 1: the sync thread is using the partition's files without the sync state, for a scheduled sync or a late seal. It sets this word before
+ * it reads `PARTITION_CUT_WANTED_AT`. The writer sets `PARTITION_CUT_WANTED_AT` first, and waits for this word to be 0 before it truncates.
  */
 export const PARTITION_SYNC_BUSY_AT = 4
 /** 1: the open segment is old enough to roll. Set by the host, cleared by the writer. */
@@ -189,12 +189,12 @@ export const PARTITION_FIRST_OFFSET_AT = 3 * LINE_WORDS + 2
 export const PARTITION_SEALED_AT = 3 * LINE_WORDS + 4
 /** Lease epoch of the partition's writer; a successor's is higher. Written by the writer. */
 export const PARTITION_LEASE_EPOCH_AT = 3 * LINE_WORDS + 5
-/** 1: the topic has been deleted, which its readers check here. Written by the host. */
+/** 1: the topic has been deleted. Written by the host, and checked by the topic's readers. */
 export const PARTITION_DELETED_AT = 3 * LINE_WORDS + 6
 /** How often a cluster has refused to report the partition's end, and the last reason (`shared-denials.ts`). Written by the forwarding thread. */
 export const PARTITION_DENIALS_AT = 3 * LINE_WORDS + 7
 export const PARTITION_DENIAL_AT = 3 * LINE_WORDS + 8
-/** How often these words have been reused: the slot number over `PARTITIONS_OPEN_MAX` (`partition-slots.ts`). Written by the host. */
+/** How often these words have been reused: the slot number divided by `PARTITIONS_OPEN_MAX` (`partition-slots.ts`). Written by the host. */
 export const PARTITION_LIFE_AT = 3 * LINE_WORDS + 9
 /**
  * The slot (plus one; 0 for none) and the writer of the next partition added to the topic. Written once, by the host. Producers read the
@@ -204,7 +204,7 @@ export const PARTITION_NEXT_SLOT_AT = 3 * LINE_WORDS + 16
 export const PARTITION_NEXT_WRITER_AT = 3 * LINE_WORDS + 17
 export const PARTITION_WORDS = 4 * LINE_WORDS
 
-// A lane's slot: a lane leads from one producer to one partition's writer.
+// A lane's slot. A lane connects one producer to one partition's writer.
 export const LANES_AT = PARTITIONS_AT + PARTITIONS_OPEN_MAX * PARTITION_WORDS
 // First line: written by the lane's owner before it opens the lane, constant while it is open.
 export const LANE_STATE_AT = 0
@@ -237,7 +237,7 @@ export const LANE_WORDS = 4 * LINE_WORDS
 
 // The image of the `watermarks` file, for writers and sync threads. Each block has a lock: see `core/log/watermarks/watermark-writer.ts`.
 export const WATERMARK_IMAGE_AT = LANES_AT + LANES_MAX * LANE_WORDS
-/** 4 MiB, enough for nearly all partition slots. Further entries are written one at a time. */
+/** The size of the image: 4 MiB, enough for nearly all partition slots. Entries that do not fit are written one at a time. */
 export const WATERMARK_IMAGE_WORDS = 1024 * 1024
 
 // The arena's allocation bitmap, one bit per chunk. Written by compare-and-exchange.
@@ -248,7 +248,7 @@ export const ARENA_BITS_AT = WATERMARK_IMAGE_AT + WATERMARK_IMAGE_WORDS
 /** One bit per partition slot with a newly sealed segment. Set by sync threads before `SEALED_SIGNAL` changes, cleared by the host. */
 export const SEALED_BITS_AT = ARENA_BITS_AT + ARENA_CHUNKS_MAX / 32
 
-/** Written by: the store thread (sleeping), the holder of a sync state (awake). */
+/** The store thread sets it to SLEEPING. The holder of a sync state sets it to AWAKE. */
 export const STORE_DOORBELL_AT = SEALED_BITS_AT + SLOT_WORDS
 /** Incremented by the holder of a sync state whenever records wait for a commit. It then rings the store's doorbell. */
 export const STORE_WANTED_AT = STORE_DOORBELL_AT + LINE_WORDS

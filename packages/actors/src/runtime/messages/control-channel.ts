@@ -56,7 +56,7 @@ export function callHost<Table extends CallTable<Table>>(
 ): ControlConnection<Table> {
   const { sender, receiver } = lanesOf(memory, client, 'client')
   const calls = new Calls<Table>((_to, call) => sender.send(call))
-  /** The log closed during calls that the host may still be answering. */
+  /** Set if the log closed while calls were pending. The host may still be answering them. */
   let wasInterrupted = false
   let isClosed = false
   let notifyIdle = (): void => {}

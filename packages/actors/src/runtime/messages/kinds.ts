@@ -25,7 +25,7 @@ export function builtInClass(value: object): string | undefined {
   }
 }
 
-/** Whether a subclass adds no method and no field, like the `Date` of fake timers. */
+/** Whether the value's class adds no methods or fields to its base class. The `Date` of fake timers is an example. */
 function isBareSubclass(value: object): boolean {
   return Object.keys(value).length === 0 && Reflect.ownKeys(Object.getPrototypeOf(value)).length <= 1
 }

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { setExtractor } from './packr.js'
 
-/** Earlier versions of Node copy shared memory before a native addon can read it, which cancels the gain. */
+/** The first Node version on which the addon helps. Earlier versions copy shared memory before an addon can read it. */
 const NODE_MIN = 22
 
 let isWanted = true

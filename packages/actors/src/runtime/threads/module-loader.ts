@@ -36,13 +36,13 @@ const defaults = new Map<string, unknown>()
 
 /** Like `loadModule`, but rejects with the module's own error. */
 export async function importDefault(url: string): Promise<unknown> {
-  // Applications name the built file. Without a build, use its source.
+  // Applications refer to the compiled file. If it has not been built, load its source instead.
   const file = sourceOf(url, existsSync) ?? url
   await prepareFor(file)
   return defaultOf(await import(file))
 }
 
-/** False for TypeScript in a test runner's sandbox, which forbids hooks. Other threads can still load it. */
+/** Whether this thread can load the module. It cannot load TypeScript in a test runner's sandbox, which forbids hooks. */
 export async function canLoadHere(url: string): Promise<boolean> {
   try {
     await prepareFor(sourceOf(url, existsSync) ?? url)
@@ -60,14 +60,14 @@ function prepareFor(file: string): Promise<void> | undefined {
 
 /** Bun and Deno load TypeScript by themselves. */
 const IS_NODE = !('bun' in process.versions || 'deno' in process.versions)
-/** True by default since Node 22.18. */
+/** Whether Node strips types itself, which is the default since Node 22.18. */
 const STRIPS_TYPES = Boolean((process.features as { typescript?: unknown }).typescript)
 
 let hooked: Promise<void> | undefined
 
 async function addHooks(file: string): Promise<void> {
   const { VITEST, NODE_ENV } = process.env
-  // If Node strips the application's types, use no transpiler for actors either. An enum would otherwise fail only in production.
+  // If the application relies on Node's type stripping, do not transpile actors. Otherwise an enum would fail only in production.
   const mayUseTool = !STRIPS_TYPES || hasPreloads() || VITEST !== undefined || NODE_ENV === 'development'
   const tool = mayUseTool ? findTypeScriptTool(file) : undefined
   const hooks = new URL('./typescript-hooks.js', import.meta.url).href

@@ -4,7 +4,7 @@ import { mainRealm, ownWords } from '@walrus-log/core'
 import { KeepAlive } from '../lanes/doorbell.js'
 import { simulation } from '../simulation.js'
 
-/** Sent with a port by a thread that joins another thread's log or system. When the port closes, this tells which thread has ended. */
+/** Accompanies the port that a thread sends to join another thread's log or system. It identifies the thread when the port closes. */
 export interface PortOffer {
   /** The name that was passed to `takePorts`. */
   to: number
@@ -21,12 +21,12 @@ interface Takers {
 }
 
 const KIND = 'walrus-port'
-/** Leaves headroom, so that adding to a name still gives a safe integer. */
+/** The upper bound for port names. It leaves headroom, so that adding to a name still gives a safe integer. */
 const NAMES_MAX = 2 ** 47
 
 /**
- * A thread may load several copies of this package. They share one registry, because no copy could otherwise tell whether an offer is meant
- * for another.
+ * A thread may load several copies of this package. They share one registry, because otherwise a copy could not tell whether an offer is
+ * meant for another copy.
  */
 const REGISTRY = Symbol.for('walrus-log.offered-ports')
 const shared = mainRealm as { [REGISTRY]?: Takers }
@@ -53,7 +53,7 @@ function takers(): Takers {
   return made
 }
 
-/** A process-wide name under which to receive ports. */
+/** Generates a process-wide name under which to receive ports. */
 export const newPortName = (): number => randomInt(1, NAMES_MAX)
 
 /** Accepts ports that other threads offer to `name`. Returns a function that stops accepting them. */

@@ -27,7 +27,7 @@ export function emitWarning(warning: Warning): void {
   else process.emitWarning(warning.words, { code: warning.code })
 }
 
-/** Sets a warning to emit, with the error, if this thread fails. Pass undefined to clear it. */
+/** Sets a warning that is emitted together with the error if this thread fails. Pass undefined to clear it. */
 export function warnAtFailure(warning: Warning | undefined): void {
   if (isRelayed) post({ kind: 'walrus-warning-at-failure', warning })
 }

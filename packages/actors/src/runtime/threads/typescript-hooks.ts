@@ -70,7 +70,7 @@ export async function hooksInThread(found: TypeScriptTool | undefined): Promise<
   return tool === undefined ? { resolve: hooks.resolve } : hooks
 }
 
-/** Resolves an import that Node could not, by TypeScript's rules. Rethrows `error` if that fails too. */
+/** Applies TypeScript's rules to an import that Node could not resolve. Rethrows `error` if that fails too. */
 function sourceInstead(specifier: string, { parentURL }: Context, error: unknown): string {
   if (!NOT_FOUND.includes(codeOf(error)) || !parentURL?.startsWith('file:') || !isTypeScript(parentURL)) throw error
   const targets = /^(\.{1,2}(\/|$)|\/|file:)/.test(specifier)
@@ -108,7 +108,7 @@ function ignoreUnknownExtension(error: unknown): undefined {
 
 const codeOf = (error: unknown): string => String((error as { code?: unknown } | null)?.code)
 
-/** Transforms the file, unless another hook has. A format such as `module-typescript` means that Node would only strip its types. */
+/** Transforms the file, unless another hook already did. A format such as `module-typescript` means that Node would only strip types. */
 function unlessDone(url: string, loaded: Loaded | undefined): Loaded {
   if (loaded !== undefined && !loaded.format?.endsWith('typescript')) return loaded
   const file = fileURLToPath(url)
@@ -121,7 +121,7 @@ function unlessDone(url: string, loaded: Loaded | undefined): Loaded {
 
 /** Globals that Vitest always provides, and tsx provides in CommonJS packages. A module's own declarations take precedence. */
 const define = { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename', require: 'import.meta.require' }
-/** Has no newline, to preserve line numbers. */
+/** Code that is prepended to a module to provide `require`. It has no newline, so line numbers are preserved. */
 const REQUIRE = "import.meta.require = process.getBuiltinModule('node:module').createRequire(import.meta.url);"
 
 const withRequire = (source: string): string =>

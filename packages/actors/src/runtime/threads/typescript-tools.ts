@@ -13,7 +13,7 @@ export function isTypeScript(url: string): boolean {
   return TYPESCRIPT.test(new URL(url).pathname)
 }
 
-/** The TypeScript source of a JavaScript file that does not exist. Undefined if the file exists or has no source. */
+/** Returns the TypeScript source of a missing JavaScript file. Returns undefined if the file exists or has no source. */
 export function sourceOf(url: string, exists: (file: string) => boolean): string | undefined {
   if (!/\.[cm]?js$/.test(url) || !url.startsWith('file:') || exists(fileURLToPath(url))) return undefined
   const source = `${url.slice(0, -2)}ts`

@@ -11,8 +11,8 @@ export const propagation = { isOn: false }
 let storage: AsyncLocalStorage<Context> | undefined
 
 /**
- * Whether code may be running in a trace. It checks for a newly registered SDK, which is too slow for every message. Hot paths therefore
- * read `propagation`, and this is called only once per kernel run and by calls that create a promise anyway.
+ * Whether code may be running in a trace. This checks for a newly registered SDK, which is too slow to do for every message, so hot paths
+ * read `propagation` instead. It is called only once per kernel run, and by calls that create a promise anyway.
  */
 export function isTracing(): boolean {
   if (!propagation.isOn && findSdk() !== undefined) propagation.isOn = true
@@ -38,7 +38,7 @@ export function inContext<Result>(context: Context, run: () => Result): Result {
   return storage.run(context, run)
 }
 
-/** For work that is shared by many messages, and would otherwise inherit the trace of the one that woke it. */
+/** Runs code outside any trace. Work that serves many messages would otherwise inherit the trace of the message that triggered it. */
 export function outsideTrace<Result>(run: () => Result): Result {
   return inContext(EMPTY_CONTEXT, run)
 }

@@ -28,7 +28,7 @@ export function beginHandling(method: string, trace: TraceHeaders, attributes?: 
   })
 }
 
-/** Between threads, a traced message has this prefix on its name and its trace as an extra argument. Transports are unaware of it. */
+/** The prefix on the name of a traced message between threads. The trace travels as an extra argument, so transports need not know of it. */
 const TRACED = '\0traced '
 
 export function markAsTraced(method: string): string {

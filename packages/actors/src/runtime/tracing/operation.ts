@@ -22,7 +22,7 @@ export interface OperationOptions {
   links?: Link[]
 }
 
-/** The sending or processing of a message. In a thread without an SDK it has no span, and passes its parent on. */
+/** The sending or processing of a message. In a thread without an SDK, it creates no span and only propagates the parent's context. */
 export class Operation {
   readonly context: Context
   /** Undefined once the span has ended. */

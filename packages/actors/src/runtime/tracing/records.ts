@@ -141,7 +141,7 @@ interface TakenOptions<Options> {
   with(trace: TraceHeaders | undefined): Options
 }
 
-/** Returns undefined for options that the call will reject anyway, and for headers that copying would change. */
+/** Copies the options. Returns undefined if the call will reject them anyway, or if the headers cannot be copied unchanged. */
 function take<Options extends object>(given: Options): TakenOptions<Options> | undefined {
   try {
     if (typeof given !== 'object' || ArrayBuffer.isView(given)) return undefined

@@ -10,7 +10,7 @@ export interface TraceHeaders {
 const TRACEPARENT = /^(?!ff|00.{54})[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}(?:-|$)/
 const TRACEPARENT_LENGTH = 55
 const TRACESTATE_MEMBER = /^[a-z\d][\w\-*/@]*=[\x20-\x2b\x2d-\x3c\x3e-\x7e]+$/
-/** The length that the standard asks every vendor to propagate. */
+/** The maximum length of `tracestate`. The standard asks every vendor to propagate at least this much. */
 const TRACESTATE_LENGTH_MAX = 512
 
 /** Undefined if `traceparent` is missing or malformed. A malformed or overlong `tracestate` is dropped. */

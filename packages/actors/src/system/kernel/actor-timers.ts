@@ -90,7 +90,7 @@ export class ActorTimers implements Timers {
   }
 }
 
-/** `onReceiveTimeout` runs in the actor's turn. The alarm is reset only when it fires, not for each message. */
+/** Schedules `onReceiveTimeout`, which runs in the actor's turn. The alarm is reset only when it fires, not for each message. */
 export function setReceiveTimeout(kernel: KernelParts, cell: Cell, timeoutMs: number | undefined): void {
   const { more } = cell
   more.receiveTimeoutMs = timeoutMs

@@ -11,7 +11,7 @@ export interface Address {
   readonly life: number
   /** The mailbox limit in bytes, per sending thread. */
   readonly mailboxBytes: number
-  /** The parent's thread. Its kernel decides when the actor ends, and alone keeps track of it while the actor's thread is replaced. */
+  /** The parent's thread. Its kernel decides when the actor ends. No other kernel tracks the actor while its thread is being replaced. */
   readonly parentThread: number
 }
 

@@ -4,7 +4,7 @@ import { NumberTable } from './number-table.js'
 
 /** Receives the answer to an ask. */
 export interface Asker {
-  /** `resolve` copies the answer, so an actor in the same thread need not. */
+  /** Set if `resolve` copies the answer itself, so that an actor in the same thread can pass the original. */
   readonly takesOriginal?: boolean
   /** The ask may be answered repeatedly, until it is dropped or rejected. */
   readonly takesMany?: boolean
@@ -79,7 +79,7 @@ class DeadlineQueue {
     else ask.earlier.later = ask.later
     if (ask.later === null) this.last = ask.earlier
     else ask.later.earlier = ask.earlier
-    // Otherwise an ask in the old generation would keep all later asks alive through young collections.
+    // Clear the links, or an ask in the old generation would keep all later asks alive through young collections.
     ask.earlier = null
     ask.later = null
   }
@@ -91,17 +91,17 @@ const NUMBER_MAX = 0x7fff_ffff
 export class Asks {
   readonly #pending: NumberTable<PendingAsk>
   readonly #queues = new Map<number, DeadlineQueue>()
-  /** The queue of the latest ask, since most asks share a timeout. It is kept even when empty. */
+  /** The queue that the latest ask used. It is cached because most asks have the same timeout, and is kept even when empty. */
   #lastQueue: DeadlineQueue | undefined
   readonly #onPending: (isPending: boolean) => void
-  /** The error that rejects all asks once no answers can arrive. */
+  /** Set once no more answers can arrive. All asks are then rejected with this error. */
   closedBy: Error | undefined
   /** The error that prevents an actor from starting, if this thread knows it. */
   startErrorOf: (to: Address) => Error | undefined = () => undefined
 
   /**
-   * Ask numbers start at a random value, so that answers meant for an earlier thread with this number match nothing. `onPending` is called
-   * when the count of pending asks leaves or returns to zero.
+   * Ask numbers start at a random value, so that no ask matches an answer meant for an earlier thread with the same thread number.
+   * `onPending` is called when the count of pending asks becomes nonzero or returns to zero.
    */
   constructor(random: number, onPending: (isPending: boolean) => void) {
     this.#onPending = onPending
@@ -136,7 +136,7 @@ export class Asks {
     return ask.number
   }
 
-  /** Separate from `add`, where the closure would make every ask allocate. */
+  /** This is a separate method because a closure in `add` would cause an allocation for every ask. */
   #rejectOnAbort(ask: PendingAsk, signal: AbortSignal): void {
     ask.onSettled = whenAborted(signal, () => this.reject(ask.number, signal.reason))
   }

@@ -3,14 +3,14 @@ import type { Cell } from './cell.js'
 const SLOTS_MAX = 0x7fff_ffff
 
 /**
- * One thread's actors, by slot and `life`. Slots are reused. `life` increments with each actor from a random start, so that an address from
- * an earlier thread with this number matches no actor.
+ * One thread's actors, by slot and `life`. Slots are reused. `life` starts at a random value and is incremented for each actor, so that an
+ * address from an earlier thread with the same thread number matches no actor.
  */
 export class CellTable {
   #cells: (Cell | undefined)[] = []
   #free: number[] = []
   #life: number
-  /** Actors restarted here with their address from a thread that ended. Their slots may be in use by other actors. */
+  /** Actors that were restarted here after their thread ended. They keep their old address, so other actors may be using their slots. */
   readonly #adopted = new Map<string, Cell>()
   count = 0
 

@@ -47,9 +47,9 @@ export interface Overlap {
 /** State that few actors need, allocated on demand. */
 export class Extras {
   remoteParent: Address | undefined
-  /** The remote parent's kernel knows this actor's address. True from the first start. */
+  /** Whether the remote parent's kernel knows this actor's address. It does once the actor has started for the first time. */
   isKnownToParent = false
-  /** Set if a restart in this thread did not complete. It names the parent's thread, which then decides whether the actor has ended. */
+  /** The parent's thread, if a restart in this thread did not complete. That thread then decides whether the actor has ended. */
   leftTo: number | undefined
   /** The remote parent's path. */
   parentPath = ''
@@ -61,7 +61,7 @@ export class Extras {
   /** The handler tables that `become` has replaced, as a stack. */
   tables: Table[] | undefined
   watchers: Watcher[] | undefined
-  /** This actor's watches: watch numbers by the address key of the watched actor. */
+  /** The actors that this actor watches. Maps the address key of each to the watch number. */
   watching: Map<string, number> | undefined
   timers: Map<string, { cancel(): void }> | undefined
   subscriptions: Set<() => void> | undefined
@@ -76,7 +76,7 @@ export class Extras {
   restartError: Error | undefined
   /** Set if the next failure is only a rejected message. The restart that follows is immediate and is not counted. */
   isRefusing = false
-  /** Awaited on a stop request, while the actor and its children still run normally. Never rejects. */
+  /** A hook that is awaited when a stop is requested, while the actor and its children are still running normally. It never rejects. */
   beforeStop: (() => Promise<void>) | undefined
   /** The error of the last failed start. Cleared once the actor starts. */
   startError: Error | undefined
@@ -88,9 +88,9 @@ export class Extras {
 export interface ShardReminders {
   /** The topic of the entity type. */
   topic: string
-  /** Reminders whose last try has failed. */
+  /** The number of reminders whose last attempt failed. */
   failing: number
-  /** Reminders whose next try is more than a minute in the past. A passivated entity counts once. */
+  /** The number of reminders whose next attempt is more than a minute overdue. A passivated entity counts once. */
   overdue: number
 }
 
@@ -274,7 +274,7 @@ export class RemoteChild {
   /** The child was asked to end. It is ended as soon as its spawn completes, and is not restarted if its thread ends. */
   isUnwanted = false
   history: readonly number[] | null = null
-  /** The total across all its threads. */
+  /** The number of restarts, across all threads that the child has run in. */
   restarts = 0
   watchers: Watcher[] | undefined
 

@@ -65,7 +65,7 @@ export function checkChoice(what: string, field: string, value: unknown, choices
 /** Rejects unknown options. For nested options, `within` is the outer option's name followed by a dot. */
 export function checkNames(what: string, options: unknown, known: readonly string[], within = ''): void {
   checkObject(what, within.slice(0, -1) || 'options', options)
-  // Inherited options count too, except names added to `Object.prototype`. This may run for each message, so it allocates no array.
+  // Check inherited options too, except names added to `Object.prototype`. This may run for each message, so avoid allocating.
   for (const name in options) {
     if (known.includes(name) || (name in Object.prototype && !Object.hasOwn(options, name))) continue
     throw unknownOption(within + name, known, what)

@@ -46,7 +46,7 @@ export interface Spawn {
 export interface Timers {
   /** Calls the function once, after `delayMs`. */
   once(key: string, delayMs: number, call: () => unknown): void
-  /** Calls the function every `periodMs`. A call is skipped if the actor has not reached it by the time the next is due. */
+  /** Calls the function every `periodMs`. A call is skipped if it is still waiting for the actor when the next one is due. */
   every(key: string, periodMs: number, call: () => unknown): void
   /** Cancels the timer of that key, if there is one. */
   cancel(key: string): void
@@ -115,13 +115,13 @@ export interface ActorContext<P extends object, Args> extends ContextParts {
   stash(): void
   /** Puts all stashed messages back, at the front of the mailbox. */
   unstashAll(): void
-  /** Handles no messages or timers until `resume`. Other notifications still arrive. A `stop` is queued after the waiting messages. */
+  /** Stops handling messages and timers until `resume`. Other notifications still arrive. A `stop` is queued after the waiting messages. */
   pause(): void
   /** Undoes `pause`. */
   resume(): void
   /**
-   * Fails as if a handler had thrown, and lets the parent decide. With `'restart'` the state is unusable, so the actor is
-   * never resumed. With `'stop'` a restart would not help either, so it ends as failed.
+   * Fails as if a handler had thrown, and lets the parent decide. Pass `'restart'` if the state is unusable: the actor is then never
+   * resumed. Pass `'stop'` if a restart would not help either: the actor then ends as failed.
    */
   fail(error: Error, atLeast?: 'restart' | 'stop'): void
   /** Timers that end with this incarnation. */

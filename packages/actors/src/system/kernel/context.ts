@@ -157,7 +157,7 @@ export class IncarnationContext {
           `${options.stashMax} messages are already stashed; unstash them, or spawn the actor with a larger stashMax`,
         )
       }
-      // The message has begun, so its bytes no longer count against the sender.
+      // The actor has already begun the message, so its bytes no longer count against the sender.
       envelope.receipt = UNCOUNTED
       more.stash.push(envelope)
       cell.current = null

@@ -64,11 +64,11 @@ export interface KernelServices {
   nowMs(): number
   /** A number in [0, 1). */
   random(): number
-  /** Requests a call of `run` soon, because work has arrived. Not called again before that run. */
+  /** Requests a call of `run` soon, because work has arrived. The kernel does not repeat the request before that run. */
   wantRun(): void
   /** Requests a call of `run` no later than `timeMs`, replacing the previous request. Undefined cancels it. */
   wantRunAt(timeMs: number | undefined): void
-  /** Keeps the process alive while a caller waits for other actors. Calls with true and false are counted, and must balance. */
+  /** Keeps the process alive while a caller waits for other actors. Each call with true must be matched by a call with false. */
   keepAlive(isNeeded: boolean): void
   /** The default export of a module. Rejects with `SPAWN_FAILED`, naming the file. */
   load(url: string): Promise<unknown>
@@ -84,7 +84,7 @@ export interface KernelServices {
   }): Promise<number>
   /** Releases a pinned actor's thread. With `isNow`, terminates it even if it is busy. */
   releaseThread(thread: number, isNow: boolean): void
-  /** Replaces a thread that has ended with a new one of the same number. Resolves once that accepts messages. */
+  /** Replaces an ended thread with a new one that has the same number. Resolves once the new thread accepts messages. */
   replaceThread(thread: number): Promise<void>
   /** The value of `context.walrus`, attached to the system's log. Undefined if the system has no log. */
   walrus(): unknown

@@ -25,7 +25,7 @@ interface Receivers extends KernelParts {
 
 /** Dispatches a control message. Messages for an actor that has ended are ignored. */
 export function onControl(kernel: Receivers, from: number, message: ControlMessage): void {
-  // By far the most frequent kind.
+  // Answers are by far the most frequent kind.
   if (message[0] === kinds.ANSWER) return kernel.asks.resolve(message[1] as number, message[2])
   const [kind, a, b, c, d, e] = message as readonly [number, ...never[]]
   switch (kind) {

@@ -21,7 +21,7 @@ export interface End {
 }
 
 interface MailboxOptions {
-  /** Limit on waiting bytes from each sending thread. */
+  /** Limit on the bytes of waiting messages from each sending thread. */
   bytes?: number | undefined
 }
 
@@ -43,8 +43,8 @@ export interface SpawnOptions<Args = unknown> {
   /** The name of a thread that only actors with the same bulkhead share, so blocking it harms no others. Implies `placement: 'shared'`. */
   bulkhead?: string | undefined
   /**
-   * Limit on waiting messages from each sending thread. An empty mailbox also accepts a larger message. Default: 262,144
-   * bytes.
+   * Limit on the size of the waiting messages from each sending thread. A message that exceeds the limit is still accepted if the mailbox
+   * is empty. Default: 262,144 bytes.
    */
   mailbox?: MailboxOptions | undefined
   /** Limit on stashed messages. Default: 1,000. */
@@ -63,7 +63,7 @@ export interface WatchOptions {
 export type Hooks = { [Name in keyof HookMethods]?: HookMethods[Name] | undefined }
 
 interface HookMethods {
-  /** Called before the first message of each incarnation, so also after a restart. May be async. */
+  /** Called before the first message of each incarnation, including after a restart. May be async. */
   onStart(): unknown
   /** Called in the old incarnation, before a restart. */
   onRestart(error: Error): unknown
@@ -77,7 +77,7 @@ interface HookMethods {
 
 /** The default export of an actor module. Only `defineActor` creates it. */
 export interface ActorDefinition<P, Args> {
-  /** Distinguishes it from other exports. */
+  /** Distinguishes an actor definition from other exports. */
   readonly kind: 'walrus-actor'
   /**
    * The function that was passed to `defineActor`.

@@ -15,7 +15,7 @@ const TURN_MESSAGES = 64
 
 /** The maximum number of consecutive first turns of new actors, before another actor gets a turn. */
 const FIRST_TURNS = 16
-/** If more actors than this are waiting, they alternate with new actors. Otherwise the results of new actors would pile up unprocessed. */
+/** If more actors than this are waiting, they alternate with new actors. Otherwise the new actors' results would pile up unprocessed. */
 const WAITING_FEW = 16
 
 const HOOKS: ReadonlySet<string> = new Set(['onStart', 'onRestart', 'onStop', 'onEnded', 'onReceiveTimeout'])
@@ -96,7 +96,7 @@ export class Dispatcher {
     return cell
   }
 
-  /** Runs one turn of the actor that `next` returned, until `untilMs` at most. Returns the number of messages handled. */
+  /** Runs one turn of the actor that `next` returned, stopping at `untilMs` at the latest. Returns the number of messages handled. */
   turn(cell: Cell, messagesMax: number, untilMs: number): number {
     this.#hasMore = false
     const handled = this.#work(cell, Math.min(messagesMax, TURN_MESSAGES), untilMs)
@@ -129,7 +129,7 @@ export class Dispatcher {
       }
       if (cell.head === null) break
       if (handled >= checkAt) {
-        // A router's turn counts every message in its batches. Its children then get them while they are still in the CPU cache.
+        // Count every message in a router's batches, so that its children get the messages while they are still in the CPU cache.
         if (Math.max(handled, cell.handled - handledBefore) >= messagesMax || services.nowMs() >= untilMs) {
           this.#hasMore = true
           break

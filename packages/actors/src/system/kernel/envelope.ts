@@ -2,7 +2,7 @@ import type { TraceHeaders } from '../../runtime/tracing/trace-headers.js'
 
 /** Negative receipts mark special envelopes. `LOCAL` is a message from this thread, counted in `Cell.localBytes`. */
 export const LOCAL = -1
-/** A message that was begun and then put back, so its bytes are no longer counted. */
+/** A message that an actor began and then put back. Its bytes are no longer counted. */
 export const UNCOUNTED = -2
 /** Runs a callback in the actor's turn. `args[0]` is a `Due`. */
 export const TIMER = -3

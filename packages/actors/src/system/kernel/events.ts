@@ -32,13 +32,13 @@ interface Ended extends OfActor<'ended'> {
 
 /** Emitted at most once a second. */
 interface DeadLettersEvent {
-  /** Messages were not handled. */
+  /** Identifies a report of messages that were not handled. */
   type: 'dead-letters'
   /** The number of dead letters since the previous event of this type. */
   count: number
   /** The number of dead letters since the thread started. */
   total: number
-  /** The reason for one of these dead letters, as a sample. */
+  /** The reason for one sample message among these dead letters. */
   reason: DeadLetterReason
   /** The method of the sample message. */
   method: string

@@ -29,14 +29,14 @@ import { Watches } from './watches.js'
 
 export interface KernelOptions {
   onEvent?: OnActorEvent
-  /** Called, if there is no `onEvent`, for failures that no caller has seen. */
+  /** Called for failures that no caller has seen, unless there is an `onEvent`. */
   onUnnoticed?: (what: 'failed' | 'ended', path: string, error: Error | undefined) => void
 }
 
 /** Limits on one `run`, after which it yields to the thread's other work. */
 const RUN_MESSAGES = 4_096
 const RUN_MS = 8
-/** Real timers may fire this much too early. The wake-up must then be requested again. */
+/** How early a real timer may fire. If it fires early, the wake-up must be requested again. */
 const TIMER_EARLY_MS = 2
 
 const ROOT = defineActor<object, unknown>(() => ({}))
@@ -73,7 +73,7 @@ export class Kernel implements Inbox, KernelParts {
   busyMs = 0
   readonly #onEvent: OnActorEvent | undefined
   readonly #onUnnoticed: KernelOptions['onUnnoticed']
-  /** Set if this thread's pinned actor failed to restart. It names the thread of the parent, which may retry the restart. */
+  /** The parent's thread, if this thread's pinned actor failed to restart. The parent may retry the restart. */
   #leftTo: number | undefined
   #isRunning = false
   #isRunWanted = false
@@ -211,7 +211,7 @@ export class Kernel implements Inbox, KernelParts {
       cell.extras.remoteParent = undefined
       this.lifecycle.kill(cell)
     }
-    // Only the root is left, and the parent that could have retried the actor is gone.
+    // Only the root is left, and the parent that could have restarted the actor is gone.
     if (this.#leftTo === thread && this.cells.count === 1) this.leaveThread(undefined)
   }
 
@@ -256,7 +256,7 @@ export class Kernel implements Inbox, KernelParts {
     this.wantRunAt(Math.min(this.timers.nextMs, this.asks.nextMs))
   }
 
-  /** The error with which a local actor failed to start, while it is being retried. */
+  /** The error from a local actor's last failed start, while the start is being retried. */
   startErrorOf({ slot, life }: Address): Error | undefined {
     return this.cells.find(slot, life)?.extras?.startError
   }
@@ -292,7 +292,7 @@ export class Kernel implements Inbox, KernelParts {
 
   // For the kernel's parts.
 
-  /** A random start for request numbers, so that answers meant for an earlier thread with this number match no request. */
+  /** A random first request number, so that no request matches an answer meant for an earlier thread with the same thread number. */
   firstNumber(): number {
     return Math.floor(this.services.random() * 0x3fff_ffff)
   }
@@ -336,7 +336,7 @@ export class Kernel implements Inbox, KernelParts {
 
   /**
    * Called when a pinned actor's thread has no actors left. The thread is released once its forwarded asks are answered, unless the parent
-   * in thread `to` may retry the actor.
+   * in thread `to` may try to restart the actor again.
    */
   leaveThread(to: number | undefined): void {
     this.#leftTo = to

@@ -69,7 +69,7 @@ export class Lifecycle {
     if (this.#settleStart(cell, error)) return
     if (!isAnswered) kernel.reportUnnoticed('failed', cell, error)
     if (cell.state === STARTING && cell.isClosed) {
-      // The actor was asked to stop, but cannot start. Kill it, or it would keep restarting and never reach the stop.
+      // The actor was asked to stop, but cannot start. Kill it, or it would keep restarting and never reach the stop marker.
       this.kill(cell, error)
       return
     }
@@ -240,7 +240,7 @@ export class Lifecycle {
     started(error ?? stoppedError('onStart'), true)
   }
 
-  /** A remote parent learns the outcome from the reply to its spawn. After a failed respawn, that parent decides what happens next. */
+  /** Leaves the outcome to a remote parent, which learns it from the reply to its spawn. After a failed respawn, the parent decides. */
   #leaveToParent(cell: Cell): void {
     const { extras } = cell
     if (extras === null) return

@@ -18,7 +18,7 @@ export interface FilledOptions {
   readonly supervision: FilledSupervision
 }
 
-/** About a thousand small messages from each sending thread. */
+/** The default mailbox limit, enough for about a thousand small messages from each sending thread. */
 export const MAILBOX_BYTES = 256 * 1024
 const STASH_MAX = 1_000
 

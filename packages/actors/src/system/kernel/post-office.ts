@@ -45,7 +45,7 @@ export class PostOffice implements Post {
   }
 
   tell(to: Ref, method: string, args: unknown[]): boolean {
-    // Messages that wait for room go first.
+    // Messages that are already waiting for room must be sent first.
     return to.waiting === undefined && this.#send(to, method, args)
   }
 
@@ -120,7 +120,7 @@ export class PostOffice implements Post {
   }
 
   ready(to: Ref): Promise<void> {
-    // Messages that wait for room go first. Until they are sent, no other message is accepted, even if there is room.
+    // Messages that are already waiting for room must be sent first. Until then no other message is accepted, even if there is room.
     return to.waiting === undefined ? this.#ready(to) : to.waiting.then(() => this.ready(to))
   }
 
@@ -147,7 +147,7 @@ export class PostOffice implements Post {
 
   /** Forwards the current message to another actor, which answers the original sender. Returns false if its mailbox is full. */
   forward(envelope: Envelope, to: Ref): boolean {
-    // Messages that wait for room go first.
+    // Messages that are already waiting for room must be sent first.
     if (to.waiting !== undefined) return false
     if (to.address.thread !== this.#thread) return this.pass(envelope, to)
     const { method, args, from, ask, trace } = envelope
@@ -235,7 +235,7 @@ export class PostOffice implements Post {
     this.#notifyGone(from, slot, life)
   }
 
-  /** A thread that reuses the number must be notified again. */
+  /** Forgets which threads were notified, because a new thread that reuses the number must be notified again. */
   onThreadEnded(): void {
     this.#notifiedGone.clear()
   }
@@ -273,7 +273,7 @@ export class PostOffice implements Post {
     else this.#outbox.control(from, control(REFUSAL, ask, errorToSend(error)))
   }
 
-  /** Notifies each thread once per actor. A repeat after the set is cleared is harmless. */
+  /** Tells a thread that an actor is gone, once per actor. After the set is cleared, a notice may be repeated, which is harmless. */
   #notifyGone(thread: number, slot: number, life: number): void {
     const key = addressKey(thread, slot, life)
     if (this.#notifiedGone.has(key)) return
@@ -364,7 +364,7 @@ export class PostOffice implements Post {
   }
 }
 
-/** Reverses the trace marking of `#sendOut`. */
+/** Removes the trace marker that `#sendOut` added, and extracts the trace. */
 function takeTrace({ method, args, from, ask, receipt, bytes }: Envelope): Envelope {
   const envelope = new Envelope(withoutMark(method), args.slice(0, -1), from, ask, receipt, bytes)
   envelope.trace = args.at(-1) as TraceHeaders

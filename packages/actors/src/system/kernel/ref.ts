@@ -74,7 +74,7 @@ export interface ActorRef<P> {
   readonly ask: Ask<P>
   /** Resolves when `tell` may succeed again, or the actor has ended. */
   ready(): Promise<void>
-  /** Whether both refer to the same actor. */
+  /** Whether this ref and `other` refer to the same actor. */
   equals(other: ActorRef<object>): boolean
   /** Where the actor runs. Useful in keys and logs; not needed to send messages. */
   readonly address: Address

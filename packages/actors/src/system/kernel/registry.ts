@@ -31,7 +31,7 @@ export class NameRegistry {
     this.#subscriptionLast = kernel.firstNumber()
   }
 
-  /** The total of names, subscriptions and unanswered requests. */
+  /** The total number of names, subscriptions and unanswered requests. */
   get count(): number {
     return this.#names.size + this.#subscriptions.size + this.#subscribers.size + this.#requests.count
   }

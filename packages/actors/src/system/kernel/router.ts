@@ -76,7 +76,7 @@ export function defineRouter<P extends object>(options: RouterOptions): ActorDef
           const all = Array.from({ length: pool.size }, () => (spawn as unknown as PoolSpawn)(pool.of, pool.options))
           for (const ref of await Promise.all(all)) add(ref)
         } catch (error) {
-          // Fail for good, as a plain spawn does. Otherwise askers would wait through one restart after another.
+          // Fail permanently, as a plain spawn does. Otherwise askers would keep waiting through repeated restarts.
           fail(error as Error, 'stop')
         }
       },
@@ -184,7 +184,7 @@ export class Router implements MessageRouter {
     return false
   }
 
-  /** Wakes the router as soon as any of the routees has room, since some may never have any. */
+  /** Wakes the router as soon as any of the routees has room. Waiting for a particular routee could take forever. */
   #waitForRoom(cell: Cell, slots: readonly RouteeSlot[]): void {
     const { generation } = cell
     cell.isBusy = true
@@ -259,7 +259,7 @@ export class Router implements MessageRouter {
     return this.#livingFrom(start)
   }
 
-  /** The router may notice a thread's end before it is notified. The flag then stays set until `onAvailable`. */
+  /** The router may see that a routee's thread has ended before it is notified. `isAway` then stays set until `onAvailable`. */
   #isAway(slot: RouteeSlot): boolean {
     if (!slot.isAway && this.#kernel.post.isGone(slot.ref!)) slot.isAway = true
     return slot.isAway

@@ -39,7 +39,7 @@ interface LetterSums {
 export interface KernelSnapshot {
   /** Its number in the system. */
   thread: number
-  /** Parents before their children. */
+  /** The actors, with parents listed before their children. */
   actors: ActorSnapshot[]
   /** The total number of actors, which may be more than are listed. */
   actorCount: number
@@ -87,7 +87,7 @@ export function snapshotOf(kernel: KernelParts, actorsMax = Number.POSITIVE_INFI
   }
 }
 
-/** The child's thread has ended, and no replacement can report it yet. */
+/** Whether the child's thread has ended and no replacement thread can report on the child yet. */
 function isReturning({ isLost, isArriving, address }: RemoteChild): boolean {
   return isLost || (isArriving && address !== undefined)
 }

@@ -81,7 +81,7 @@ export class Spawner {
 
   /** Spawns a top-level actor and registers its name, if it has one. Thread 0 only. */
   async spawnNamed(url: string, options: SpawnOptions<unknown>): Promise<Ref> {
-    // Check first, or the new actor could use resources under that name, such as the other actor's journal.
+    // Check the name first, or the new actor could use resources that belong to the name's owner, such as its journal.
     if (options.name !== undefined) this.#kernel.registry.checkFree(options.name)
     const ref = await this.spawn(this.#kernel.root, url, options)
     if (options.name === undefined) return ref
@@ -238,7 +238,7 @@ export class Spawner {
         })
       })
     } catch (error) {
-      // An unwanted child that has arrived remains a child until it ends.
+      // An unwanted child that was spawned successfully remains a child until it ends.
       if (child.address === undefined && parent.children.delete(child)) {
         freeName(parent, child.name)
         kernel.lifecycle.onChildEnded(parent)

@@ -24,7 +24,7 @@ export class Watches {
   readonly #kernel: KernelParts
   readonly #watches = new Map<number, Watch>()
   #number: number
-  /** The most recent ends other than plain stops, for watchers that arrive late. */
+  /** How actors ended recently, except for plain stops. Kept for watchers that arrive late. */
   readonly #recent = new Map<string, End>()
 
   constructor(kernel: KernelParts) {
@@ -105,7 +105,7 @@ export class Watches {
       return
     }
     const { extras } = cell
-    // An actor whose restart here did not complete may be retried.
+    // If the actor's restart here did not complete, its parent may try again.
     const parent = extras?.remoteParent?.thread ?? extras?.leftTo
     // The parent does not know the actor until it has started.
     if (parent !== undefined && extras!.isKnownToParent && !kernel.outbox.isGone(parent)) {
@@ -184,7 +184,7 @@ export class Watches {
     for (const watcher of watchers) this.#notify(watcher, end)
   }
 
-  /** How the actor ended, or a plain stop if that is not remembered here. */
+  /** Returns how the actor ended. Assumes a plain stop if this kernel has no record of it. */
   endOf(thread: number, slot: number, life: number): End {
     return this.#recent.get(addressKey(thread, slot, life)) ?? { reason: 'stopped' }
   }

@@ -18,7 +18,7 @@ const FIRST_MAX = 2 ** 29
 transferHandlers.set(PROXY, {
   canHandle: (value): value is object =>
     (typeof value === 'object' || typeof value === 'function') && value !== null && isProxied(value),
-  // The sending and receiving connections convert the value themselves.
+  // Pass the value through, because the sending and receiving connections convert it themselves.
   serialize: (value) => [value, []],
   deserialize: (value) => value,
 })
@@ -192,7 +192,7 @@ export class ChannelEndpoint implements Endpoint {
   }
 }
 
-/** Makes a reply throw this package copy's error classes, even if another copy installed comlink's handler. */
+/** Decodes a thrown error into the error classes of this copy of the package, even if another copy installed comlink's handler. */
 function decodeThrown({ name, value }: WireMessage): void {
   const thrown = value as Thrown | undefined
   if (name === 'throw' && thrown?.whole !== undefined && !isError(thrown.whole))
@@ -204,7 +204,7 @@ function thrown(error: Error): WireMessage {
   return { type: 'HANDLER', name: 'throw', value: { isError: false, value: error } } as WireMessage
 }
 
-/** Handles `new` as comlink does, but with our `proxy`, because comlink's needs ports, which lanes cannot carry. */
+/** Handles `new` as comlink does, but with our own `proxy`. The one in comlink needs ports, which lanes cannot carry. */
 function construct(exposed: object, { path = [], argumentList = [] }: WireMessage): WireMessage {
   try {
     const Class = path.reduce((value, name) => value[name], exposed as Record<string, never>) as unknown as Constructor

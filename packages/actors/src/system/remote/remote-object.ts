@@ -10,7 +10,7 @@ import type { Remote } from './remote.js'
 import { RemoteConnection } from './remote-connection.js'
 import type { WireMessage } from './wire-message.js'
 
-/** Messages between an actor that holds an object and one that represents its user. */
+/** The messages between the actor that holds an object and the actor that represents the object's user. */
 interface Peer {
   /**
    * Carries comlink's messages. The compiler recognizes the ref of a remote object by it.

@@ -42,7 +42,7 @@ export interface ThreadRuntime {
   loop: Loop
 }
 
-/** Connects a thread's kernel, transport and loop. `threads` receives the transport, through which other threads call thread 0. */
+/** Connects a thread's kernel, transport and loop. `threads` is given the transport, because other threads use it to call thread 0. */
 export function wireThread(
   memory: ActorMemory,
   thread: number,
@@ -80,10 +80,10 @@ function remoteThreads(transport: LaneTransport): Threads {
   }
 }
 
-/** An exporter that cannot reach its collector delays the end of a thread by at most this much. */
+/** The longest that a thread waits for its spans to be exported before it exits. The exporter may be unable to reach its collector. */
 const FLUSH_MS_MAX = 2_000
 
-/** The application cannot reach this thread's OpenTelemetry SDK, whose processor may still hold spans. */
+/** Flushes this thread's OpenTelemetry SDK, and exits. The SDK may still hold spans, and the application cannot flush it. */
 function exitAfterFlush(): void {
   const exit = (): never => process.exit(0)
   const provider = findSdk()?.trace.getDelegate?.()

@@ -9,11 +9,11 @@ import { THREAD_DOORBELL_AT, THREAD_HEARTBEAT_AT, threadAt } from '../transport/
 import type { Loop } from './loop.js'
 import { PollCredit } from './poll-credit.js'
 
-/** After this long, turns yield to the event loop's timers and I/O. */
+/** How long consecutive turns may run before they yield to the event loop's timers and I/O. */
 const TURN_MS_MAX = 1
-/** About 20 µs of polling, after which the event loop runs once. */
+/** The number of polling steps (about 20 µs) between iterations of the event loop. */
 const POLL_STEPS = 1500
-/** Node treats a longer timeout as 1 ms. */
+/** The longest timeout that Node supports. It treats a longer one as 1 ms. */
 export const TIMER_MS_MAX = 2 ** 31 - 1
 
 /**
@@ -147,8 +147,8 @@ export class EventedLoop implements Loop {
   }
 
   /**
-   * Defers sleeping, because code that was answered in this turn continues after it and may ask again. Until then the thread counts as
-   * awake, and needs no ring.
+   * Defers sleeping, because code that received an answer in this turn resumes after the turn and may ask again. Until the thread sleeps,
+   * it counts as awake, and senders need not ring its doorbell.
    */
   #idle(): void {
     this.#isTurnDue = true

@@ -7,7 +7,7 @@ export interface Loop {
   /** Keeps the process alive until the matching `unref`. */
   ref(): void
   unref(): void
-  /** Prevents blocking while actors depend on the event loop. Calls with true and false are counted, and must balance. */
+  /** Keeps the loop from blocking while actors depend on the event loop. Each call with true must be matched by a call with false. */
   stayOpen(isNeeded: boolean): void
   close(): void
 }

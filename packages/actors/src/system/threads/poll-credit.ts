@@ -6,7 +6,7 @@ const IDLE_STEPS_MAX = 0.5 * STEPS_PER_MS
 /** Polling steps earned per millisecond of work, and per millisecond of sleep. These rates limit the overhead of polling. */
 const WORK_SHARE = STEPS_PER_MS
 const SLEEP_SHARE = 0.05 * STEPS_PER_MS
-/** After a sleep shorter than this, polling would have been cheaper. */
+/** If a sleep is shorter than this, polling would have been cheaper. */
 const SHORT_SLEEP_MS = 0.3
 
 /**
@@ -44,7 +44,7 @@ export class PollCredit {
     return this.#steps > 0
   }
 
-  /** Called after `steps` found no work. Returns whether to keep polling. */
+  /** Called after `steps` polling steps have found no work. Returns whether to keep polling. */
   mayContinue(steps: number): boolean {
     this.#steps -= steps
     this.#idleSteps += steps
@@ -52,7 +52,7 @@ export class PollCredit {
     return this.#isWorthIt
   }
 
-  /** Called when polling found work after `steps`. */
+  /** Called when polling has found work after `steps` steps. */
   found(steps: number, nowMs: number): void {
     this.#steps -= steps
     this.#fromMs = nowMs

@@ -57,13 +57,13 @@ interface Entry {
   /** Undefined before the thread is started, and for an attached thread. */
   worker: StartedThread | undefined
   isKilled: boolean
-  /** Its actors have already ended, so the way the thread ends does not affect them. */
+  /** The thread's actors have already ended, so they are not affected by how the thread ends. */
   isEmpty: boolean
   /** The thread is no longer needed, and its number is freed when it ends. */
   isReleased: boolean
   ready: Promise<number>
   onReady: (thread: number) => void
-  /** The threads that have yet to confirm that they no longer use its lanes. */
+  /** The threads that have not yet confirmed that they no longer use this thread's lanes. */
   forgetting: Set<number> | undefined
 }
 

@@ -25,7 +25,7 @@ export interface ActorBuffers {
   arena: SharedArrayBuffer
 }
 
-/** Only reserves address space. Untouched pages cost no memory. */
+/** The default arena size. It only reserves address space, since untouched pages cost no memory. */
 export const ARENA_BYTES_DEFAULT = 512 * 1024 * 1024
 
 /** One thread's views of the memory that all threads of an actor system share. Has no state of its own. */

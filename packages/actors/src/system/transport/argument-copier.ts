@@ -6,7 +6,7 @@ import { MessageEncoder } from './message-encoder.js'
 import type { RefCodec } from './sendable.js'
 
 const REGION_BYTES = 4096
-/** A larger scratch region is dropped after use. */
+/** The largest scratch region that is kept for reuse. A larger one is dropped after use. */
 const REGION_BYTES_KEPT = 1024 * 1024
 
 /** Copies the arguments of same-thread messages exactly as if they had crossed threads. */
@@ -20,7 +20,7 @@ export class ArgumentCopier {
     this.#decoder = new MessageDecoder(refs)
   }
 
-  /** `bytes` is their size in a lane. Throws `INVALID_ARGUMENT` for an unsendable value. */
+  /** Copies the arguments. `bytes` is the size that they would have in a lane. Throws `INVALID_ARGUMENT` for an unsendable value. */
   copy(args: readonly unknown[]): { args: unknown[]; bytes: number } {
     this.#encoder.encode(args)
     if (this.#encoder.isFresh) {

@@ -2,7 +2,7 @@ import type { ActorMemory } from './actor-memory.js'
 import { LIFE_TAG_MASK, RECEIPT_CELL_BITS, THREAD_ROOM_AT } from './layout.js'
 import { addBegun, cellAt } from './mailbox-backpressure.js'
 
-/** Credit is returned to the sender at the latest when this many bytes have accumulated. */
+/** The most credit, in bytes, that may accumulate before it is returned to the sender. */
 const CREDIT_SHARE_BYTES = 8 * 1024
 
 /** Returns credit to senders. Consecutive messages from one sender to one actor are credited with one atomic addition. */

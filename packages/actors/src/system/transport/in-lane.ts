@@ -64,9 +64,9 @@ export class InLane {
   #methods: string[] = []
   #parts: Uint8Array[] = []
   #begun = 0
-  /** Arena runs of large messages, to free once the head has passed them. */
+  /** The arena runs that hold large messages. They are freed once the head has passed those messages. */
   #runs: { at: number; bytes: number }[] = []
-  /** The first entry of a new sender, held until its predecessor's end is reported here. -1 if there is none. */
+  /** The position of a new sender's first entry, or -1. The entry is held back until the previous sender's end is reported here. */
   #heldAt = -1
   #endedLife = 0
 
@@ -80,7 +80,7 @@ export class InLane {
     this.#decoder = new MessageDecoder(refs)
   }
 
-  /** Returns undefined unless the lane leads to this incarnation of the receiver. A ready bit may be left from an earlier one. */
+  /** Opens the lane, or returns undefined if it leads to another incarnation of the receiver, as it may after a stale ready bit. */
   static open(
     memory: ActorMemory,
     from: number,
@@ -93,7 +93,7 @@ export class InLane {
     return new InLane(memory, from, to, sink, refs)
   }
 
-  /** Delivers about `bytesMax` of entries at most. Returns whether more may remain. */
+  /** Delivers entries until about `bytesMax` bytes have been read. Returns whether more may remain. */
   receive(bytesMax: number): boolean {
     const { u32 } = this.#memory.region
     if (!this.#lane.refresh() && this.#heldAt < 0) return false

@@ -97,7 +97,7 @@ export class IncomingLanes {
   #lane(from: number): InLane | undefined {
     const known = this.#lanes[from]
     if (known !== undefined) return known
-    // A stale ready bit from a forgotten incarnation. The lane's memory may already be reused.
+    // The ready bit is stale: it was set by a forgotten incarnation. The lane's memory may already have been reused.
     if (this.#forgottenLives[from] === this.#memory.lifeOf(from)) return undefined
     const lane = InLane.open(this.#memory, from, this.#thread, this.#life, this.#sink, this.#refs)
     this.#lanes[from] = lane

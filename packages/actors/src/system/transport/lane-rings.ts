@@ -8,7 +8,7 @@ import { noRoom } from './mailbox-backpressure.js'
 // in the old ring points to the new one. Only the sender changes rings. The receiver reads from the ring that contains its head.
 
 export const RING_BYTES_FIRST = 64 * 1024
-/** Two rings of this size still fit in a core's private cache. */
+/** The maximum ring size. Two rings of this size still fit in a core's private cache. */
 export const RING_BYTES_MAX = 256 * 1024
 const GROWTH = 4
 
@@ -52,12 +52,12 @@ export function readLocation({ words }: ActorMemory, at: number): LaneLocation {
     const ring = Atomics.load(words, at + LANE_RING_AT)
     const old = Atomics.load(words, at + LANE_OLD_RING_AT)
     if (old !== 0 && isBeforeMove(words, at)) return locationOf(at, old)
-    // Retry if the sender moved in the meantime, or its successor undid a move.
+    // Retry if the sender has changed rings in the meantime, or its successor has undone such a move.
     if (Atomics.load(words, at + LANE_RING_AT) === ring) return locationOf(at, ring)
   }
 }
 
-/** Rolls back a move that a sender died before publishing, so that its successor continues in the old ring. */
+/** Rolls back a move to a new ring if the sender died before publishing it. The sender's successor then continues in the old ring. */
 export function undoMove(memory: ActorMemory, at: number): void {
   const { words } = memory
   const old = words[at + LANE_OLD_RING_AT]

@@ -210,7 +210,7 @@ export class LaneTransport implements Outbox, LaneSink {
     this.#waitForRoom(peer)
   }
 
-  /** Wakes the senders that now have room, and asks the receiver to ring for the others. */
+  /** Wakes the senders that now have room. If others still wait, asks the receiver to ring when it frees more. */
   #waitForRoom(peer: Peer): void {
     const { lane } = peer
     if (lane.isWaiting && lane.flush()) {
@@ -228,7 +228,7 @@ export class LaneTransport implements Outbox, LaneSink {
   #wakeSenders(peer: Peer): void {
     const { lane, waits } = peer
     peer.waits = waits.filter((wait) => !this.#maybeWake(lane, wait))
-    // Several senders may wait for one actor. Cancel the request for a ring only when none is left.
+    // Several senders may wait for the same actor. Cancel the wake-up request only when none of them is left.
     const wanted = new Set(peer.waits.map(({ credit }) => credit))
     for (const { credit } of waits) if (!wanted.has(credit)) credit.cancelWant()
   }
@@ -263,10 +263,10 @@ export class LaneTransport implements Outbox, LaneSink {
       return this.memory.lifeOf(to.thread) !== lane.life || !this.memory.isUp(to.thread) || this.memory.isClosed
     }
     this.#ledger.flush()
-    // Other threads may need to see this turn's messages before room becomes free.
+    // Publish first, because other threads may need this turn's messages before they can free any room.
     for (const touched of this.#touched) touched.lane.publish()
     while (!isOver()) {
-      // Room may depend on messages that are queued for other lanes.
+      // Flush the other lanes too, because the receiver may be unable to free room until their queued messages arrive.
       for (const other of this.#peers) if (other?.lane.isWaiting && other.lane.flush()) other.lane.wantRoom()
       lane.wantRoom()
       credit.want()
@@ -309,7 +309,7 @@ export class LaneTransport implements Outbox, LaneSink {
     return this.#incoming.receive()
   }
 
-  /** Publishes the messages written in this turn, and returns credit for those begun. */
+  /** Publishes the messages written in this turn, and returns credit for the messages that actors have begun. */
   endTurn(): void {
     this.#isInTurn = false
     this.#ledger.flush()
@@ -369,7 +369,7 @@ export class LaneTransport implements Outbox, LaneSink {
     this.#incoming.forget(thread)
   }
 
-  /** Calls `then` once no messages are queued for room. */
+  /** Calls `then` once no more messages are waiting for room in a lane. */
   whenSent(then: () => void): void {
     this.#onSent = then
     this.#checkSent()

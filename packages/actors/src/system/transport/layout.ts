@@ -42,7 +42,7 @@ export const THREAD_LIFE_AT = 1
 export const THREAD_LOOP_AT = 2
 export const LOOP_EVENTED = 0
 export const LOOP_BLOCKING = 1
-/** Written by: the thread (sleeping), any other (awake). See `lanes/doorbell.ts`. */
+/** The thread sets it to SLEEPING. Other threads set it to AWAKE. See `lanes/doorbell.ts`. */
 export const THREAD_DOORBELL_AT = LINE_WORDS
 /** Counts the loop's turns. Written non-atomically by the thread, and sampled by thread 0. */
 export const THREAD_HEARTBEAT_AT = 2 * LINE_WORDS
@@ -52,7 +52,7 @@ export const THREAD_LETTERS_AT = THREAD_HEARTBEAT_AT + 1
 export const THREAD_READY_AT = 3 * LINE_WORDS
 /** One bit per receiving thread. Set by the receiver after it frees room or credit that this thread waits for, and cleared by this thread. */
 export const THREAD_ROOM_AT = 4 * LINE_WORDS
-/** The arena positions of its chunks of credit cells, plus one; 0 for none. Written by the thread before it sends a receipt for such a cell. */
+/** The arena positions (plus one; 0 for none) of the thread's chunks of credit cells. Written before it sends a receipt for such a cell. */
 export const THREAD_CELLS_AT = 5 * LINE_WORDS
 export const CELL_CHUNKS_MAX = 4 * LINE_WORDS
 export const THREAD_WORDS = THREAD_CELLS_AT + CELL_CHUNKS_MAX
@@ -90,7 +90,7 @@ export const ACTOR_CONTROL_WORDS = ACTOR_ARENA_BITS_AT + ARENA_CHUNKS_MAX / 32
 export const threadAt = (thread: number): number => THREADS_AT + thread * THREAD_WORDS
 export const laneAt = (from: number, to: number): number => LANES_AT + (from * THREADS_MAX + to) * LANE_WORDS
 
-// A credit cell: two words in the arena that track how many bytes from one thread an actor has begun.
+// A credit cell: two words in the arena that count the bytes of one thread's messages that an actor has begun to handle.
 export const CELL_WORDS = 2
 /** The running total of bytes, modulo 2^32. Incremented by the actor's thread. */
 export const CELL_BEGUN_AT = 0
@@ -131,7 +131,7 @@ export const KIND_FRESH = 7
 /** The answer to an ask. The payload is just the value. */
 export const KIND_ANSWER = 8
 
-/** Bits 16 to 23. */
+/** The payload's encoding and flags are in bits 16 to 23 of the kind word. */
 export const ENCODING_MASK = 0x7_0000
 export const ENCODING_EMPTY = 0
 export const ENCODING_PACKED = 0x1_0000
