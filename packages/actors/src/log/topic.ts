@@ -69,7 +69,7 @@ export class Topic<Value = unknown> {
     this.#access = access
   }
 
-  /** The topic's settings as of its opening or its last `alter`, with the number of partitions that this process knows of. */
+  /** The topic's settings when it was opened or last altered. `partitions` is the latest count known to this process. */
   get config(): Readonly<TopicConfig> {
     return Object.freeze(configWithReplicas(this.#current.config))
   }

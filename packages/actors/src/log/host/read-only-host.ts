@@ -59,10 +59,10 @@ export class ReadOnlyHost implements LogHost {
   readonly #pool: ReaderPool
   readonly #follower: WatermarkFollower
   readonly #topics = new Map<string, TopicPlace>()
-  /** Topics with new partitions that are not open in this process yet. */
+  /** The topics whose added partitions this process has not opened yet. */
   readonly #grown = new Set<TopicPlace>()
   readonly #slots: PartitionSlots
-  /** Serializes opening topics and detecting their deletion. */
+  /** Serializes the operations that open a topic or detect its deletion. */
   #changes: Promise<unknown> = Promise.resolve()
   /** Set once the schedule's topic has been found. */
   #schedule: { place: TopicPlace; followed: FollowedSchedule } | undefined
@@ -128,7 +128,7 @@ export class ReadOnlyHost implements LogHost {
     })
   }
 
-  /** Reuses an already open topic, unless it has since been recreated. */
+  /** Opens a topic. If it is already open, reuses it, unless the topic has since been deleted and recreated. */
   async #open(name: string): Promise<TopicPlace> {
     const config = await this.#configOf(name)
     const known = this.#topics.get(name)
@@ -314,9 +314,9 @@ export class ReadOnlyHost implements LogHost {
     if (this.#closing === undefined) await this.#store?.refresh()
   }
 
-  /** Called after a failed read. Checks whether the topic was deleted or trimmed, so that the reader can report that instead. */
+  /** Called after a failed read. Checks whether the topic was deleted or trimmed, so that the reader can report the real cause. */
   async recheck(topic: string): Promise<void> {
-    // The read's own error is more informative.
+    // Ignore a failure here, because the error from the read is more informative.
     await this.#catchUp().catch(() => {})
     if (this.#closing !== undefined) return
     await this.#change(() => this.#closeIfDeleted(topic))
@@ -426,7 +426,7 @@ async function refuse(what: string): Promise<never> {
   throw readOnlyError(what)
 }
 
-/** The defaults of settings that are stored only if given. All other settings are stored when the topic is created. */
+/** The defaults for optional settings, which are not stored unless the user sets them. All other settings are stored at creation. */
 const UNSTORED_DEFAULTS: TopicRequest = { retention: {}, cleanup: 'delete', compression: 'none' }
 
 /** Throws unless every requested setting equals the topic's current one. */

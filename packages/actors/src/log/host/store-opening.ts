@@ -8,11 +8,11 @@ import type { LinkPlace, OpenStore, ScratchDirectory } from '../shared/store.js'
 import { isUrl, needsStore, storeAt } from '../shared/store-options.js'
 import { loadStore } from './load-store.js'
 
-/** A log's local directory, and its options with the defaults for that kind of location. */
+/** A log's local directory and its options. The defaults depend on whether the log was opened by path or by URL. */
 export interface LogLocation {
   root: string
   options: FilledLogOptions
-  /** Set if the log was opened by URL. The caller must remove it. */
+  /** The temporary directory of a log that was opened by URL. The caller must remove it. */
   scratch: ScratchDirectory | undefined
 }
 
@@ -45,7 +45,7 @@ interface Writing {
   onSettled: () => void
 }
 
-/** Opens the store named by the options or by the directory's store note. */
+/** Opens the object store that is specified in the options, or in the directory's store note. */
 export async function openStore(location: LogLocation, writing?: Writing): Promise<OpenStore | undefined> {
   const { store, namespace, fileSystem, onEvent } = location.options
   return (await loadStore()).openStore({

@@ -50,12 +50,12 @@ export class StoreWaits {
     this.#closingMs ??= nowMs
   }
 
-  /** The time remaining for closing. */
+  /** The time left until closing the log times out. */
   leftMs(nowMs: number): number {
     return this.hasTimedOut ? 0 : this.#leftMs(this.#closingMs ?? nowMs, nowMs)
   }
 
-  /** `hasAppends` is set if appends are waiting for the store. `lag` may not show that yet, because it is updated once per `everyMs`. */
+  /** Rejects the waits that have timed out. `hasAppends` means that appends are waiting, which `lag` may not show for up to `everyMs`. */
   check(lag: Lag, nowMs: number, hasAppends = false): void {
     const { lagSeconds, lagBytes, progress = 0 } = this.#lag
     if (lag.lagSeconds < lagSeconds || lag.lagBytes < lagBytes || (lag.progress ?? 0) !== progress)

@@ -12,7 +12,7 @@ import { requireNotReserved } from '../groups/coordinator/cursor-log.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import { openProducers, type ProducerHost } from './open-producers.js'
 
-/** A placeholder `producerId` for Kafka producers. Recovery rebuilds a partition's producer table only if one has been opened there. */
+/** A placeholder `producerId` for Kafka producers. Recovery rebuilds the producer table only in partitions where an id was opened. */
 const FOREIGN_PRODUCERS = 'walrus.foreign-producers'
 
 /** The host services that `TopicFeed` needs. */
@@ -26,7 +26,7 @@ export interface FeedHost extends ProducerHost {
   open(name: string, request: TopicRequest): Promise<TopicPlace>
 }
 
-/** The host's side of `topic-news.ts`. It costs nothing while no thread follows the topics. */
+/** Posts topic changes to the threads that follow them; see `topic-news.ts`. It costs nothing while there are no followers. */
 export class TopicFeed implements TopicFeedCalls {
   readonly #host: FeedHost
   #followers = 0

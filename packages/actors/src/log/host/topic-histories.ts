@@ -23,7 +23,7 @@ export interface TopicOpening {
   /** Returns the end offsets of the partitions' files. */
   endsOf(place: TopicPlace): number[]
   announce(place: TopicPlace): Promise<void>
-  /** Whether a watermark or a cursor is past the end. */
+  /** Whether records were lost, as shown by a watermark or a cursor that is past the end of its partition. */
   hasLost(place: TopicPlace): Promise<boolean>
   rewindGroups(place: TopicPlace): Promise<void>
 }
@@ -72,7 +72,7 @@ export class TopicHistories {
       await steps.close(place)
       throw error
     }
-    // The partitions need a higher lease epoch than they were opened with.
+    // The partitions were opened with a lease epoch that is too low, so reopen them.
     this.forget(place)
     await steps.close(place)
     return this.open(config, known, steps)
@@ -96,7 +96,7 @@ export class TopicHistories {
     }
   }
 
-  /** Retries the failed saves, each within a `change` of its topic. Never rejects, because the next opening records an epoch anyway. */
+  /** Retries the failed saves, each within a `change` of its topic. Never rejects, because reopening a topic records an epoch anyway. */
   async saveUnsaved(change: (topic: string, action: () => Promise<void>) => Promise<void>): Promise<void> {
     await Promise.allSettled([...this.#unsaved].map((place) => change(place.config.name, () => this.#maybeSave(place))))
   }
@@ -126,7 +126,7 @@ export class TopicHistories {
 /** A backward clock step smaller than this cannot hide a reboot. */
 const CLOCK_SLACK_MS = 1000
 
-/** Assumes a power loss after any reboot, or a clock step that could hide one, because the files do not reliably show a loss. */
+/** Whether the machine may have lost power. The files do not reliably show that, so any reboot, or a clock step that could hide one, counts. */
 function mayHaveLostPower({ durability, createdMs }: TopicConfig, { epochId, openedMs }: TopicHistory): boolean {
   if (durability === 'disk' || durability === 'store') return false
   const ageMs = Date.now() - (openedMs ?? (epochId || createdMs))

@@ -13,7 +13,7 @@ export const sizeByFiles =
   ({ directory }, { baseOffset, position }) =>
     pool.store.partitionSize(directory, baseOffset, position)
 
-/** Takes the offsets from the high watermarks, and the sizes from `sizeOf`. */
+/** Builds a topic's statistics. The offsets come from the high watermarks, and the sizes from `sizeOf`. */
 export async function topicStatsOf(
   memory: SharedMemory,
   { config, partitions }: TopicPlace,

@@ -12,7 +12,7 @@ import {
 } from '@walrus-log/core'
 import { clearTimeout, setTimeout } from '../../runtime/timers.js'
 
-/** A fallback poll for changes that `fs.watch` misses, as on a network file system or after a queue overflow. */
+/** The interval of the fallback poll. `fs.watch` can miss changes, for example on a network file system or after a queue overflow. */
 const POLL_MS = 250
 /** The poll interval if the directory cannot be watched. */
 const POLL_MS_UNWATCHED = 20
@@ -32,7 +32,7 @@ export interface FollowerOptions {
   directory: string
   /** Called when another entry of the directory is created, removed or renamed. */
   onChanged: (name: string) => void
-  /** Called once for each series of failed reads. */
+  /** Called when a read fails. Consecutive failures are reported only once. */
   onFailed?: (error: Error) => void
   /** Whether each change replaces the file, so that it must be reopened for every read. */
   isReplaced?: boolean
@@ -147,7 +147,7 @@ export class WatermarkFollower {
   }
 
   async #pollOnce(): Promise<void> {
-    // Clear the flag before reading, because the read may miss any later change.
+    // Clear the flag before reading, so that a change during the read triggers another poll.
     await undefined
     this.#isDirty = false
     if (this.#followed.size === 0 || this.#isClosed) return

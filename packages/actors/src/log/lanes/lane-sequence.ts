@@ -1,7 +1,7 @@
 import { assert, WalrusError } from '@walrus-log/core'
 import { isOutOfSequence, isUnanswered } from './outcome.js'
 
-/** In `#repeated`: the batch repeats nothing. In `#given`: the caller supplied no sequence. */
+/** A sentinel. In `#repeated` it means that the batch has only new records; in `#given`, that the caller supplied no sequence. */
 const NEW = -1
 
 /**
@@ -84,7 +84,7 @@ export class LaneSequence {
     if (this.isRepeating) {
       first = this.#repeated
       this.#repeated += recordCount
-      // If the original batch was rejected meanwhile, this batch counts as new, so advance the next sequence past it.
+      // If the original batch has since been rejected, this batch counts as new, so advance the next sequence past it.
       if (first <= this.#next) this.#next = Math.max(this.#next, this.#repeated)
     } else {
       if (this.#given !== NEW) {
@@ -106,7 +106,7 @@ export class LaneSequence {
     return false
   }
 
-  /** Records a rejection and returns the outcome to report. A gap caused by an earlier rejection reports that earlier outcome. */
+  /** Records a rejection and returns the outcome to report. If an earlier rejection caused this one, returns the earlier outcome. */
   settleRefused(outcome: number): number {
     if (this.#firsts === undefined) return outcome
     if (this.#refusal === 0 || isUnanswered(outcome)) this.#refusal = outcome
@@ -115,7 +115,7 @@ export class LaneSequence {
 
   /** Called when nothing is in flight. Rejected records may then be resent with their original sequences. */
   settleAll(): void {
-    // Do not reuse the sequences of records that may be stored: new records would be mistaken for duplicates.
+    // Do not reuse the sequences of records that may have been stored: new records would be mistaken for duplicates.
     if (this.#refusal === 0 || isUnanswered(this.#refusal)) return
     this.#refusal = 0
     assert(this.accepted <= this.#next, 'accepted <= next')

@@ -63,7 +63,7 @@ export class LargeBatches {
       this.#receive((event as { data: Post }).data)
       this.#prune()
     }
-    // Setting `onmessage` has referenced the channel again.
+    // Setting `onmessage` makes the channel keep the process alive again, so undo that.
     this.#channel.unref()
   }
 

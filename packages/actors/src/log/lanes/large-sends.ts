@@ -8,10 +8,10 @@ import { OWN_MEMORY } from './record-lane.js'
 
 /** The fraction of the arena that is kept free for the lanes of new producers and threads. */
 const ARENA_FREE_FRACTION = 0.25
-/** The limit on a lane's unsettled large batches. It is enough to keep the writer busy, and small enough that reused memory stays cached. */
+/** The limit on the total size of a lane's unsettled large batches. It keeps the writer busy, but lets reused memory stay in the cache. */
 const BYTES_MAX = 16 * 1024 * 1024
 
-/** Bun's `receiveMessageOnPort` returns nothing for a `BroadcastChannel`, so a writer cannot receive a batch's own buffer. */
+/** Bun's `receiveMessageOnPort` returns nothing for a `BroadcastChannel`, so on Bun a batch cannot be sent in its own buffer. */
 const IS_BUN = 'bun' in process.versions
 
 /** Allocates memory for batches that are too large for their lane. Owned by the lane. */

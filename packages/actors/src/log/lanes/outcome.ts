@@ -67,9 +67,9 @@ export function encodeRefusal(kind: RefusalKind, error?: unknown): number {
   return -(errno * 2 ** KIND_BITS + KINDS.indexOf(kind) + 1)
 }
 
-/** The bits of an outcome that hold node ids. Three flags follow: more nodes are missing, the ids are long, another cluster responded. */
+/** How many bits of an outcome hold node ids. Three flags follow: more nodes are missing, the ids are long, another cluster responded. */
 const NODES_BITS = 40
-/** An outcome holds five short ids or two long ones. */
+/** The width of a node id. An outcome has room for five short ids or two long ones. */
 const ID_BITS = { short: 8, long: 20 }
 
 /** `missing` lists the nodes that do not respond. */
@@ -86,7 +86,7 @@ export function encodeTimeout(
   return encodeRefusal(kind) - (ids + flags * 2 ** NODES_BITS) * 2 ** KIND_BITS
 }
 
-/** `denial` is from `SharedDenials`. */
+/** Encodes a denial as an outcome. `denial` is the number that `SharedDenials.store` returned. */
 export const encodeDenial = (kind: 'denied' | 'denied-in-doubt', denial: number): number =>
   encodeRefusal(kind) - denial * 2 ** KIND_BITS
 

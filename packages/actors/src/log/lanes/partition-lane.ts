@@ -81,7 +81,7 @@ export type ForeignProducer = Pick<BatchProperties, 'producerId' | 'producerEpoc
  * `lastBatch`.
  */
 export class PartitionLane {
-  // The fields that a plain record needs come first and are adjacent; see `Producer`.
+  // The fields that `addPlain` uses are declared first, so that they are adjacent in memory; see `Producer`.
   /** The position after the open batch's last record, and the position up to which the batch may grow. */
   next = 0
   limit = 0
@@ -89,7 +89,7 @@ export class PartitionLane {
   /** The last record's index in its batch, and its timestamp relative to the batch's. */
   lastIndex = 0
   #lastDeltaMs = 0
-  /** Whether a plain record may join the open batch, which must have no explicit timestamp and no repeated sequences. */
+  /** Whether a plain record may join the open batch. False if the batch has an explicit timestamp or repeats earlier sequences. */
   #acceptsPlain = true
   #idleCheckAt = 0
   readonly partition: number
@@ -111,7 +111,7 @@ export class PartitionLane {
   readonly #large: LargeSends
   readonly #properties: BatchProperties
   readonly #level: number
-  /** At most half of the ring, so that the writer can write one batch while the next is being filled. */
+  /** The size at which a batch is published. It is at most half of the ring, so that one batch can be written while the next is filled. */
   readonly #batchBytes: number
   #batchAt = -1
   readonly #sequence: LaneSequence
@@ -198,7 +198,7 @@ export class PartitionLane {
     return this.#properties.timestampFirst + this.#lastDeltaMs
   }
 
-  /** The durability that the last record's batch requests so far. Later records may raise it. */
+  /** The durability level of the batch that contains the last record. Later records in that batch may raise it. */
   get lastLevel(): number {
     return this.#properties.attributes
   }
@@ -300,7 +300,7 @@ export class PartitionLane {
     if (at < 0) return
     this.#batchAt = -1
     this.limit = 0
-    // The batch was opened for a record that was then rejected. The next batch reuses its space, with a new timestamp.
+    // The batch is empty if its first record was rejected. The next batch reuses its space, with a new timestamp.
     if (this.recordCount === 0) return
     this.#close(this.region, at, this.next, this.recordCount)
     this.#send(this.next, this.recordCount)
@@ -406,7 +406,7 @@ export class PartitionLane {
     const { words } = this.#memory
     const word = this.#writerAt + WRITER_READY_AT + (this.lane >>> 5)
     const bit = 1 << (this.lane & 31)
-    // If the bit is already set, the writer has yet to clear it, and reads the lane's tail after doing so.
+    // If the bit is already set, the writer will still see this batch, because it reads the lane's tail after clearing the bit.
     if ((Atomics.load(words, word) & bit) === 0) Atomics.or(words, word, bit)
     if (this.#inline === undefined) ring(words, this.#writerAt + WRITER_DOORBELL_AT)
     else this.#inline.wake()
@@ -423,7 +423,7 @@ export class PartitionLane {
     return this.#inFlight.collect()
   }
 
-  /** Whether there is enough room to wake a sender: a quarter of the lane, and a free acknowledgement slot. */
+  /** Whether a waiting sender should be woken. That requires a quarter of the lane and one acknowledgement slot to be free. */
   hasRoom(): boolean {
     return (
       this.#writer.freeBytes() >= this.#writer.entryBytesMax / 2 && this.#inFlight.hasSlot() && this.#large.hasRoom()

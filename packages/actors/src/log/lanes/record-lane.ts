@@ -13,12 +13,12 @@ export const RECORD_FRAMING: LaneFraming = { frameAt: BATCH_LENGTH_AT, entryByte
 /** Marks an entry that refers to a batch stored outside the lane. */
 export const KIND_REFERENCE = 0x5245_4621
 
-/** The position in a reference to a batch that has its own buffer; see `large-batches.ts`. */
+/** Replaces the position in a reference entry if the batch has its own buffer; see `large-batches.ts`. */
 export const OWN_MEMORY = 0xffff_ffff
 
 const REFERENCE_AT = BATCH_RECORD_COUNT_AT
 
-/** Writes a reference entry at `at` (96 bytes) to the closed batch of `length` bytes at `batchAt`. */
+/** Writes a 96-byte reference entry at `at`. It points to the closed batch at `batchAt`, which has `length` bytes. */
 export function writeReference(region: Region, at: number, batchAt: number, length: number): void {
   region.u32[(at + BATCH_LENGTH_AT) >>> 2] = BATCH_HEADER_BYTES
   region.u32[(at + BATCH_MAGIC_AT) >>> 2] = KIND_REFERENCE

@@ -75,9 +75,9 @@ export class WriterLane {
   readonly reader: LaneReader
   /** How much of the ring one pass takes, in the lane's 8-byte units. */
   readonly passUnits: number
-  /** The position and length of each arena run that holds a large batch. The runs are freed once written. */
+  /** The position and length of each arena run that holds a large batch. A run is freed once its batch is written. */
   readonly references: number[] = []
-  /** The numbers of the batches with their own buffers that were taken but not yet released. */
+  /** The numbers of the batches that were taken but not yet released, for those that have their own buffers. */
   readonly #large: number[] = []
   /** Whether the lane may contain idempotent batches that a dead writer had already written. */
   hasInherited = false
@@ -167,7 +167,7 @@ export class WriterLane {
     this.release()
   }
 
-  /** Returns the offset of each batch from the lane's head (undefined if it is not in the file), up to the last batch that is found. */
+  /** Looks up the lane's batches in the file, and returns their offsets (undefined if missing). The list ends at the last batch found. */
   #offsetsFound(findOffset: (producerId: number, sequenceFirst: number) => number | undefined): (number | undefined)[] {
     const { words, arena } = this.#memory
     const ahead = new LaneReader(arena, new AtomicWords(words), lanePlace(words, this.lane), RECORD_FRAMING)

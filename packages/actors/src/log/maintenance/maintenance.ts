@@ -45,10 +45,10 @@ interface Watched {
   place: PartitionPlace
   shared: SharedPartition
   config: TopicConfig
-  /** The seal count and the open segment's base offset at the last run. A new run is needed when either changes. */
+  /** The seal count and the open segment's base offset, as of the last maintenance run. A new run is needed when either changes. */
   sealedSeen: number
   baseSeen: number
-  /** When the open segment at `baseSeen` was first seen. */
+  /** When the open segment that starts at `baseSeen` was first seen. */
   baseSeenMs: number
   /** When time-based retention and rolling are next due, or Infinity if never. */
   retainDueMs: number
@@ -178,7 +178,7 @@ export class Maintenance {
     if (watched === undefined || this.#isClosed) {
       return Promise.reject(new WalrusError('CLOSED', 'the log or the topic is closed; open it again'))
     }
-    // An interrupted rewrite is repeated after the trim.
+    // Interrupt any rewrite. It is repeated after the trim.
     watched.rewriting.stop()
     const trimmed = watched.runs.then(async () => {
       const plan = await this.#pool.store.forget({ ...this.#request(watched), step: 'trim', before })
@@ -212,7 +212,7 @@ export class Maintenance {
         await this.#offload(watched)
       } catch (error) {
         watched.retainDueMs = performance.now() + RETRY_MS
-        // A roll that is already due would repeat the failure at once.
+        // Postpone the roll too. If it is already due, the failed run would otherwise be retried at once.
         watched.rollDueMs = Math.max(watched.rollDueMs, watched.retainDueMs)
         if (!this.#isClosed) this.#reportFailure(watched, error as Error)
       }
@@ -260,13 +260,13 @@ export class Maintenance {
       if (!this.#isClosed) this.#reportFailure(watched, error as Error)
     }
     watched.retainDueMs = retainDueMs
-    // Segments may have been waiting for compression before they can be offloaded.
+    // Offload now, because segments may have been waiting for this step to compress them.
     await this.#offload(watched)
     this.#due.add(place.slot, Math.min(watched.retainDueMs, watched.rollDueMs))
     this.#arm()
   }
 
-  /** Replaces segments with stubs. Runs as part of a run, so no trim or rewrite is in progress. Never rejects. */
+  /** Replaces segments with stubs. It is called during a maintenance run, so no trim or rewrite is in progress. Never rejects. */
   async #offload(watched: Watched): Promise<void> {
     const { config, place, rewriting, shared } = watched
     if (this.#offloading === undefined || !isOffloaded(config)) {

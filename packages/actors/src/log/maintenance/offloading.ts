@@ -2,7 +2,7 @@ import { CURSOR_TOPIC, type KnownTimes, type OpenPlace, type SettledSegment, typ
 import type { PartitionPlace } from '../client/place.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 
-/** Returns those of the given segments that are complete and settled in the committed manifest. Sends no request to the store. */
+/** Filters the given segments down to those that are complete and settled in the committed manifest. Sends no request to the store. */
 export type Settled = (topic: string, partition: number, baseOffsets: number[]) => Promise<SettledSegment[]>
 
 /** A step replaces at most this many segments, so that trims and `close` can run in between. */
@@ -34,7 +34,7 @@ export interface OffloadRequest {
 export interface OffloadStep {
   /** Whether another step has work to do right away. */
   isMore: boolean
-  /** When the next segment becomes old enough, by the clock of `times`. */
+  /** When the next segment will be old enough to offload, on the same clock as `times`. */
   dueMs: number | undefined
 }
 
@@ -66,7 +66,7 @@ export class Offloading {
     return { isMore: stubbed > 0 && state.isWaiting, dueMs: plan.dueMs }
   }
 
-  /** Also creates the reserve file, so the first step calls it even without segments. */
+  /** Writes the stubs. This also creates the reserve file, so the first step calls it even if there are no segments to offload. */
   #write(directory: string, settled: SettledSegment[]): Promise<number> {
     this.#hasWritten = true
     const written = this.#writes.then(() => this.#pool.store.offload(directory, settled))

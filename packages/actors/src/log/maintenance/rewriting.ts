@@ -15,7 +15,7 @@ export interface RewriteStep {
   isMore: boolean
   /** When time-based work is next due, by `performance.now`, or Infinity if never. */
   dueMs: number
-  /** The error that left a segment unchanged. */
+  /** Set if an error prevented a segment from being rewritten. */
   error?: WalrusError
 }
 
@@ -34,7 +34,7 @@ export class Rewriting {
   #dueMs = Number.POSITIVE_INFINITY
   /** The shared flag that aborts the current step. */
   #stop: SharedArrayBuffer | undefined
-  /** Segments from this offset on may be stubs. They are recalled first, because compaction would otherwise download them in every pass. */
+  /** The offset from which segments may be stubs. They are recalled before compaction, which would otherwise download them in every pass. */
   stubsFrom: number | undefined
   #isDiskFull = false
 
@@ -88,7 +88,7 @@ export class Rewriting {
       return { isMore, dueMs, error: error && (decodeError(error) as WalrusError) }
     } catch (error) {
       this.#isDiskFull = systemErrorCode(error) === 'DISK_FULL'
-      // A pass may fail after it has replaced some segments.
+      // The pass may have replaced some segments before it failed.
       onRewritten('all')
       throw error
     } finally {

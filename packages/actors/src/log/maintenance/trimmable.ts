@@ -26,15 +26,15 @@ export async function trimTopic(
   )
 }
 
-/** Returns the offsets that a trim by offset keeps in the topic's first partition, or undefined for other trims. */
+/** For a trim by offset, returns the range of offsets that remain in the topic's first partition. Returns undefined for other trims. */
 export function keptRange(memory: SharedMemory, topic: TopicPlace, { before }: TrimRequest): OffsetRange | undefined {
   if (typeof before !== 'number') return undefined
   return { from: before, end: new SharedPartition(memory, topic.partitions[0].slot).durableOffset }
 }
 
 /**
- * Returns each partition's trim offset for a trim by offset; see `offsetInAll`. Throws `OFFSET_OUT_OF_RANGE` if `before` is past the end of
- * all partitions.
+ * For a trim by offset, returns the offset at which to trim each partition; see `offsetInAll`. Throws `OFFSET_OUT_OF_RANGE` if `before` is
+ * past the end of all partitions.
  */
 function trimsOf(
   { config: { name } }: TopicPlace,

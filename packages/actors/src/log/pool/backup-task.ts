@@ -33,13 +33,13 @@ export interface BackupRequest {
   target: string
   verify: boolean
   partial: boolean
-  /** Replaces `directory` for a remote log. */
+  /** Used instead of `directory` if the log is remote. */
   task: BackupTask | undefined
   /** The task module for backing up a node's directory, if the node has peers or an object store. */
   clusterModule: string | undefined
   /** Receives `BackupProgress` periodically. */
   progress: MessagePort
-  /** One word. A non-zero value stops the backup. */
+  /** A shared flag (one word). A non-zero value stops the backup. */
   stop: SharedArrayBuffer
 }
 
@@ -77,17 +77,14 @@ export async function backup(request: BackupRequest): Promise<BackupReply> {
       lock.release()
     }
   } catch (error) {
-    // The full disk is the backup's, so do not convert this to `DISK_FULL`, which suggests trimming the log.
+    // It is the backup's disk that is full, so do not convert this to `DISK_FULL`, which suggests trimming the log.
     return { ok: false, error: encodeError(isDiskFull(error) ? error : withCode(error)) }
   } finally {
     progress.close()
   }
 }
 
-/**
- * Prefers a backup through the cluster. A node's files are not a consistent cut, so without `partial` they are copied only if the node is
- * stopped.
- */
+/** Backs up through the cluster if possible. A node's files are not a consistent cut, so copying them requires `partial` or a stopped node. */
 async function backUpNode(request: BackupRequest, run: BackupRun): Promise<Outcome> {
   const { directory, clusterModule } = request
   let cause: unknown

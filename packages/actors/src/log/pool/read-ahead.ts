@@ -14,10 +14,10 @@ export const SESSION_WINDOWS_MAX = 256
 /** A session that has waited this long for its reader frees its thread. The reader then starts a new session. */
 export const SESSION_STALL_MS = 5
 
-/** How many times a reader polls before it sleeps. That takes about 20 µs, a third of the time for a wake-up or for one window. */
+/** How many times a reader polls before it sleeps. Polling takes about 20 µs, a third as long as a wake-up or filling one window. */
 const SPINS_MAX = 1000
 
-/** If fewer windows than this are ready, the reader is about to be idle, so it verifies the checksums instead of the pool. */
+/** If fewer windows than this are ready, the pool leaves checksum verification to the reader, which would otherwise soon be idle. */
 const READY_CHECKED_MIN = 3
 
 /**
@@ -90,7 +90,7 @@ export class ReadAhead {
   /** Starts prefetching at `from`. Does nothing while a session is running. */
   start(from: ReadPosition, highWatermark: number): void {
     if (this.#isRunning || this.#isClosed || from.offset >= highWatermark) return
-    // Windows left in the ring are from before a seek, so use a new ring.
+    // Any windows left in the ring were read before a seek, so use a new ring.
     if (this.#ring === undefined || this.#ring.ready > 0) this.#ring = this.#store.takeRing()
     this.#from = from
     this.#shouldContinue = true

@@ -24,13 +24,13 @@ type WithoutPlace<Request> = Request extends unknown ? Omit<Request, 'fileSystem
 /** A thread that is already running, and can take the pool's tasks so that the pool need not start one. */
 export interface StandIn {
   takes(name: string): boolean
-  /** Rejects with `WRITER_FAILED` if the thread has failed for good. */
+  /** Rejects with `WRITER_FAILED` if the thread has failed permanently. */
   run(name: string, args: unknown[]): Promise<unknown>
 }
 
 /** Calls that rename files which a reader may have open. Each can be retried after a failure. */
 const RENAMING_CALLS: readonly string[] = ['deleteTopic', 'compress', 'compact', 'offload']
-/** A few threads suffice: they mostly wait, and the fetching thread reads ahead of each reader. */
+/** The thread limit for cold reads. A few are enough, because they mostly wait while the fetching thread reads ahead for them. */
 const COLD_THREADS_MAX = 3
 const IN_USE: readonly string[] = ['EPERM', 'EBUSY']
 
@@ -49,7 +49,7 @@ export class ReaderPool {
   readonly #fileSystem: string | undefined
   readonly #standIn: StandIn | undefined
   #closesFiles = process.platform === 'win32'
-  /** Calls that reject with the task's own error. */
+  /** The `StoreCalls`, run on the pool. A failed call rejects with the error that its task threw. */
   readonly store = remoteOf<StoreCalls>(async (name, args) => {
     try {
       return await this.#callStore(name, args)

@@ -14,7 +14,7 @@ import {
 interface RewriteRequest {
   partitionDirectory: string
   openBaseOffset: number
-  /** One word. Storing 1 asks the task to stop soon. Unfinished work is restarted later. */
+  /** A shared flag (one word). Setting it to 1 asks the task to stop soon. Unfinished work is restarted later. */
   stop: SharedArrayBuffer
 }
 

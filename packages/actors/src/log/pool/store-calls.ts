@@ -139,7 +139,7 @@ export interface BatchesRequest {
   directory: string
   from: number
   bytesMax: number
-  /** Memory to read into, unless a batch is larger. */
+  /** The memory to read into. It is not used if a batch is too large for it. */
   into: SharedArrayBuffer | undefined
   /** The end of the acknowledged data. */
   end: WrittenEnd & { offset: number }
@@ -148,9 +148,9 @@ export interface BatchesRequest {
 }
 
 export interface BatchesReply {
-  /** Whole batches, the last of which ends after `from`. Empty at the end of the partition or at a gap. */
+  /** Whole batches. The last one ends after `from`. Empty if the read starts at the end of the partition or at a gap. */
   batches: Uint8Array
-  /** The batch boundaries that the read passed, in ascending order. */
+  /** The batch boundaries found during the read, in ascending order. */
   positions: ReadPosition[]
 }
 

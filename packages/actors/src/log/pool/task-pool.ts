@@ -14,7 +14,7 @@ const PISCINA = require.resolve('piscina')
 
 type Task = Parameters<FixedQueue['push']>[0]
 
-/** The queue of tasks that wait for a thread. It is needed because piscina does not report for which task a thread failed to start. */
+/** The queue of tasks that are waiting for a thread. It is needed because piscina does not say which task's thread failed to start. */
 class WaitingTasks implements TaskQueue {
   readonly #queue: FixedQueue
   #last: Task | undefined
@@ -62,7 +62,7 @@ class WaitingTasks implements TaskQueue {
  */
 export class TaskPool {
   readonly #options: { filename: string; name: string; maxThreads: number } & ThreadFlags
-  /** Both are created by the first task, which also loads piscina. */
+  /** The pool and its queue are created by the first task, which also loads piscina. */
   #pool: Piscina | undefined
   #waiting!: WaitingTasks
   /** The last error of a thread that had no task. */
@@ -83,7 +83,7 @@ export class TaskPool {
     const taskQueue = new WaitingTasks(new library.FixedQueue())
     this.#waiting = taskQueue
     this.#pool = new library({ ...this.#options, minThreads: 0, idleTimeout: IDLE_MS, taskQueue })
-    // Errors of busy threads go to their tasks. This one matters only if no thread is left.
+    // A busy thread's error goes to its task. An idle thread's error arrives here, and matters only if no thread is left.
     this.#pool.on('error', (error) => {
       this.#failure = error
     })

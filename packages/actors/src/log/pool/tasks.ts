@@ -29,7 +29,7 @@ export interface FillRequest {
   fileSystem: string | undefined
   /** Leave no file open after the task: see `ReaderPool`. */
   closesFile?: boolean
-  /** The task may wait for the object store, and runs in the pool for cold reads. Any other task fails with `COLD_READ` instead. */
+  /** Whether the task runs in the cold pool, and so may wait for the object store. Other tasks fail with `COLD_READ` instead of waiting. */
   isCold?: boolean
   /** The partition's slot, which distinguishes it from a partition of a recreated topic with the same name. */
   slot: number
@@ -116,7 +116,7 @@ export async function ahead(request: AheadRequest): Promise<boolean> {
 /** How long `closeFiles` waits for threads that are busy with long tasks. */
 const OTHER_THREADS_MS = 1000
 
-/** Closes this thread's files, then waits for the other threads, so that each takes one such task. `left` counts the remaining threads. */
+/** Closes this thread's files, then waits for the other threads, so that each thread gets one such task. `left` counts those remaining. */
 export function closeFiles(left: Int32Array): void {
   for (const reader of readers.values()) reader.close()
   readers.clear()

@@ -2,7 +2,7 @@ import { allocateShared, type ReadPosition, Region, type WasmMemory } from '@wal
 import { blockWhile, notifyAll } from '../../runtime/lanes/doorbell.js'
 import { WindowContent } from './window-content.js'
 
-/** Small enough that what was just read is still in the reading core's cache when it is checked. */
+/** The size of a window. It is small enough for the data to still be in the core's cache when its checksums are verified. */
 const WINDOW_BYTES = 512 * 1024
 /** A power of two, so that a counter's low bits select the window even after the counter wraps. */
 export const RING_WINDOWS = 4
@@ -111,7 +111,7 @@ export class WindowRing {
     }
   }
 
-  /** Tracks when a window is overwritten. Reports it one window early, because the pool may already be filling it. */
+  /** Returns the overwrite check for a window. The check fails one window early, because the pool may already be filling that memory. */
   #contentOf(window: number): WindowContent {
     return new WindowContent(this.#words, TAKEN_AT, window + 1, FILLED_AT, window + RING_WINDOWS - 1)
   }
@@ -132,7 +132,7 @@ export class WindowRing {
     }
   }
 
-  /** Releases the window from `take`. Wakes the filling task only for every second window, because a wake-up costs more than a window. */
+  /** Releases the window from `take`. Wakes the filling task only for every second window, because waking it costs more than filling one. */
   takeDone(): void {
     const taken = Atomics.add(this.#words, TAKEN_AT, 1) + 1
     if ((taken & 1) === 0) notifyAll(this.#words, TAKEN_AT)

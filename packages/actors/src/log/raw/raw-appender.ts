@@ -7,7 +7,7 @@ import { encodeRefusal } from '../lanes/outcome.js'
 import type { EncodedRecords, ForeignProducer, PartitionLane } from '../lanes/partition-lane.js'
 import { LEVEL_NONE } from '../shared/durability.js'
 
-/** Above this many lanes, idle ones are closed at once, which leaves lanes and memory for the application's own producers. */
+/** With more lanes than this, idle ones are closed at once, so that the application's own producers have enough lanes and memory. */
 const LANES_MAX = 256
 
 /** `outcome` is an offset, or a refusal code from `lanes/outcome.ts`. */
@@ -62,7 +62,7 @@ class PartitionAppender implements Waiter {
     const { lane } = this
     if (this.#client.isClosed) settle(encodeRefusal('closed'))
     else if (lane.hasWriterFailed) settle(encodeRefusal('writer'))
-    // The writer applies the durability that the topic has when it writes the batch.
+    // Request no durability level here. The writer applies the topic's current durability when it writes the batch.
     else if (lane.sendEncoded(batch, LEVEL_NONE, producer))
       lane.await({ batch: lane.lastBatch, index: 0, timestamp: 0, settle })
     else return false
@@ -82,7 +82,7 @@ export class RawAppender {
   /** Copies the records before returning. Throws `MAILBOX_FULL` if no lane is available, or `CLOSED`. */
   append(place: PartitionPlace, batch: EncodedRecords, producer: ForeignProducer | undefined, settle: OnSettled): void {
     const appender = this.#appenders.get(place) ?? this.#open(place)
-    // Requests that arrived together append in microtasks that are already queued, so they share one wake-up and one write.
+    // Delay the wake-up. Requests that arrived together have already queued their microtasks, so their appends can share one write.
     if (holdRings()) queueMicrotask(releaseRings)
     appender.append({ batch, producer, settle })
   }

@@ -29,7 +29,7 @@ export type { RawPartition }
 const SWEEP_MS = 5000
 
 export interface RawTopic extends Omit<KnownTopic, 'partitions'> {
-  /** Undefined if the topic could not be opened; see `reopen`. A partition's object stays the same as long as its topic exists. */
+  /** Undefined if the topic could not be opened; see `reopen`. Each `RawPartition` object is kept for as long as its topic exists. */
   partitions: readonly RawPartition[] | undefined
 }
 
@@ -92,7 +92,7 @@ export class RawLog {
     return log
   }
 
-  /** All topics except the hidden ones, including every change that has resolved in any thread. A changed topic is a new object. */
+  /** All topics except the hidden ones. Reflects every completed change, made in any thread. When a topic changes, its object is replaced. */
   get topics(): ReadonlyMap<string, RawTopic> {
     // `receiveMessageOnPort` also accepts a `BroadcastChannel`, but the types of the oldest supported Node do not say so.
     const port = this.#news as unknown as MessagePort

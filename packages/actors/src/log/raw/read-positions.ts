@@ -2,7 +2,7 @@ import { batchBaseOffset, batchLength, type ReadPosition, type Region } from '@w
 
 const WINDOWS_MAX = 32
 const ENDS_MAX = 4
-/** The spacing of remembered positions, and so roughly the most that a reader rereads when it continues between two of them. */
+/** The distance between cached positions. A reader that continues between two of them rereads at most about this many bytes. */
 const SPACING_BYTES = 8 * 1024
 
 /** The positions from one read: its first batch, some batches in between, and its end. */
@@ -12,7 +12,7 @@ interface KnownWindow {
   positions: number[]
 }
 
-/** Where a search for an offset starts: at a nearby position, or else at the index entry or `floor`, whichever is closer. */
+/** Where a search for an offset starts. Without a cached position nearby, it starts at the index entry or `floor`, whichever is closer. */
 export type SearchStart = ReadPosition | { offset: number; floor: ReadPosition | undefined }
 
 /**
@@ -20,7 +20,7 @@ export type SearchStart = ReadPosition | { offset: number; floor: ReadPosition |
  * Callers give only an offset, and usually continue within or right after their previous read, or ask for the last batch.
  */
 export class ReadPositions {
-  /** Both are ordered oldest first. */
+  /** Both lists are ordered oldest first. */
   readonly #windows: KnownWindow[] = []
   readonly #ends: ReadPosition[] = []
 
@@ -37,7 +37,7 @@ export class ReadPositions {
     return { offset, floor }
   }
 
-  /** The region holds `bytes` of batches, which end at `next`. */
+  /** Caches the positions of the batches in `region`. They take up `bytes`, and end at `next`. */
   addWindow(region: Region, bytes: number, next: ReadPosition): void {
     const window: KnownWindow = { next, offsets: [], positions: [] }
     for (let at = 0, atNoted = -SPACING_BYTES; at < bytes; at += batchLength(region, at)) {

@@ -297,7 +297,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   declare readonly gap: undefined
   /** The partition of the records. */
   readonly partition: number
-  /** The offset of the first record that iteration yields, or one past the batch if it yields none. */
+  /** The offset of the first record that iteration yields. If it yields none, the offset after the batch. */
   readonly baseOffset: number
   /** The number of records that iteration yields. */
   readonly count: number
@@ -373,7 +373,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
     return this.part(this.baseOffset, count)
   }
 
-  /** False if these bytes occur in no stored key, header or value of the batch. Much faster than checking each record. */
+  /** Returns false if no stored key, header or value in the batch contains these bytes. Much faster than checking each record. */
   mayContain(bytes: Uint8Array): boolean {
     return this.region.bytes.subarray(this.#at, this.#end).includes(bytes as Buffer)
   }

@@ -6,7 +6,7 @@ import { ClusterSource } from './cluster-source.js'
 import { highWatermark } from './reader.js'
 import type { ScanSlice } from './scan-task.js'
 
-/** Smaller than a slice of local files, because each thread of a scan holds one in memory. */
+/** The size of a slice. It is smaller than for local files, because each thread of a scan holds a whole slice in memory. */
 const SLICE_BYTES = 4 * 1024 * 1024
 
 /** The offsets that a scan reads in one partition. */

@@ -57,7 +57,7 @@ export class ClusterSource implements WindowSource {
     const forget = (): void => {
       if (this.#prefetch === prefetch) this.#prefetch = undefined
     }
-    // The next `fill` may be hours away, and must not get a stale error.
+    // Discard an empty or failed prefetch. The next `fill` may be hours away, and must not get a stale error.
     prefetch.then((fetched) => typeof fetched === 'object' && fetched.bytes === 0 && forget(), forget)
   }
 

@@ -26,7 +26,7 @@ export interface SourceOptions {
   signal?: AbortSignal | undefined
 }
 
-/** Three index intervals usually contain the wanted record, so reading a single record touches only a fraction of a full window. */
+/** The size of the first read. Three index intervals usually contain the wanted record, so reading one record does not cost a full window. */
 const FIRST_WINDOW_BYTES = 3 * INDEX_INTERVAL_BYTES
 
 /** Reads in the calling thread, into its own memory. For threads that may block on the disk. Stubs are read by the cold pool. */
@@ -124,7 +124,7 @@ export class PoolSource implements WindowSource {
   }
 
   fill(from: FillRequest['from'], highWatermark: number): Window | Promise<Window> {
-    // A reader that always finds its data ready would starve the event loop.
+    // Yield periodically, or a reader that always finds its data ready would starve the event loop.
     if (isReadTurnOver()) return nextTurn().then(() => this.#fill(from, highWatermark))
     return this.#ahead.take(from, highWatermark) ?? this.#fill(from, highWatermark)
   }

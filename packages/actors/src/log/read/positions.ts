@@ -25,7 +25,7 @@ interface Position {
   epochs: readonly Epoch[]
 }
 
-/** A position stores several epochs, so that a divergence can be located exactly even if the log has lost the latest ones. */
+/** How many epochs a position stores. With several, a divergence can be located exactly even if the log has lost the latest epochs. */
 const EPOCHS_KEPT = 4
 const POSITION = /^\d{1,4}:\d{1,15}:[0-9a-z]{1,10}(:[0-9a-z]{1,10}-[0-9a-z]{1,10}){0,4}$/
 

@@ -247,7 +247,7 @@ async function* readPlaces<Value>(
       }
       if (hasProgressed) continue
       if (wait === undefined) return
-      // With many partitions, most prefetches would wait in vain.
+      // Prefetch only when reading a single partition. With many, most prefetches would find no records.
       if (readers.length === 1) readers[0].prefetch()
       await wait.wait()
       requireReadable()

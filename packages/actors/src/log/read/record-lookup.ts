@@ -49,7 +49,7 @@ interface Stretch extends ReadPosition {
 
 /** The target size of a stretch. Reading a page costs no more than reading one record. */
 const STRETCH_BYTES = 2048
-/** About 8 MB. Above this the cache is cleared, which also drops the stretches of records that compaction has removed. */
+/** The limit on cached stretches (about 8 MB). Above it the cache is cleared, which also drops entries that compaction has made stale. */
 const STRETCHES_MAX = 100_000
 /** Up to about this many records, scanning from a known stretch is faster than loading the segment's index. */
 const SCAN_RECORDS_MAX = 4096
@@ -68,7 +68,7 @@ class FileLookup implements RecordLookup {
   readonly #place: PartitionPlace
   readonly #codec: ValueCodec
   readonly #shared: SharedPartition
-  /** By segment base offset, because a reader keeps only one file open. */
+  /** One reader per segment, keyed by base offset, because a reader keeps only one file open. */
   readonly #readers = new Map<number, SegmentReader>()
   #stretches: Stretch[] = []
   #window: ReadWindow | undefined

@@ -43,7 +43,7 @@ export interface ScanSlice {
   offsetTo: number
   /** For a cluster's log, the batches themselves. */
   fetched?: Uint8Array
-  /** The partition has stubs. */
+  /** Whether the partition has stubs. */
   isCold?: boolean
 }
 
@@ -60,7 +60,7 @@ export interface ScanRequest extends ScanSlice {
   skip: boolean
   topic: string
   codec: Codec
-  /** Set for the event topic of an entity type. */
+  /** Set if the topic stores the events of an entity type. */
   hidesControlRecords: boolean
   /** URL of the user's module. */
   module: string
@@ -106,7 +106,7 @@ export async function scanPlan(request: ScanPlanRequest): Promise<ScanReply> {
 function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }: ScanPlanRequest): ScanSlice[] {
   if (offsetFrom >= offsetTo) return []
   const starts: ReadPosition[] = []
-  // The bytes since the last slice start. Small segments are combined into one slice.
+  // The number of bytes since the start of the last slice. Small segments are combined into one slice.
   let bytes = SLICE_BYTES
   let isCold = false
   const pass = (from: number, start: ReadPosition): void => {
@@ -125,7 +125,7 @@ function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }
     pass(position, { baseOffset, position, offset: baseOffset })
     const index = loadIndex(fs, directory, baseOffset)
     const name = path.join(directory, segmentFileName(baseOffset))
-    // Do not split a stub: loading its index may need a request, and one thread's read-ahead would fetch another's bytes.
+    // Do not split a stub. Loading its index may need a request to the store, and the threads' read-ahead ranges would overlap.
     const isStub = fs.local !== undefined && isStubFile(fs, name)
     const entries = index === undefined || isStub ? [] : index.entries
     isCold ||= isStub
@@ -204,7 +204,7 @@ class SliceSource {
     const decoder = codecOf({ name: topic, codec })
     for (let at = 0, end = 0; at < bytes; at = end) {
       end = at + batchLength(region, at)
-      // The segment in which a trim ended can still contain whole trimmed batches.
+      // If the first offset is in the middle of a segment, that segment can still contain batches that were trimmed.
       if (batchBaseOffset(region, at) + batchRecordCount(region, at) <= offsetFrom) continue
       const batch = new Batch(region, at, end, partition, decoder, offsetFrom).before(offsetTo)
       // Compaction may have removed all of its records.

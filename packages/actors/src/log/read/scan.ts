@@ -41,7 +41,7 @@ export interface ScanOptions<Part> {
   signal?: AbortSignal | undefined
 }
 
-/** One thread fetches for all scan threads, so more would only use memory, about 27 MB each. */
+/** The default thread limit for cold scans. A single thread does all the fetching, so more would only waste memory (about 27 MB each). */
 const COLD_THREADS_DEFAULT = 4
 
 const scanOptions = z.later(() =>

@@ -8,7 +8,7 @@ import { keyOf, type Pending, type Progress } from './schedule-state.js'
 import { isDamage, type ScheduleStore } from './schedule-store.js'
 import type { OpenWriter, WriterPool } from './writer-pool.js'
 
-/** A step appends at most this many items, and stops after the item that reaches `STEP_BYTES`. */
+/** The limit on items per step. A step also ends once its items reach `STEP_BYTES` in total. */
 const STEP_ITEMS_MAX = 1024
 const STEP_BYTES = 1024 * 1024
 /** Delay before a failed step is retried. */
@@ -57,7 +57,7 @@ export class Delivery {
   #isStopped = false
   /** The intent that an earlier scheduler left open. The log may have lost the entries after it. */
   readonly #inherited: IntentPart[] | undefined
-  /** Whether a producer was found to be ahead of the schedule's log. Not every loss appears in the log's history. */
+  /** Whether a producer was found to be ahead of the schedule's log. This detects losses that the log's history does not show. */
   #isBehind = false
 
   constructor(
@@ -254,7 +254,7 @@ export class Delivery {
     ])
   }
 
-  /** After a failure all the writers are closed, so a delivery holds none while it waits to retry. */
+  /** Runs `use` with a writer for each part. On failure it closes them all, so that a delivery holds no writers while it waits to retry. */
   async #withWriters(
     parts: readonly { partition: number }[],
     use: (writers: OpenWriter[]) => Promise<void>,
@@ -291,7 +291,7 @@ export class Delivery {
   }
 
   /**
-   * Resolves any doubt about whether the items were appended, then calls `write` with the size of those still pending. No step starts until
+   * Determines which of the items were already appended, then calls `write` with the size of those still pending. No step starts until
    * `write` has finished.
    */
   cancel(ids: readonly number[], write: (bytes: number) => Promise<void>): Promise<void> {
@@ -331,7 +331,7 @@ interface Share {
   records: ScheduledRecord[]
 }
 
-/** Groups the first items by partition, for as many partitions as the pool has writers. */
+/** Groups the items by partition. Stops at the first item that would need more writers than the pool has room for. */
 function byPartition(items: readonly DueItem[], { room }: WriterPool): Share[] {
   const shares = new Map<number, Share>()
   for (const { id, partition, record } of items) {

@@ -12,7 +12,7 @@ import type { StoredItem } from './schedule-format.js'
 import { keyOf } from './schedule-state.js'
 import { isDamage, ScheduleStore } from './schedule-store.js'
 
-/** The writer may trim the records that a read-only log is reading. The read then starts over, for at most this many attempts. */
+/** The limit on read attempts. A read-only log has to start over if the writer trims the records that it is reading. */
 const ATTEMPTS_MAX = 3
 
 /** Omits records that are appended or cancelled during the listing. With `skipsDamage`, also omits unreadable records. */
@@ -54,7 +54,7 @@ export async function listPending(
   return reply
 }
 
-/** A view would pin the whole buffer that was read. */
+/** Copies the bytes, because a view would pin the whole read buffer. */
 const copyOf = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
 
 /** A read-only log's current view of the schedule's log. */
@@ -89,7 +89,7 @@ export class FollowedSchedule {
   async #catchUp(log: ReadOnlyScheduleLog): Promise<ScheduleStore> {
     const known = this.#known
     if (known?.next === log.next) return known.store
-    // Items that seemed lost may only have been moved, by an entry that was not visible yet.
+    // Do not reuse a store that has lost items. They may only have been moved by an entry that was not visible yet.
     if (known !== undefined && !known.hasLost && known.next >= log.first && known.next < log.next) {
       await known.store.follow(log.next)
       known.next = log.next

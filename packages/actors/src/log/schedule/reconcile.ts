@@ -122,7 +122,7 @@ export interface Candidate {
   isTaken: boolean
 }
 
-/** Returns undefined if the item may have gone to any partition. */
+/** Returns the partition of an item, or undefined if the item may have been appended to any partition. */
 type PartitionOf = (id: number, record: ScheduledRecord) => number | undefined
 
 /** The pending items that a lost step may have appended. An item is read only once a record at or after its due time is found. */
@@ -137,7 +137,7 @@ export class Candidates {
   readonly #partitionOf: PartitionOf
   readonly isEmpty: boolean
 
-  /** Items from `idEnd` on were scheduled after the loss. */
+  /** Ignores the items with ids from `idEnd` on, because they were scheduled after the loss. */
   constructor(pending: Pending, idEnd: number, read: ItemReader, partitionOf: PartitionOf) {
     const { ids, dueMs } = pending.due.items()
     this.#unread = Array.from(ids, (id, at) => ({ id, dueMs: dueMs[at], bytes: 0, isTaken: false }))

@@ -9,7 +9,7 @@ export interface ScheduleOptions extends CallOptions {
   at?: Date | number | undefined
   /** The record is due this many milliseconds after the call. */
   afterMs?: number | undefined
-  /** Text or bytes. The key selects one of the partitions that the topic has when the record is due. */
+  /** Text or bytes. The key is mapped to a partition when the record is due, using the topic's partition count at that time. */
   key?: string | Uint8Array | null | undefined
   /** Metadata as names and values, encoded with msgpack. */
   headers?: Record<string, unknown> | null | undefined
@@ -29,7 +29,7 @@ export interface Scheduled {
 export interface ListScheduledOptions extends CallOptions {
   /** The maximum number of records to list, up to 10,000. Default: 100. */
   limit?: number | undefined
-  /** Lists only the records with this key. This reads all pending records of the topic. */
+  /** Lists only the records with this key. To find them, all of the topic's pending records are read. */
   key?: string | Uint8Array | undefined
 }
 

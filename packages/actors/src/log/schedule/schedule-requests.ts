@@ -29,7 +29,7 @@ import {
 
 /** The size limit of a request, unless a single item is larger. */
 const REQUEST_BYTES = 1024 * 1024
-/** An id is an offset in the schedule's log, plus its epoch in base 36. Earlier releases issued only the offset. */
+/** An id is an offset in the schedule's log, followed by the epoch in base 36. Ids from earlier releases have only the offset. */
 const ID = /^(0|[1-9]\d{0,14})(-[0-9a-z]{1,10})?$/
 
 const LISTED_DEFAULT = 100

@@ -2,15 +2,15 @@ import { DueIndex } from '../../runtime/due-index.js'
 import { REPEAT_MS_MAX, type ScheduleTarget } from '../shared/schedule.js'
 import type { Change, CheckpointPart, IntentPart, Receipt } from './schedule-format.js'
 
-/** A request that is retried after its receipt has expired would be stored twice, so receipts outlive the clients' retry period. */
+/** How long receipts are kept. This must exceed the clients' retry period, or a retried request could be stored twice. */
 const RECEIPT_MS = 2 * REPEAT_MS_MAX
-/** This many receipts are kept regardless of age, for clients of earlier releases and in case of clock jumps. */
+/** This many receipts are kept regardless of their age. That protects clients of earlier releases, and guards against clock jumps. */
 const RECEIPTS_MIN = 10_000
-/** With this many recent receipts, new clients have to wait, because all receipts must fit into one checkpoint record. */
+/** The limit on recent receipts, which must all fit into one checkpoint record. New clients have to wait while it is reached. */
 const RECEIPTS_MAX = 100_000
-/** The number of items in one checkpoint record, which makes it 1 MiB. */
+/** The number of items per checkpoint record. A full record is 1 MiB. */
 const CHUNK_ITEMS = 65_536
-/** The approximate checkpoint size of an item in one index, and of a receipt or a target. */
+/** Approximate sizes in a checkpoint: `INDEXED_BYTES` per item and index, and `NAMED_BYTES` per receipt or target. */
 const INDEXED_BYTES = 16
 const NAMED_BYTES = 128
 
@@ -27,7 +27,7 @@ export class Pending {
   bytes = 0
   /** The items that may or may not be in the topic. */
   intent: IntentPart[] = []
-  /** Pins each item whose append failed to its partition. After the topic has grown, retrying in another one could reorder items. */
+  /** The partition of each item whose append failed. A retry uses the same partition, or adding partitions could reorder the items. */
   retries = new Map<number, number>()
 
   constructor({ topic, createdMs }: ScheduleTarget) {
@@ -60,7 +60,7 @@ export class Pending {
 /** The recorded progress of the scheduler's producers in one topic. It is kept even when the topic has no pending items. */
 export interface Progress {
   readonly target: ScheduleTarget
-  /** By partition: the next sequence, or the first one of the open intent. */
+  /** The next sequence for each partition. While an intent is open, this is the intent's first sequence. */
   readonly sequences: Map<number, number>
   /** The offset of the entry that completed the last reconciliation, or -1 if there was none. */
   reconciledAt: number
@@ -68,13 +68,13 @@ export interface Progress {
 
 /** The state built from the entries of the schedule's log. Deterministic: the same entries give the same state, live or in a replay. */
 export class ScheduleState {
-  /** By `keyOf`. Only targets that have pending items. */
+  /** The targets that have pending items, keyed by `keyOf`. */
   readonly targets = new Map<string, Pending>()
-  /** By `keyOf`. Kept until the target is deleted. */
+  /** The progress of each target, keyed by `keyOf`. An entry is kept until its target is deleted. */
   readonly progress = new Map<string, Progress>()
-  /** A partition without a sequence in `progress` has had no append since this time. Checkpoints of earlier releases omit the sequences. */
+  /** Partitions that are missing from `progress` have had no appends since this time. Checkpoints of earlier releases have no sequences. */
   progressSinceMs = Number.NEGATIVE_INFINITY
-  /** By `clientKeyOf`, oldest first. */
+  /** Keyed by `clientKeyOf`, oldest first. */
   receipts = new Map<string, Receipt>()
   /** No pending item is stored below this offset. */
   cleanedTo = 0

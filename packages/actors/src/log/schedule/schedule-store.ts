@@ -21,7 +21,7 @@ import {
 } from './schedule-format.js'
 import { type Pending, ScheduleState } from './schedule-state.js'
 
-/** Batches are small, because finding one item reads its whole batch. */
+/** The target size of a batch. It is small, because looking up one item reads its whole batch. */
 const BATCH_BYTES = 16 * 1024
 const LOOKUP_BYTES = 32 * 1024
 const CACHE_BYTES = 4 * 1024 * 1024
@@ -29,7 +29,7 @@ const CACHE_BYTES = 4 * 1024 * 1024
 const STEP_BYTES = 1024 * 1024
 /** Checkpoints and trims are skipped until there is at least this much data. */
 const SLACK_BYTES = 4 * 1024 * 1024
-/** The lower bound for the slack. Below it, the entries written by one trim would trigger the next. */
+/** The lower bound for the slack. With less slack, the entries written by one trim would trigger another trim. */
 const SLACK_BYTES_MIN = 4096
 
 interface Write {
@@ -49,7 +49,7 @@ type StorePort = Pick<SchedulerPort, 'openLog' | 'onFailed' | 'sooner'>
 /** Returns undefined if the item is not pending, or if the log has lost it. */
 export type ItemReader = (id: number) => Promise<StoredItem | undefined>
 
-/** Whether a read failed on corrupt or missing records. A repair removes corrupt records, and a trim may then pass a pending item's offset. */
+/** Whether a read failed on corrupt or missing records. A pending item can be missing if a repair removed it and the log was then trimmed. */
 export const isDamage = (error: unknown): boolean =>
   /^(SEGMENT_CORRUPT|OFFSET_OUT_OF_RANGE)$/.test(systemErrorCode(error))
 
@@ -137,7 +137,7 @@ export class ScheduleStore {
     this.#next = next
   }
 
-  /** Drops pending items that the log no longer has, which would block all others. A rescue from an incomplete replica can cause this. */
+  /** Drops pending items that are no longer in the log, so that they do not block the rest. A rescue from an incomplete replica can lose items. */
   async #dropTrimmed(): Promise<void> {
     const { state } = this
     const { first } = this.#log
@@ -151,7 +151,7 @@ export class ScheduleStore {
     this.#port.onFailed('reading the scheduled records', new WalrusError('SEGMENT_CORRUPT', message, { offset: first }))
   }
 
-  /** Every entry has the checkpoint's offset, so find the last entry. It is the last record, unless a write was interrupted. */
+  /** Finds the checkpoint by reading the last entry, which stores its offset. That entry is the last record, unless a write was interrupted. */
   async #findCheckpoint(): Promise<number | null> {
     for (let end = this.#next, span = 1; end > this.#log.first; end -= span, span *= 8) {
       let checkpoint: number | null | undefined

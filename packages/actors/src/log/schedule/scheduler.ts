@@ -16,9 +16,9 @@ import { clientKeyOf, keyOf } from './schedule-state.js'
 import { ScheduleStore } from './schedule-store.js'
 import { WriterPool } from './writer-pool.js'
 
-/** Opening reads a checkpoint, so it is retried less often than a step. */
+/** The longest delay between attempts to open the store. Opening reads a checkpoint, so it is retried less often than a step. */
 const REOPEN_MS_MAX = 5000
-/** Replaces the id of a record that the log has lost, so that it matches no item. */
+/** Used in place of the id of a record that the log has lost. It matches no item. */
 const LOST_ID = Number.MAX_SAFE_INTEGER
 
 /**
@@ -30,11 +30,11 @@ const LOST_ID = Number.MAX_SAFE_INTEGER
 export class Scheduler {
   readonly #port: SchedulerPort
   readonly #deliveries = new Map<string, Delivery>()
-  /** Each client's last request, while it is in progress. A retried request waits for its original. */
+  /** The request that each client has in progress. A retry waits for the original request. */
   readonly #running = new Map<string, Promise<unknown>>()
   #store: Promise<ScheduleStore> | undefined
   #writers: WriterPool
-  /** Resolves when the last store that failed has closed. */
+  /** Resolves when the most recently failed store has closed. */
   #released: Promise<void> = Promise.resolve()
   #reopening: { cancel(): void } | undefined
   #failures = 0

@@ -8,7 +8,7 @@ const IDLE_MS = 10_000
 export const producerNameOf = (partition: number): string => `${SCHEDULE_TOPIC}/${partition}`
 
 export interface OpenWriter {
-  /** The `keyOf` of its target. */
+  /** The key of the writer's target, from `keyOf`. */
   readonly target: string
   readonly partition: number
   readonly writer: TargetWriter

@@ -77,6 +77,6 @@ export interface ClusterPartitionState {
   behind: readonly number[]
   /** One past the last committed offset. Null if the leader does not respond. */
   next: number | null
-  /** The number of records that each replica lags by, keyed by node id, if known. */
+  /** How many records each replica is behind, keyed by node id. Omits replicas whose lag is unknown. */
   lags: Readonly<Record<number, number>>
 }

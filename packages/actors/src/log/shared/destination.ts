@@ -39,7 +39,7 @@ export interface PartitionEnds {
   first: number
   /** One past the last acknowledged offset. */
   next: number
-  /** How many partitions the topic has, if any were added to it. */
+  /** The topic's partition count. Set only if partitions were added to the topic. */
   partitions?: number
 }
 
@@ -81,11 +81,11 @@ export interface OpenedTopic {
  * @internal
  */
 export interface ProducedBatch {
-  /** The batch's bytes, with a stamp of zeros. */
+  /** The batch's bytes. Its stamp is still all zeros. */
   batch: Uint8Array
-  /** All earlier batches of the producer are settled. */
+  /** Whether all of the producer's earlier batches are settled. */
   isFirst: boolean
-  /** Called while the batch makes slow progress, so that this time does not count towards its timeout. */
+  /** Called while a slow batch is still making progress, so that it does not time out. */
   onProgress?: (() => void) | undefined
 }
 
@@ -121,7 +121,7 @@ export interface DistantMember extends Omit<CursorKey, 'partition'> {
 export interface Attendance {
   /** The member's current assignment. */
   shares: Share[]
-  /** False while the member may still receive partitions from a move, or from a member that may be dead. Omitted by older nodes. */
+  /** False while more partitions may be moved to this member, for example from a member that may be dead. Omitted by older nodes. */
   isAssigned?: boolean | undefined
   /** The group's cursors that were moved because they were out of range. */
   moves: Pick<CursorEvent, 'partition' | 'from' | 'to' | 'reason'>[]
@@ -160,7 +160,7 @@ export interface Destination {
   sizeOf(partition: DistantPartition): Promise<PartitionSize>
   /** Opens a `producerId` in these partitions, and fences its previous producer. */
   openProducer(name: string, partitions: readonly DistantPartition[]): Promise<NamedProducer>
-  /** Lets the producer with that epoch write to further partitions. Rejects with `PRODUCER_FENCED` if one has a newer epoch. */
+  /** Lets the producer with this epoch write to more partitions. Rejects with `PRODUCER_FENCED` if any of them has seen a newer epoch. */
   resumeProducer(name: string, epoch: number, partitions: readonly DistantPartition[]): Promise<NamedProducer>
   /**
    * Appends a closed batch, whose bytes are copied no later than in a microtask. Resolves to the batch's offset once it is acknowledged, or
@@ -197,7 +197,7 @@ export interface Destination {
   scheduledRecords(query: PendingQuery): Promise<PendingReply>
   /** Compacts the cursor log if that is due. Resolves to the offset at which the next compaction is due. */
   shortenCursors(): Promise<number>
-  /** The module that backs this log up in another thread, and the data that it is called with. */
+  /** Returns the module that backs up this log in another thread, and the data to call it with. */
   backupTask(): Promise<{
     /** The module's URL. */
     module: string

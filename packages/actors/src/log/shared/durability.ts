@@ -12,7 +12,7 @@ const SURVIVALS: readonly Survival[] = ['none', 'none', 'os', 'disk']
 
 export const survivalOf = (level: number): Survival => SURVIVALS[level]
 
-/** `everyMs` acknowledges like `'os'`, and the sync thread runs the schedule. `'store'` is enforced per partition, not per batch. */
+/** `everyMs` is acknowledged like `'os'`, with periodic syncs by the sync thread. `'store'` is enforced per partition, not per batch. */
 export function durabilityLevel(durability: Durability): number {
   if (durability === 'none') return LEVEL_NONE
   if (durability === 'disk') return LEVEL_DISK

@@ -51,11 +51,11 @@ export interface RecoveryNotice {
   topic: string
   /** The partition. */
   partition: number
-  /** Bytes truncated: a torn tail, or the data after damage. */
+  /** The number of bytes truncated, either because of a torn tail or because they followed damaged data. */
   cutBytes: number
   /** Files in which `recovery: 'tail'` saved the acknowledged part of the truncated data. */
   kept: readonly string[]
-  /** The sequences of idempotent producers were lost, and the recovery mode allowed that. A resent record may be stored twice. */
+  /** Whether the idempotent producers' sequences were lost, which some recovery modes tolerate. A resent record may then be stored twice. */
   producersLost: boolean
 }
 

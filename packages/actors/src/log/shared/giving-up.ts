@@ -15,7 +15,7 @@ export function signalOf(options: CallOptions | undefined): AbortSignal | undefi
   return signal
 }
 
-/** For calls such as `close`, which proceed regardless of their signal. The signal only aborts the wait for `ending`. */
+/** Waits for a call such as `close`, which cannot be cancelled. The signal aborts only the wait, and the call continues. */
 export async function awaitEnd<Result>(ending: Promise<Result>, options: CallOptions | undefined): Promise<Result> {
   ending.catch(() => {})
   return unlessAborted(signalOf(options), ending)

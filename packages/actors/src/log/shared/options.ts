@@ -24,7 +24,7 @@ import { ARENA_CHUNK_BYTES, ARENA_CHUNKS_MAX, WRITERS_MAX } from '../../runtime/
 import * as z from '../../runtime/schema.js'
 import type { LogEvent } from './events.js'
 
-/** Enough for a few thousand lanes. This only reserves address space: pages that no lane has used are never touched. */
+/** Enough for a few thousand lanes. This only reserves address space, and pages are not touched until a lane uses them. */
 export const LANE_BYTES_MAX_DEFAULT = 512 * 1024 * 1024
 /** Stays below 4,096, the descriptor limit of restrictive systems. */
 const OPEN_FILES_MAX_DEFAULT = 2048
@@ -62,7 +62,7 @@ export type LogOptions = {
   writers?: 'threads' | 'inline' | undefined
   /** The maximum number of writer threads. Further partitions share them. Default: one per core. */
   writerThreadsMax?: number | undefined
-  /** Memory for records on their way to the writers, in bytes. Only the part in use is touched. Default: 512 MiB. */
+  /** The memory reserved for records on their way to the writers, in bytes. Unused pages take no physical memory. Default: 512 MiB. */
   laneBytesMax?: number | undefined
   /**
    * The maximum number of segment files that the writers keep open. Idle files are closed and reopened as needed.
@@ -190,11 +190,11 @@ export type TopicOptions = {
   segmentBytes?: number | undefined
   /** A segment is rolled after this number of records. Default: 1,000,000. */
   segmentEntries?: number | undefined
-  /** The minimum to retain, in whole segments. `{}` removes all earlier limits. Default: keep everything. */
+  /** The minimum amount of data to keep. Only whole segments are removed. `{}` clears any existing limits. Default: keep everything. */
   retention?: RetentionLimits | undefined
   /**
-   * With a store: the minimum to keep on the local disk. Older segments are read from the bucket. `{}` removes all earlier limits.
-   * Default: keep everything.
+   * For a log with a store: the minimum amount of data to keep on the local disk. Older segments are read from the bucket.
+   * `{}` clears any existing limits. Default: keep everything.
    */
   localRetention?: LocalLimits | undefined
   /** A non-empty segment is rolled at this age, in milliseconds. `null`: roll by size only. Default: `retention.ms`. */
@@ -223,7 +223,7 @@ export type TopicOptions = {
   owner?: TopicOwner | null | undefined
 }
 
-/** Options of `topic.alter`. Omitted settings stay unchanged. `partitions` can only rise. */
+/** Options of `topic.alter`. Omitted settings stay unchanged. `partitions` can only be increased. */
 export type AlterOptions = Omit<TopicOptions, 'codec' | 'owner' | 'create'> & CallOptions
 
 const alterOptions = z.later(() =>
@@ -270,7 +270,7 @@ export type ProducerOptions = {
    * the earlier one, and learns its last sequences.
    */
   producerId?: string | undefined
-  /** Whether records carry the OpenTelemetry trace in which they are sent. Default: true. */
+  /** Whether records carry the OpenTelemetry trace context of their sender. Default: true. */
   trace?: boolean | undefined
 }
 
@@ -304,7 +304,7 @@ export type ReadOptions = {
   follow?: boolean | undefined
   /** Aborts the read, which rejects with the signal's reason. */
   signal?: AbortSignal | undefined
-  /** The partition. Default: all partitions. */
+  /** The partition to read. Default: all partitions. */
   partition?: number | undefined
   /** Prefetches and verifies batches on another thread. Always on in the main thread. */
   readAhead?: boolean | undefined
@@ -331,7 +331,7 @@ export type FilledReadOptions = z.Filled<typeof readOptions>
 export type TrimOptions = CallOptions & {
   /** Removes the records before this offset or time, or all records (`'end'`). */
   before: 'end' | number | Date
-  /** The partition. Default: all partitions. */
+  /** The partition to trim. Default: all partitions. */
   partition?: number | undefined
 }
 
@@ -361,7 +361,7 @@ export type ConsumerOptions = {
   name?: string | undefined
   /** Whether `for await` waits for new records. If false, it ends when all records are read. Default: true, unless there is a `to`. */
   follow?: boolean | undefined
-  /** When it aborts, the waiting call, or the next one, rejects with the signal's reason. */
+  /** When this signal aborts, the pending call (or else the next call) rejects with the signal's reason. */
   signal?: AbortSignal | undefined
 }
 
@@ -410,7 +410,7 @@ const consumeLimits = z.later(() =>
 
 /** Options of `consumer.read`. */
 export type ConsumeWait = ConsumeLimits & {
-  /** Waits for a record. Then the array is empty only if the consumer was closed. */
+  /** Waits until a record is available. The result is then empty only if the consumer was closed. */
   wait?: boolean | undefined
 }
 

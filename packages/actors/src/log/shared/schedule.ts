@@ -58,9 +58,9 @@ export const scheduleId = (offset: number, epoch: number | undefined): string =>
 export interface ScheduleReply {
   /** The items have consecutive ids. */
   firstId: number
-  /** The epoch of the schedule log at these ids. It is needed because a shortened log reuses ids. Omitted by earlier releases. */
+  /** The epoch of the schedule's log in which the ids were issued. A truncated log reuses ids in a new epoch. Omitted by earlier releases. */
   epoch?: number
-  /** For each of `cancels`: whether it prevented an append. */
+  /** For each id in `cancels`, whether the record was cancelled before it could be appended. */
   cancelled: boolean[]
 }
 
@@ -85,12 +85,12 @@ export interface PendingReply {
   })[]
 }
 
-/** The single partition of `SCHEDULE_TOPIC`, as its only writer uses it. */
+/** The interface through which the scheduler, as the only writer, uses the single partition of `SCHEDULE_TOPIC`. */
 export interface ScheduleLog {
   /** The log's first and next offsets when it was opened. */
   readonly first: number
   readonly next: number
-  /** The last epoch remains current for as long as the log is open. */
+  /** The log's epochs. No new epoch starts while the log is open. */
   readonly history: History
   /**
    * Appends the batches in order, and resolves to the offset after them once all are durable. If it rejects, any of them may be stored. It
@@ -108,9 +108,9 @@ export interface ScheduleLog {
 
 /** An idempotent producer for one partition of a target. */
 export interface TargetWriter {
-  /** The sequence at which this producer continues after the predecessors that it fenced. */
+  /** This producer's first sequence, which follows the last sequence of the producers that it fenced. */
   readonly sequenceFirst: number
-  /** Resolves when the records are synced, whatever the topic's durability. If it rejects, the first few may be stored. */
+  /** Resolves when the records are synced, regardless of the topic's durability. If it rejects, a prefix of the records may be stored. */
   append(records: readonly ScheduledRecord[], sequence: number, timestampMs: number): Promise<void>
   /** The partition's offset range. It includes everything that the producer's predecessors appended. */
   ends(): Promise<{ first: number; next: number }>

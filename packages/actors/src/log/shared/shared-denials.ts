@@ -20,7 +20,7 @@ export class SharedDenials {
     this.#memory = memory
   }
 
-  /** Returns a number below 2^31 for `readDenial`. If there is no room for the message, the number has only the code. */
+  /** Stores a denial, and returns a number below 2^31 for `readDenial`. If the message does not fit, the number encodes only the code. */
   store({ code, message }: WalrusError): number {
     const known = this.#known.get(message)
     if (known !== undefined) return known

@@ -168,7 +168,7 @@ export class SharedPartition {
     this.callForStore()
   }
 
-  /** Asks the writer to settle the batches that are waiting for the store, if the partition waits for it. */
+  /** Asks the writer to settle the batches that are waiting for the store. Does nothing unless `awaitsStore` is set. */
   callForStore(): void {
     const { words } = this.#memory
     const writer = Atomics.load(words, this.#at + PARTITION_AWAITS_STORE_AT) - 1
@@ -238,7 +238,7 @@ export class SharedPartition {
     return Math.floor(this.#slot / PARTITIONS_OPEN_MAX)
   }
 
-  /** Whether the words now belong to a later partition. Check this after reading them. */
+  /** Whether the words have been reused for another partition. Check this after reading them. */
   get #isReused(): boolean {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_LIFE_AT) !== this.#incarnation
   }
@@ -247,12 +247,12 @@ export class SharedPartition {
     Atomics.store(this.#memory.words, this.#at + PARTITION_DELETED_AT, 1)
   }
 
-  /** How often a cluster has refused to report the partition's end. Read it after `signals`. */
+  /** How many times a cluster has refused to report the partition's end. Read this after `signals`. */
   get denials(): number {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_DENIALS_AT)
   }
 
-  /** The last of those refusals, for `readDenial`. */
+  /** The most recent denial, as a number for `readDenial`. */
   get denial(): number {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_DENIAL_AT)
   }
@@ -264,7 +264,7 @@ export class SharedPartition {
     this.signal()
   }
 
-  /** Whether `next` may be set. A non-atomic read, because producers call it for each record. */
+  /** Whether `next` may have been set. The read is not atomic, because producers check this for each record. */
   get hasNext(): boolean {
     return this.#memory.words[this.#at + PARTITION_NEXT_SLOT_AT] !== 0
   }

@@ -1,6 +1,6 @@
 // Statistics about a log's threads, groups and store.
 
-/** The log's path among the actors. It cannot clash, because actor names may not contain `$`. */
+/** The log's path in the actor tree. It cannot clash with an actor's path, because actor names may not contain `$`. */
 export const LOG_PATH = '/$log'
 
 /** Counters of the threads that write a log, since it was opened. */
@@ -96,7 +96,7 @@ export interface InspectedLog {
   root: LogNode
 }
 
-/** A thread of a log, or a group of them. The fields mean the same as an actor's. */
+/** A thread of a log, or a group of threads. The fields have the same meaning as for an actor. */
 export interface LogNode {
   path: string
   /** Set only if it runs in a thread of the actor system. */

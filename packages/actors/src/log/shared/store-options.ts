@@ -3,7 +3,7 @@
 import { type TopicRequest, WalrusError } from '@walrus-log/core'
 import type { LogOptions, StoreOptions } from './options.js'
 
-/** Also matches such a URL after `path.join` has normalized it. */
+/** Whether this is an `s3:` URL, even one that `path.join` has normalized. */
 export const isStoreUrl = (directory: string): boolean => /^s3:/i.test(directory)
 
 /** A scheme needs at least two letters, because a single letter is a Windows drive. */

@@ -51,11 +51,11 @@ export interface StoreRequest {
   namespace: string
   /** The directory is in a `ScratchDirectory`. */
   isScratch: boolean
-  /** The remainder of `lockWaitMs`, for waiting on another host's lease. */
+  /** The time left of the `lockWaitMs` option. It limits the wait for another host's lease. */
   lockWaitMs: number
-  /** The module of the user's own file system. */
+  /** The module that creates the user's custom file system, if any. */
   fileSystem: string | undefined
-  /** Creates the link for a store thread. Its first notices list the open topics. Undefined if the log is read-only. */
+  /** Creates the link for a store thread. The link's first notices list the open topics. Undefined if the log is read-only. */
   newLink: (() => LinkPlace) | undefined
   /** Call it whenever `OpenStore.settled` may return more segments. */
   onSettled: () => void
@@ -110,7 +110,7 @@ export interface StoreHealth {
   readonly failure: Error | undefined
   /** The last commit omitted a damaged topic, or one of a topic's objects is missing. */
   readonly hasDamage: boolean
-  /** Compaction and compression must pause, because they keep replacing files before those are uploaded. */
+  /** Whether compaction and compression must pause, because they are replacing files faster than the files can be uploaded. */
   readonly areRewritesPaused: boolean
 }
 
@@ -156,7 +156,7 @@ export interface LogLink {
   committed(points: readonly StoredPoint[]): void
   /** Reports that another host has taken over the log. All further writes are rejected. */
   fence(): void
-  /** Ends `onWaiting` and the notices. */
+  /** Stops the `onWaiting` callbacks and the notices. */
   close(): void
 }
 

@@ -6,7 +6,7 @@ import { findMember, isOpaque } from './opaque.js'
 // `JSON.stringify` turns a `Map` into `{}`, and omits an error's name and message. Applications may accept that, so such values are stored,
 // with one warning per topic.
 
-/** The number of values per topic that are searched for a loss. A search is slow, and any harmless empty object triggers one. */
+/** How many values per topic are searched for lost data. The limit is needed because searches are slow, and any empty object triggers one. */
 const SEARCHES_MAX = 1_000
 
 const searchesLeft = new Map<string, number>()

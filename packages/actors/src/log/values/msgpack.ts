@@ -24,7 +24,7 @@ class ValuePackr extends Packr {
 }
 
 const packr = new ValuePackr(options())
-/** For objects with more than 65,535 properties. It is slower for other objects. */
+/** A packer for objects with more than 65,535 properties. It is slower, so it is not used for other objects. */
 const widePackr = new ValuePackr({ ...options(), variableMapSize: true })
 /** Decodes every map as a `Map`. */
 const mapPackr = new Packr({ ...options(), mapsAsObjects: false })
@@ -68,7 +68,7 @@ function packAny(value: unknown): Uint8Array {
   }
 }
 
-/** A `Map` is decoded as an object, which cannot have objects as keys. */
+/** Whether the bytes can be unpacked. A `Map` with object keys cannot, because maps are decoded as plain objects. */
 function isReadable(bytes: Uint8Array): boolean {
   try {
     packr.unpack(bytes)
@@ -188,7 +188,7 @@ export function unpack(bytes: Uint8Array): unknown {
 /** msgpackr creates a `DataView` for each new source, which takes longer than unpacking a small value. */
 const sources = new WeakMap<Region, Uint8Array>()
 
-/** msgpackr uses its key cache and its fast path for short strings only if the value ends within this many bytes of its source's start. */
+/** A buffer for small values. msgpackr uses its key cache and its fast path for short strings only in the first 180 bytes of a source. */
 const small = new Uint8Array(180)
 
 /** Like `unpack`, for a range of a region. */

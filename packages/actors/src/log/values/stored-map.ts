@@ -14,7 +14,7 @@ export class StoredMap {
   }
 }
 
-/** More deeply nested members are left unchanged. */
+/** Members that are nested deeper than this are left unchanged. */
 const DEPTH_MAX = 500
 const SIMPLE_DEPTH_MAX = 8
 

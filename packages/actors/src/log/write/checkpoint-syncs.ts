@@ -7,7 +7,7 @@ import type { SharedPartition } from '../shared/shared-partition.js'
 export interface CheckpointSync {
   slot: number
   shared: SharedPartition
-  /** The partition's WAL membership at the time of the request. It ignores the result if the partition has since been truncated. */
+  /** The partition's WAL membership at the time of the request. The sync's result is ignored if the partition has since been truncated. */
   member: WalMember
   /** All records below this offset were written before the request. */
   offset: number

@@ -12,7 +12,7 @@ import type { RecoveryNotice } from '../shared/events.js'
 import type { SharedPartition } from '../shared/shared-partition.js'
 import type { PartitionAssignment } from './messages.js'
 
-/** If more full segments than this are waiting to be sealed, as happens with tiny segments, new segments may grow `STRETCH` times longer. */
+/** Tiny segments can fill faster than they are sealed. If more than this many are waiting, new ones may grow `STRETCH` times larger. */
 const UNSEALED_MAX = 64
 const STRETCH = 64
 
@@ -25,7 +25,7 @@ export interface CutFailure {
 }
 
 interface Listeners {
-  /** A full segment is handed over to be sealed. */
+  /** Called with each full segment, so that it can be sealed. */
   onRolled: (segment: RolledSegment) => void
   onRecovered: (notice: RecoveryNotice) => void
 }

@@ -1,6 +1,6 @@
 import type { PartitionWriter } from './partition-writer.js'
 
-/** A list that each pass fills and drains without allocating. Emptying an array would free its memory. */
+/** A list that each pass fills and drains without allocating. A plain array would release its memory each time it was emptied. */
 export class PartitionList {
   readonly #partitions: (PartitionWriter | undefined)[] = []
   #count = 0

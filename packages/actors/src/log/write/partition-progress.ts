@@ -9,7 +9,7 @@ import type { PartitionFiles } from './partition-files.js'
 import type { PartitionWal } from './partition-wal.js'
 
 export class PartitionProgress {
-  /** Acknowledged records may be unsynced, because the topic has had a durability other than `'disk'`. */
+  /** Whether acknowledged records may be unsynced, because the topic has had a durability other than `'disk'`. */
   mayBeUnsynced = false
   readonly #context: PartitionWriterContext
   readonly #slot: number
@@ -38,7 +38,7 @@ export class PartitionProgress {
   moveWritten(): void {
     const log = this.#files.log
     if (log !== undefined) return this.#shared.moveWritten(log.openBaseOffset, log.positionWritten, log.offsetNext)
-    // Data that could not be truncated is still rejected, so the sync thread must not see it as written.
+    // Rejected data may still be in the file if truncation failed. The sync thread must not treat it as written.
     const { baseOffset, position, offset } = this.#shared.local
     this.#shared.moveWritten(baseOffset, position, offset)
   }
