@@ -50,7 +50,7 @@ describe('the alarm of due items', () => {
     return { alarm: new DueAlarm(clock, (nowMs) => rung.push(nowMs)), clock, rung }
   }
 
-  it('fires once, at the time that was set last, and leaves no timer', () => {
+  it('fires once, at the most recently set time, and leaves no timer behind', () => {
     const { alarm, clock, rung } = setUp()
     for (const dueMs of [5000, 100, 1234]) alarm.set(dueMs)
     clock.advance(10_000)

@@ -5,7 +5,7 @@ import { type ActorRef, isActorRef } from '../system/kernel/ref.js'
 
 type OnRef = (ref: ActorRef<object>) => unknown
 
-/** A more deeply nested value is treated as circular, as it is between threads. */
+/** A value nested deeper than this is treated as circular, as it is when sent between real threads. */
 const DEPTH_MAX = 500
 const ORDINARY = { enumerable: true, writable: true, configurable: true }
 
@@ -18,7 +18,7 @@ export function copySent<Value>(value: Value, onRef: OnRef, path: string): Value
   try {
     return copy(value, onRef, '', 0) as Value
   } catch {
-    // Building the paths takes longer than the copy, so only this second attempt does it.
+    // Repeat the copy with paths, for the error. The first attempt omits them, because they take longer to build than the copy.
     return copy(value, onRef, path, 0) as Value
   }
 }

@@ -7,7 +7,7 @@ interface Event {
   readonly action: () => void
 }
 
-/** Read before the kit replaces the package's timers. */
+/** Saved here, before the kit replaces the package's timers. */
 const setRealImmediate = setImmediate
 const realTurn = (): Promise<void> => new Promise((resolve) => void setRealImmediate(resolve))
 
@@ -21,7 +21,7 @@ export class EventLoop {
   #nowMs = 0
   #events: Event[] = []
   #running: Promise<void> | undefined
-  /** Real work that the clock waits for. */
+  /** Pending real work, such as I/O. The clock does not move until it has finished. */
   readonly #holds = new Set<Promise<unknown>>()
   /** The number of events since `settle` was called. Undefined outside `settle`. */
   #count: number | undefined
@@ -36,7 +36,7 @@ export class EventLoop {
     return this.#nowMs
   }
 
-  /** When the next event is due. */
+  /** The time at which the next event is due. */
   get nextMs(): number {
     return this.#events[0]?.atMs ?? Number.POSITIVE_INFINITY
   }
@@ -74,7 +74,7 @@ export class EventLoop {
     }
   }
 
-  /** The caller must not skip past an event, and must call `settle` afterwards. */
+  /** Moves the clock. The caller must not skip past an event, and must call `settle` afterwards. */
   moveTo(nowMs: number): void {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
   }

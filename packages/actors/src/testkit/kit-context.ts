@@ -26,7 +26,7 @@ export async function onVirtualTime<Result>(thread: KitThread, test: () => Promi
   }
 }
 
-/** For calls that may come from another context, such as that of a second kit. */
+/** Runs `call` in the thread's context. Use it for calls that may come from another context, such as a second kit's. */
 export const inThread = <Result>(thread: KitThread, call: () => Result): Result => context.run(thread, call)
 
 /** `index.cjs` sets this if the package was required from a test runner's VM context. The package itself then runs in the main context. */
@@ -70,7 +70,7 @@ function install(): () => void {
     for (const restore of restoreDates) restore()
     restoreTimers()
     endTurn()
-    // Context tracking slows down every promise in the thread.
+    // Turn off context tracking, because it slows down every promise in the thread.
     context.disable()
   }
 }

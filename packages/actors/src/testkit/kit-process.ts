@@ -76,7 +76,7 @@ export class KitProcess {
     return { control: near, ended, addSyncThread: () => false }
   }
 
-  /** A killed process stores nothing more, and is not woken by its successor's records. A stored record may not be acknowledged yet. */
+  /** Wraps the destination. After a kill it stores nothing, and new records do not wake the process. Acknowledgements are delayed. */
   #connect(destination: Destination): Destination {
     const { random, after } = this.#thread
     const append: Destination['append'] = async (place, batch) => {
@@ -97,7 +97,7 @@ export class KitProcess {
     this.#system.part.loop.close()
   }
 
-  /** Call once its promises have settled. Later calls are refused with `CLOSED`, but pending calls are not woken. */
+  /** Call this once the process's promises have settled. Later calls are refused with `CLOSED`, but pending calls are not woken. */
   release(): void {
     Atomics.store(this.#host.memory.words, HEADER_STATE_AT, STATE_CLOSED)
     this.#host.groups.close()

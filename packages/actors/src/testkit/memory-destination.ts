@@ -6,7 +6,7 @@ import type { MemoryLog } from './memory-log.js'
 import { fenceProducer } from './memory-partition.js'
 import { memorySchedulerPort } from './memory-schedule.js'
 
-/** Never reached, because every call is answered before the clock moves. */
+/** This timeout never expires, because every call is answered before the clock moves. */
 const TIMEOUT_MS = 30_000
 
 export function notInKit(what: string): WalrusError {

@@ -31,7 +31,7 @@ interface Group {
 
 interface Member {
   readonly of: Group
-  /** The state from the member's latest call. Its earlier calls resolve to undefined. */
+  /** The state passed in the member's latest call. Any earlier call from the member resolves to undefined. */
   state: DistantMember
   wake: () => void
 }
@@ -59,8 +59,8 @@ class MemoryCursors implements Cursors {
 }
 
 /**
- * The group coordinator of one simulated process. It needs no heartbeats, because its members end with it. `ConsumerGroup` makes all
- * decisions, as on one host and in a cluster.
+ * The group coordinator of one simulated process. It needs no heartbeats, because its members end with the process. `ConsumerGroup` makes
+ * all decisions, as it does on a single host and in a cluster.
  */
 export class MemoryGroups {
   readonly #log: MemoryLog
@@ -143,7 +143,7 @@ export class MemoryGroups {
         key,
         partitions: this.#log.topic(topic).partitions.length,
         endsOf: (partition) => this.#log.partition({ topic, createdMs, partition }).ends,
-        // A member's assignment also depends on the other members.
+        // Wake all members of the group, because each member's assignment also depends on the others.
         notify: () => {
           for (const member of this.#members.values()) if (member.of === created) member.wake()
         },

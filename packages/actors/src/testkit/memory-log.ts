@@ -20,7 +20,7 @@ export interface MemoryTopic {
   readonly partitions: MemoryPartition[]
 }
 
-/** The topics of a kit, including the hidden ones. They survive its crashes. Retention and compaction remove nothing. */
+/** The topics of a kit, including the hidden ones. They survive simulated crashes. Retention and compaction remove nothing. */
 export class MemoryLog {
   readonly #topics = new Map<string, MemoryTopic>()
   #createdMs = 0
@@ -79,7 +79,7 @@ export class MemoryLog {
     for (const partition of partitions) partition.wake()
   }
 
-  /** Refuses a trim by the application that could destroy the state of a journal or of entities. */
+  /** Throws if the application requests a trim that could destroy the state of a journal or of entities. */
   requireSafeTrim(place: DistantPartition, before: number): void {
     const { owner } = this.topic(place.topic).config
     if (owner === undefined || owner === null) return

@@ -21,7 +21,7 @@ import {
 } from '@walrus-log/core'
 import type { NamedProducer, PartitionEnds } from '../log/shared/destination.js'
 
-/** No client producer has this id. */
+/** The id of the log's internal producer. No client producer has this id. */
 const OWN_PRODUCER = 0
 
 const fenced = (): WalrusError =>
@@ -119,7 +119,7 @@ export class MemoryPartition {
   }
 }
 
-/** Opens a named producer in these partitions, with the `resumed` epoch or else a new one. */
+/** Opens a named producer in these partitions. It uses the `resumed` epoch if there is one, and a new epoch otherwise. */
 export function fenceProducer(name: string, partitions: readonly MemoryPartition[], resumed?: number): NamedProducer {
   const id = producerIdOf(name)
   const tables = partitions.map(({ producers }) => producers)

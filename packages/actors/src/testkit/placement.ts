@@ -13,7 +13,7 @@ export class Placement {
   readonly #threads: PlacedThreads
   readonly #shared: readonly number[]
   readonly #bulkheads = new Map<string, number>()
-  /** Threads that their actors have released. They are not replaced. */
+  /** Threads that were released by their actors. These threads are not replaced when they end. */
   readonly #released = new Set<number>()
   #nextThread: number
   #nextShared = 0

@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events'
 import type { WriterThreads } from '../log/write/writer-threads.js'
 
 type Port = WriterThreads['control']
-/** Runs an action in a simulated thread, after those that were posted before. */
+/** Runs an action in a simulated thread, after all actions that were posted earlier. */
 type Post = (action: () => void) => void
 
 /** The two ends of a `MessageChannel` between simulated threads. Each `Post` reaches the thread that owns that end. */

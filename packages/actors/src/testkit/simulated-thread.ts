@@ -49,7 +49,7 @@ export interface SimulatedThreads {
 
 const MESSAGE_BYTES = 64
 
-/** The messages that one thread has sent to an actor in another, and that the actor has not started handling. */
+/** Counts the messages that one thread has sent to an actor in another thread, and that the actor has not started to handle. */
 interface Credit {
   readonly thread: number
   readonly receipt: number
@@ -75,7 +75,7 @@ export class SimulatedThread implements KernelServices, Outbox {
   readonly #threads: SimulatedThreads
   readonly #credits = new Map<string, Credit>()
   readonly #creditOf = new Map<number, Credit>()
-  /** Avoids building a key for each message. */
+  /** Caches the credits by address, to avoid building a key for each message. */
   readonly #creditAt = new WeakMap<Address, Credit>()
 
   constructor(thread: number, threads: SimulatedThreads) {
@@ -96,7 +96,7 @@ export class SimulatedThread implements KernelServices, Outbox {
     this.#isRunWanted = true
   }
 
-  /** Whether it has work to do at this time. */
+  /** Whether the thread has work to do at `nowMs`. */
   isDue(nowMs: number): boolean {
     return !this.isPaused && (this.#isRunWanted || (this.runAtMs !== undefined && this.runAtMs <= nowMs))
   }
@@ -206,7 +206,7 @@ export class SimulatedThread implements KernelServices, Outbox {
     for (const credit of this.#credits.values()) if (credit.thread === thread) this.#wake(credit)
   }
 
-  /** Called when the given thread has ended. Returns the number of this thread's messages that had not started there. */
+  /** Called when the given thread has ended. Returns how many messages from this thread it had not started to handle. */
   dropCredits(thread: number): number {
     let messages = 0
     for (const [key, credit] of this.#credits) {

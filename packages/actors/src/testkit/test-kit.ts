@@ -21,7 +21,7 @@ export interface TestKit {
   readonly seed: number
   /** Runs until nothing is left to do at the current time. */
   settle(): Promise<void>
-  /** Advances the clock by `ms`, and runs everything that becomes due at its due time. */
+  /** Advances the clock by `ms`. Everything that becomes due on the way runs at its scheduled time. */
   advance(ms: number): Promise<void>
   /** Advances the clock until the promise settles. Rejects if that takes more than `withinMs`, by default an hour. */
   until<Value>(promise: Promise<Value>, withinMs?: number): Promise<Value>
@@ -30,7 +30,7 @@ export interface TestKit {
    * settle, and no hook runs. Start the application again with the new `walrus`.
    */
   crash(): Promise<void>
-  /** Closes the log, advancing the clock if that needs time, and opens it in a new process. */
+  /** Closes the log and reopens it in a new process. The clock advances if closing takes time. */
   restart(): Promise<void>
   /** Resolves after `ms` of virtual time, unless the process ends first. Use it to fake slow services. */
   sleep(ms: number): Promise<void>

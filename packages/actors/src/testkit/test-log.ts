@@ -4,11 +4,11 @@ import { withStoredMaps } from '../log/values/stored-map.js'
 
 /** A record of a `TestTopic`. */
 export interface TestRecord {
-  /** Its offset. */
+  /** The record's offset. */
   offset: number
   /** The value, as a real log would return it. */
   value: unknown
-  /** Its headers, or null. A snapshot has `kind: 'snapshot'`. */
+  /** The record's headers, or null. A snapshot has `kind: 'snapshot'`. */
   headers: Record<string, unknown> | null
 }
 
@@ -18,9 +18,9 @@ export interface TestAppend {
   readonly values: readonly unknown[]
   /** Whether it holds a snapshot rather than events. */
   readonly isSnapshot: boolean
-  /** The sequence of its first record. */
+  /** The sequence number of its first record. */
   readonly sequence: number
-  /** Makes all its records durable, and acknowledges it. */
+  /** Makes all the records durable, and acknowledges the append. */
   complete(): void
   /** Fails the append. None of its records is stored. */
   fail(error: Error): void
@@ -61,11 +61,11 @@ export class TestLog {
 export class TestTopic {
   /** @internal @released */
   readonly config = {}
-  /** All records that were completed and not trimmed. */
+  /** The records of all completed appends, except those that were trimmed. */
   readonly records: TestRecord[] = []
   /** The offset of each trim, in call order. */
   readonly trims: number[] = []
-  /** First offset that exists. */
+  /** The first offset that has not been trimmed. */
   first = 0
   /** One past the last offset. */
   next = 0

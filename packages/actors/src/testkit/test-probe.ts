@@ -8,15 +8,15 @@ import type { ActorRef, Ref } from '../system/kernel/ref.js'
 
 /** A message that a probe has received. */
 export interface ProbeMessage {
-  /** The name of the handler that it was sent to. */
+  /** The name of the handler that the message was sent to. */
   readonly method: string
-  /** Its arguments. */
+  /** The message's arguments. */
   readonly args: readonly unknown[]
   /** Answers the sender. */
   reply(value: unknown): void
 }
 
-/** The part of `TestSystem` with which a probe advances time while it waits for a message. */
+/** The part of `TestSystem` that a probe uses to advance time while it waits for a message. */
 interface VirtualTime {
   readonly seed: number
   readonly nowMs: number
@@ -27,7 +27,7 @@ interface VirtualTime {
 
 const WITHIN_MS = 3_000
 
-/** An actor that records its messages for a test to inspect. Times are virtual. When it ends, unanswered asks are rejected. */
+/** An actor that records its messages for a test to inspect. Timeouts use virtual time. When the probe ends, unanswered asks are rejected. */
 export class TestProbe<P extends object> {
   /** The ref to give to the actors under test. */
   readonly ref: ActorRef<P>
@@ -89,7 +89,7 @@ export class TestProbe<P extends object> {
     return new Error(`${words} (seed ${this.#system.seed})`)
   }
 
-  /** Provides a handler for any name. The kernel accepts only own properties, so the proxy reports every name as one. */
+  /** Provides a handler for any name. The kernel accepts only own properties, so the proxy reports every name as an own property. */
   #handlers(): object {
     const handle =
       (method: string) =>

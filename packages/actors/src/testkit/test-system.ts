@@ -16,7 +16,7 @@ import { unsettledIn } from './unsettled.js'
 export interface TestSystemOptions {
   /** Determines every choice: what runs next, for how many messages, and when promises settle. The same seed repeats the run. */
   seed?: number | undefined
-  /** The number of simulated threads. Shared actors are spread over those other than thread 0, if there are any. Default: 1. */
+  /** The number of simulated threads. If there are several, shared actors are spread over all but thread 0. Default: 1. */
   threads?: number | undefined
   /** Limit on bytes in flight between two threads. Default: 1 MiB. */
   laneBytes?: number | undefined
@@ -37,7 +37,7 @@ interface InThread {
   thread: number
 }
 
-/** Most steps handle a few messages. One in eight handles as many as a turn of a real thread can. */
+/** Most steps handle only a few messages. One step in eight may handle as many as a real thread does in one turn. */
 const MESSAGES_FEW = 8
 const MESSAGES_MANY = 4_096
 const MANY_PROBABILITY = 1 / 8
@@ -53,9 +53,9 @@ const STEPS_MAX = 10_000_000
 const THREADS_MAX = 2 ** 20
 
 /**
- * A deterministic actor system for tests. It simulates several threads in one, with a clock that the test advances. The seed
- * chooses the order of all steps from those that real threads could take, so a failing test fails again with the same seed.
- * Handlers that await I/O are not simulated.
+ * A deterministic actor system for tests. It simulates several threads within one real thread, with a clock that the test advances. The
+ * seed selects one of the orders in which real threads could run, so a failing test fails again with the same seed. Handlers that await I/O
+ * are not simulated.
  */
 export class TestSystem {
   /** The seed of this run. Pass it again to repeat the same order. */
@@ -122,7 +122,7 @@ export class TestSystem {
     return this.kernel(0).spawnNamedHere(definition, ...options)
   }
 
-  /** Like `spawn`, in any simulated thread. */
+  /** Like `spawn`, but starts the actor in the given simulated thread. */
   spawnIn<P extends object, Args>(
     thread: number,
     definition: ActorDefinition<P, Args>,
@@ -131,7 +131,7 @@ export class TestSystem {
     return this.kernel(thread).spawnNamedHere(definition, ...options)
   }
 
-  /** Returns a URL with which actors of this system can spawn the definition in other threads. */
+  /** Returns a URL that actors of this system can use to spawn the definition in other threads. */
   define(definition: object): string {
     const url = `test:${++this.#modulesMade}`
     this.#modules.set(url, definition)
@@ -168,7 +168,7 @@ export class TestSystem {
     throw new Error(`the system never becomes idle (seed ${this.seed})`)
   }
 
-  /** Advances the clock by `ms`, and runs everything that becomes due at its due time. */
+  /** Advances the clock by `ms`. Everything that becomes due on the way runs at its scheduled time. */
   async advance(ms: number): Promise<void> {
     const untilMs = this.#nowMs + ms
     for (;;) {
@@ -199,7 +199,7 @@ export class TestSystem {
     return this.#nextDueMs()
   }
 
-  /** Runs, and advances the clock to the next due time, but not beyond `untilMs`. */
+  /** Runs the system, and advances the clock to the next due time, but not beyond `untilMs`. */
   async advanceToNext(untilMs: number): Promise<void> {
     await this.run()
     this.#nowMs = Math.min(untilMs, Math.max(this.#nowMs, this.#nextDueMs()))

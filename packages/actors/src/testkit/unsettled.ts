@@ -8,7 +8,7 @@ const HOOKS: Readonly<Record<number, string>> = {
   [CLOSING]: 'onStop',
 }
 
-/** Lists the actors with unfinished work, as a suffix for an error that reports a hang. */
+/** Lists the actors with unfinished work. The text is appended to an error that reports a hang. */
 export function unsettledIn(kernels: readonly Kernel[]): string {
   const found: string[] = []
   for (const kernel of kernels) {

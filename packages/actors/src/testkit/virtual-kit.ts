@@ -10,7 +10,7 @@ import type { TestKit, TestKitOptions } from './test-kit.js'
 
 const START_MS = Date.UTC(2030, 0, 1)
 const UNTIL_MS = 3_600_000
-/** This many events take about half a second, so an endless loop is reported before a test runner's usual timeout of 5 s. */
+/** The default for `eventsMax`. That many events take about half a second, well within a test runner's usual timeout of 5 s. */
 const EVENTS_MAX = 20_000
 
 const kitOptions = z.later(() =>
@@ -43,7 +43,7 @@ class VirtualKit implements TestKit {
   #process!: KitProcess
   /** False between a kill and the next start. Events are dropped during that time. */
   #isAlive = false
-  /** The call that is moving the clock, or replacing the process. */
+  /** The name of the call that is currently moving the clock or replacing the process. */
   #busy: string | undefined
   #isOver = false
 

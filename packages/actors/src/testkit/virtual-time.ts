@@ -51,7 +51,7 @@ function virtualTimers(real: Timers, running: Running): Timers {
   const immediate: Start = (action, ...args) => {
     const thread = running()
     if (thread === undefined) return (real.setImmediate as Start)(action, ...args)
-    // Skip the immediate that only ends the turn, because the simulation does that itself between events.
+    // Skip the immediate that only ends the turn, because the simulation already ends the turn between events.
     return action === endTurn ? undefined : new VirtualTimer(thread, 0, () => action(...args), false)
   }
   const clear = (clearReal: (timer: never) => void) => (timer: unknown) =>

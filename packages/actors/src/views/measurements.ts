@@ -12,7 +12,7 @@ export interface Metric {
   name: string
   help: string
   isCounter: boolean
-  /** Has the label `quantile`, which Prometheus reserves for summaries. */
+  /** Whether the metric has the label `quantile`, which Prometheus reserves for summaries. */
   isSummary?: boolean
 }
 
@@ -96,7 +96,7 @@ export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measu
   for (const { thread, name, actors, busyMs, asksInFlight, isSilent } of snapshot.threads) {
     const labels = { thread, name }
     add('walrus_actor_thread_silent', isSilent ? 1 : 0, labels)
-    // Omit a silent thread's other metrics. A counter that dropped to 0 and recovered would be counted twice.
+    // Omit the other metrics of a thread that does not answer. A counter that dropped to 0 and recovered would be counted twice.
     if (isSilent) continue
     add('walrus_actors', actors, labels)
     add('walrus_actor_thread_busy_seconds_total', busyMs / 1000, labels)
@@ -138,7 +138,7 @@ export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measu
   return measured
 }
 
-/** A group's subscriptions split its partitions, so summing counts each record once. */
+/** Sums the subscriptions of each group. They divide the group's partitions among them, so each record is counted once. */
 function sumsByGroup({ subscriptions }: ActorSystemSnapshot): Map<string, { lag: number; handled: number }> {
   const sums = new Map<string, { lag: number; handled: number }>()
   for (const { topic, group, lag, handled } of subscriptions) {

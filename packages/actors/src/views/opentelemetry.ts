@@ -2,11 +2,11 @@ import { checkFunction } from '../system/kernel/checks.js'
 import { type Inspectable, METRICS, measure } from './measurements.js'
 
 interface Described {
-  /** What is measured. */
+  /** Describes what the instrument measures. */
   description?: string
 }
 
-/** The part of OpenTelemetry's `Meter` that is used. */
+/** The part of OpenTelemetry's `Meter` that Walrus uses. */
 export interface OpenTelemetryMeter {
   /** Creates a gauge. */
   createObservableGauge(name: string, options?: Described): OpenTelemetryInstrument
@@ -14,7 +14,7 @@ export interface OpenTelemetryMeter {
   createObservableCounter(name: string, options?: Described): OpenTelemetryInstrument
   /** Registers a callback that takes the measurements at each collection. */
   addBatchObservableCallback(callback: BatchCallback, instruments: never[]): void
-  /** Removes that callback. */
+  /** Removes a callback that `addBatchObservableCallback` registered. */
   removeBatchObservableCallback(callback: BatchCallback, instruments: never[]): void
 }
 

@@ -2,11 +2,11 @@ import { setImmediate } from '../runtime/timers.js'
 import { checkFunction } from '../system/kernel/checks.js'
 import { type Inspectable, METRICS, type Measurement, type Metric, measure } from './measurements.js'
 
-/** The part of prom-client's `Registry` that is used. */
+/** The part of prom-client's `Registry` that Walrus uses. */
 export interface PrometheusRegistry {
   /** Registers a metric. */
   registerMetric(metric: never): void
-  /** Removes the metric of that name. */
+  /** Removes the metric with this name. */
   removeSingleMetric(name: string): void
 }
 

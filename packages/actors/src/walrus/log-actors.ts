@@ -24,12 +24,12 @@ export class LogActors {
     if (host !== undefined) this.#system = Promise.resolve(new ActorSystem(host))
   }
 
-  /** For the thread that opened the log, which owns `host`. */
+  /** Creates the view for the thread that opened the log. That thread owns `host`. */
   static of(host: SystemHost, attach: AttachLog): LogActors {
     return new LogActors(host.handle, host, attach)
   }
 
-  /** For an attached thread. */
+  /** Creates the view for an attached thread. */
   static member(log: WalrusHandle, attach: AttachLog): LogActors {
     const actors = new LogActors(log.actors, undefined, attach)
     actors.#log = log
@@ -51,7 +51,7 @@ export class LogActors {
     return SystemPart.of(this.handle.system)!.kernel
   }
 
-  /** Lists a subscription of this thread in snapshots, if the thread has joined the system. */
+  /** Includes one of this thread's subscriptions in snapshots, if the thread has joined the system. */
   show(subscription: ListedSubscription): void {
     SystemPart.of(this.handle.system)?.show(subscription)
   }

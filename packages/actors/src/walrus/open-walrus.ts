@@ -63,7 +63,7 @@ const DATA_DIRECTORY_DEFAULT = './data'
 const importWholeLog = () => import('../log/whole-log.js')
 let wholeLog: ReturnType<typeof importWholeLog> | undefined
 
-/** The opener passes a `load` that imports the module eagerly, so that it need not check for free file descriptors later. */
+/** The opening thread passes a `load` that imports the module eagerly, so that no check for free file descriptors is needed later. */
 function loadWholeLog(load = () => loadLater(importWholeLog)): ReturnType<typeof importWholeLog> {
   if (wholeLog === undefined) {
     const loading = load()
@@ -151,7 +151,7 @@ export class OpenWalrus extends Walrus {
       const system = hostActors(filled, host, store)
       return OpenWalrus.hosted({ client, host, fs, fileSystem, store, release, system })
     } catch (error) {
-      // Otherwise the directory would stay locked.
+      // Close the host, or the directory would stay locked.
       host.groups.close()
       await host
         .close()
@@ -161,7 +161,7 @@ export class OpenWalrus extends Walrus {
     }
   }
 
-  /** The opener's `Walrus` for a log and an actor system that are already running. */
+  /** Creates the opening thread's `Walrus` for a log and an actor system that are already running. */
   static hosted({ system, ...parts }: HostedParts): OpenWalrus {
     const { client, host } = parts
     const groups = new GroupClient(client, host.groups.place)
@@ -243,7 +243,7 @@ export class OpenWalrus extends Walrus {
     const { control } = this.#client
     const name = topic instanceof Topic ? topic.name : topic
     const signal = signalOf(options)
-    // Listing topics reads their settings, which is needed only to detect an unknown name.
+    // Check that the topic exists only if it was given by name, because listing topics reads their settings.
     if (!(topic instanceof Topic)) {
       const configs = await unlessAborted(signal, control.topics(name))
       if (!configs.some((config) => config.name === name)) throw unknownTopicError(name)
@@ -443,14 +443,14 @@ export class OpenWalrus extends Walrus {
   }
 }
 
-/** Whether this is the result of `entities`. It avoids `instanceof`, because only that call loads the class. */
+/** Whether `to` was returned by `entities`. `instanceof` is not used, because the class is not loaded until `entities` is called. */
 function isEntities<Value>(
   to: unknown,
 ): to is { subscribe(topic: Topic<Value>, options: unknown): Subscription<Value> } {
   return (to as { kind?: unknown } | null | undefined)?.kind === 'walrus-entities'
 }
 
-/** Logs of this thread that are not closed. */
+/** The logs that are open in this thread. */
 const openLogs = new Set<OpenWalrus>()
 
 function forget(walrus: OpenWalrus): void {
@@ -462,7 +462,7 @@ function leaveOpenLogs(): void {
   for (const walrus of openLogs) walrus.leave()
 }
 
-/** Settles the sent records when the process is about to exit without `close`. This delays the exit briefly. */
+/** Waits for the outcome of all sent records when the process is about to exit without `close`. This delays the exit briefly. */
 function settleOpenLogs(): void {
   for (const walrus of openLogs) walrus.settle()
 }

@@ -24,7 +24,7 @@ import type { CloseOptions } from '../system/system-options.js'
 import type { OpenOptions } from './open-options.js'
 import type { WalrusHandle } from './walrus-handle.js'
 
-/** `before` runs once the package's files are known to exist. */
+/** Loads the implementation. `before` is called first, once the package's files are known to exist. */
 const loadOpenWalrus = (before?: () => void) =>
   loadPart(() => {
     before?.()
@@ -53,7 +53,7 @@ export abstract class Walrus {
   /** The namespace's directory, which contains the files of this log. */
   abstract readonly directory: string
 
-  /** Whether it was opened with `readOnly`. */
+  /** Whether the log was opened with `readOnly`. */
   abstract readonly isReadOnly: boolean
 
   /**
@@ -241,7 +241,7 @@ export abstract class Walrus {
   /** Releases the resources of an attached thread that ends without `close`. Records in flight are left as they are. */
   abstract leave(): void
 
-  /** Settles this thread's unsettled records, and keeps the process alive until that is done. */
+  /** Waits for the outcome of this thread's pending records, and keeps the process alive until then. */
   abstract settle(): void
 }
 

@@ -74,7 +74,7 @@ function crashingType(seed = 1, idleMs = 60_000) {
     senders
       .get(key)
       .request(method, args, mark, PATIENT)
-      // The handler persisted after an `await`, and its reply was lost in a crash.
+      // ALREADY_DONE means that the handler persisted its event after an `await`, and its reply was lost in a crash.
       .catch(({ code }) => (code === 'ALREADY_DONE' ? undefined : code))
   return {
     log,
@@ -128,7 +128,7 @@ test("a subscription's record is refused after four crashes, and each retry caus
   expect([await attempt(), seen.crashes]).toEqual(['HANDLER_CRASHED', 5])
 })
 
-test('a key whose events crash the process on replay is excluded from checkpoints', async () => {
+test('a key is excluded from checkpoints if replaying its events crashes the process', async () => {
   const { ask, pass, kill, outcome, seen, warn } = crashingType(1, 1_000)
   await outcome(Promise.all([ask('a', 'add', 'cursed'), ask('b', 'add', 'sound')]))
   seen.isCursed = true
@@ -148,7 +148,7 @@ test('a slow message survives three kills in a row', async () => {
   expect([await outcome(answer), await outcome(ask('a', 'all'))]).toEqual([undefined, ['slow']])
 })
 
-test('a message is not blamed for a partition that keeps failing', async () => {
+test('a message is not blamed if its partition keeps failing', async () => {
   const { log, ask, pass, outcome } = crashingType()
   await outcome(ask('a', 'add', 'first'))
   const answer = ask('a', 'addAfter', 200, 'second')
@@ -171,7 +171,7 @@ test('a healthy shard writes its crash marks once and removes them once, however
   expect(marks()).toEqual([true, false])
 })
 
-test('a deletion keeps the id of a message whose reply was lost, because its sender is about to resend it', () => {
+test("a deletion keeps a message's id if the reply was lost, because the sender is about to resend the message", () => {
   const memory = new EntityState([])
   memory.noteEvents({ id: 'old' }, [], ['old'], 0)
   memory.noteEvents({ id: 'recent' }, [], ['old', 'recent'], 3_600_000)

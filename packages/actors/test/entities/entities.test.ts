@@ -24,7 +24,7 @@ interface Tally {
   hang(): void
 }
 
-/** Runs in the test's thread, so that the test can observe it. */
+/** Defines a tally entity that runs in the test's thread, so that the test can observe it. */
 function tallyOf(options: Partial<JournaledOptions<Tally, number, number, undefined>> = {}) {
   const awake = new Set<string>()
   const calls: string[] = []
@@ -134,7 +134,7 @@ describe('passivation', () => {
     expect(await queued).toBe(1)
   })
 
-  test('neither loses nor reorders messages that arrive during it', async () => {
+  test('neither loses nor reorders messages that arrive in the meantime', async () => {
     const { definition } = tallyOf()
     const tallies = await shared().entities(definition, small({ awakeMax: 1, replayMax: 100 }))
     for (let round = 0; round < 20; round++) {
@@ -218,7 +218,7 @@ describe('a message with an id', () => {
     }
   })
 
-  test('gets its reply back after a crash only if its synchronous handler persists the same events, and ALREADY_DONE otherwise', async () => {
+  test('gets its original reply after a crash if its synchronous handler persists the same events again, and ALREADY_DONE otherwise', async () => {
     const { definition } = tallyOf()
     const walrus = await openLog()
     const { ask } = (await walrus.entities(definition, SMALL)).get('a')

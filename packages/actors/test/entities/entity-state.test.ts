@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { EntityState } from '#actors/entities/storage/entity-state.js'
 import type { AnyOptions } from '#actors/journal/journaled-options.js'
 
-test('a state stored between two events of one command keeps the data needed to recover the reply', () => {
+test('the reply can still be recovered if the state is stored between two events of one command', () => {
   const options = {} as AnyOptions
   const headers = { id: 'order', of: 2 }
   const memory = new EntityState(0)

@@ -32,7 +32,7 @@ test('a message that exceeds the limit on running handlers is refused, and the e
   })
 })
 
-test('the limit on tells applies to the slow key only', async () => {
+test('a slow key that reaches the limit on tells does not block tells to other keys', async () => {
   const { senders, tell, go, start, answer } = setUp(false)
   await start()
   let taken = 0
@@ -92,7 +92,7 @@ test('tells survive an outage, and are handled once and in order', async () => {
   expect(await answer(ask('key', 'all'))).toEqual(values)
 })
 
-test("tells wait while an outage prevents reading their entities' states", async () => {
+test("tells wait if their entities' states cannot be read during an outage", async () => {
   const { log, ask, tell, pass, start, answer } = setUp(true, { idleMs: 100 })
   await start()
   const keys = Array.from({ length: 10 }, (_, index) => `key ${index}`)
@@ -140,7 +140,7 @@ test('a sender reaches a shard with a lower epoch after the answers topic was tr
   expect(await answer(ask('key', 'all'))).toEqual([1])
 })
 
-test('some time after a crash, states are stored for the keys that had only events', async () => {
+test('after a crash, a state is eventually stored for each key that had only events', async () => {
   const { log, ask, pass, start, answer } = setUp(true, { idleMs: 1000 })
   const link = new Link()
   await start(link)

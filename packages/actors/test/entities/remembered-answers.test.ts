@@ -7,7 +7,7 @@ import { below, randomOf } from '../../../core/test/support/random.js'
 
 const ANSWER = Uint8Array.of(1)
 
-test('an id is kept while it is within idsMax or idsMs, also across stored states', () => {
+test('an id is kept while it is within idsMax or idsMs, even after the state is stored and restored', () => {
   const random = randomOf(1)
   const limits = { idsMax: 3, idsMs: 10_000 }
   let answers = new RememberedAnswers()
@@ -27,7 +27,7 @@ test('an id is kept while it is within idsMax or idsMs, also across stored state
   }
 })
 
-test('idsMs keeps ids only up to the byte limit, but idsMax keeps them beyond it', () => {
+test('ids within idsMs are kept only up to the byte limit, but ids within idsMax are always kept', () => {
   const quarter = new Uint8Array(IDS_BYTES_MAX / 4)
   for (const [idsMax, kept] of [
     [1, 3],

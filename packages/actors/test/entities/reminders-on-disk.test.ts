@@ -26,7 +26,7 @@ test('reminders and deletions are rebuilt from the events when the states are lo
   await first.deleteTopic('diaries.states')
   await first.close()
 
-  // So small that the replay writes checkpoints between the events and the answers.
+  // `replayMax` is so small that the replay writes checkpoints between the events and the answers.
   const after = await open(await openLog(directory), { replayMax: 2 })
   const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 2 * HOUR_MS)
   try {
@@ -43,7 +43,7 @@ test('reminders and deletions are rebuilt from the events when the states are lo
   expect([await after.get('a').ask.with(PATIENT).notes(), rung()]).toEqual([['x'], ['x']])
 })
 
-test('a deletion stays in effect, and is not repeated, if the log loses its record but keeps its tombstone', async () => {
+test('a deletion takes effect exactly once if its event is lost but its tombstone survives', async () => {
   const [directory, saved] = [temporaryDirectory(), temporaryDirectory()]
   const { open } = diaryOf()
   const copy = (from: string, to: string, topic: string): void => {
@@ -76,7 +76,7 @@ test('readers and consumers of the events see no control record', async () => {
   const ask = diaries.get('a').ask.with(PATIENT)
   const quiet = () => ask.setQuietly('x', { afterMs: HOUR_MS })
   await quiet()
-  // In one batch.
+  // These commands are written in one batch.
   await Promise.all([quiet(), ask.write('one'), quiet(), ask.write('two'), ask.write('three'), quiet()])
   await diaries.delete('a', PATIENT)
   const events = await walrus.topic<string>('diaries')

@@ -68,7 +68,7 @@ test('a failed subscription emits a warning with the cause', () =>
   }))
 
 describe('a reminder', () => {
-  test('activates its passivated entity when it is due, and not at a restart', () =>
+  test('activates its passivated entity when it is due, but a restart alone does not', () =>
     withTestKit(async (kit) => {
       const { open, seen } = diaryOf()
       const diaries = await open(kit.walrus)
@@ -85,7 +85,7 @@ describe('a reminder', () => {
       ])
     }))
 
-  test('is replaced and cancelled by name, and a cancelled reminder activates no entity after a crash', () =>
+  test('can be replaced and cancelled by name, and activates no entity after a crash once it is cancelled', () =>
     withTestKit(async (kit) => {
       const { open, seen, rung } = diaryOf()
       const diaries = await open(kit.walrus)
@@ -120,7 +120,7 @@ describe('a reminder', () => {
       expect(rung()).toEqual([])
     }))
 
-  test('is dropped if its command fails, also after an await', () =>
+  test('is dropped if its command fails, even after an await', () =>
     withTestKit(async (kit) => {
       const { open, rung } = diaryOf({ wait: () => kit.sleep(100) })
       const { ask } = (await open(kit.walrus)).get('a')
@@ -189,7 +189,7 @@ describe('a reminder', () => {
       }),
   )
 
-  test('that crashes the process is postponed for an hour, and then causes only one more crash', () =>
+  test('that crashes the process is postponed for an hour, and its next attempt causes only one more crash', () =>
     withTestKit(async (kit) => {
       const warnings = muteWarnings()
       let hasCrashed = false
@@ -285,7 +285,7 @@ describe('a reminder', () => {
       expect(rung()).toEqual(['x'])
     }))
 
-  test('is refused with invalid options, above the limit, and in an actor that is not an entity', () =>
+  test('is refused if its options are invalid, if there are too many, or if the actor is not an entity', () =>
     withTestKit(async (kit) => {
       const { open, definition, rung } = diaryOf()
       const { ask } = (await open(kit.walrus)).get('a')
@@ -310,7 +310,7 @@ describe('a reminder', () => {
       expect(rung()).toEqual([])
     }))
 
-  test("is typed with the entity's messages", () => {
+  test("accepts only the entity's messages at compile time", () => {
     type Messages = ReturnType<Reminders<Diary>['remind']>
     expectTypeOf<Messages['ring']>().toEqualTypeOf<(note: string) => void>()
     expectTypeOf<Messages>().not.toHaveProperty('gone')
@@ -318,20 +318,22 @@ describe('a reminder', () => {
 })
 
 describe('a deletion', () => {
-  test.each(['crash', 'restart'] as const)('forgets the state, the ids and the reminders, also after a %s', (end) =>
-    withTestKit(async (kit) => {
-      const { open, rung } = diaryOf()
-      const before = await open(kit.walrus)
-      await before.get('a').ask.set('x', { afterMs: HOUR_MS })
-      expect(await before.get('a').ask.with({ id: 'one' }).write('old')).toBe(2)
-      await before.delete('a')
-      await kit[end]()
-      const { ask } = (await open(kit.walrus)).get('a')
-      await kit.advance(end === 'crash' ? 0 : 2 * HOUR_MS)
-      expect(await ask.with({ id: 'one' }).write('new')).toBe(1)
-      await kit.advance(2 * HOUR_MS)
-      expect([await ask.notes(), rung()]).toEqual([['new'], []])
-    }),
+  test.each(['crash', 'restart'] as const)(
+    'removes the state, the ids and the reminders, and they stay removed after a %s',
+    (end) =>
+      withTestKit(async (kit) => {
+        const { open, rung } = diaryOf()
+        const before = await open(kit.walrus)
+        await before.get('a').ask.set('x', { afterMs: HOUR_MS })
+        expect(await before.get('a').ask.with({ id: 'one' }).write('old')).toBe(2)
+        await before.delete('a')
+        await kit[end]()
+        const { ask } = (await open(kit.walrus)).get('a')
+        await kit.advance(end === 'crash' ? 0 : 2 * HOUR_MS)
+        expect(await ask.with({ id: 'one' }).write('new')).toBe(1)
+        await kit.advance(2 * HOUR_MS)
+        expect([await ask.notes(), rung()]).toEqual([['new'], []])
+      }),
   )
 
   test('takes effect after earlier messages, even slow ones, and before later ones', () =>
@@ -371,7 +373,7 @@ describe('a deletion', () => {
     }))
 
   test.each(['settle', 'restart'] as const)(
-    'removes the last trace of a subscribed key after keepDeletedMs (%s)',
+    'of a subscribed key leaves no stored state after keepDeletedMs (%s)',
     (then) =>
       withTestKit(async (kit) => {
         const { open } = diaryOf()

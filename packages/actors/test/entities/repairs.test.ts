@@ -33,7 +33,7 @@ async function gauges(walrus: Walrus): Promise<number[]> {
 }
 
 describe('while the entities are running', () => {
-  test('a failing reminder shows its error and is counted, also after a restart, until it succeeds', async () => {
+  test('a failing reminder shows its error and counts as failing until it succeeds, also after a restart', async () => {
     const { nowMs } = stopDate()
     const directory = temporaryDirectory()
     const { open, seen, rung } = diaryOf()
@@ -90,7 +90,7 @@ describe('while the entities are running', () => {
     expect([rung(), await stored.get('b')]).toEqual([['x'], undefined])
   })
 
-  test('a running reminder is not started again, and becomes overdue after a minute, as does a reminder queued after it', async () => {
+  test('a running reminder is not started again, and both it and a queued reminder become overdue after a minute', async () => {
     const { moveTo } = stopDate()
     const walrus = await openLog()
     let release = (): void => {}
@@ -128,7 +128,7 @@ describe('while the entities are running', () => {
     expect([await stored.delete('a', PATIENT), await stored.delete('a', PATIENT)]).toEqual([true, false])
   })
 
-  test('an entity of another thread is deleted through an attached log', async () => {
+  test('an entity in another thread can be deleted through an attached log', async () => {
     const walrus = await openLog()
     const customers = await openCustomers(walrus, { threads: 1, partitions: 1 })
     await customers.get('a').ask.with(PATIENT).pay(5)

@@ -11,7 +11,7 @@ import { settle } from '../journal/simulation/worlds.js'
 
 type Handlers = Record<string, (...args: never[]) => unknown>
 
-/** Lists of values, on a simulated log and clock. */
+/** Sets up entities that each store a list of values, on a simulated log and clock. */
 export function setUp(isShared: boolean, given: Partial<EntitiesOptions> = {}) {
   const log = new SimulatedEntityLog(randomOf(1), given.partitions ?? 1, isShared)
   const system = new TestSystem({ settle })

@@ -11,7 +11,7 @@ import { randomOf } from '../../../core/test/support/random.js'
 import { Link, SimulatedEntityLog } from '../journal/simulation/simulated-kind-log.js'
 import { settle } from '../journal/simulation/worlds.js'
 
-/** An entity type on a simulated log and clock, whose runners each get their own definition. */
+/** An entity type on a simulated log and clock. Each runner can be started with a different definition. */
 export function simulatedType(isShared: boolean, given: Partial<EntitiesOptions> = {}, seed = 1) {
   const log = new SimulatedEntityLog(randomOf(seed), given.partitions ?? 1, isShared)
   const system = new TestSystem({ settle, seed })

@@ -8,7 +8,7 @@ import { below, randomOf } from '../../../core/test/support/random.js'
 const OPTIONS = {} as AnyOptions
 const at = (offset: number, epoch: number, timeMs: number): SourcePosition => ({ offset, epoch, timeMs })
 
-/** Returns a check for "already handled", after `records` have produced events and the entity was passivated. */
+/** Simulates an entity that handled `records` and was then passivated. Returns a function that checks whether a record counts as handled. */
 function after(records: SourcePosition[], memory = new EntityState(0)): (record: SourcePosition) => boolean {
   for (const record of records) memory.noteEvents({ source: 'payments', ...record }, [], 0, 0)
   const restored = EntityState.restore(0, memory.store(OPTIONS, 0, 0).done, OPTIONS)

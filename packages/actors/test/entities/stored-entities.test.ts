@@ -34,7 +34,7 @@ test('the stored state plus later events equals the current state, across checkp
   expect(await outcome(stored.get('key 9'))).toBeUndefined()
 })
 
-test('a key whose state could not be stored shows its events from before the checkpoint', async () => {
+test("if a key's state could not be stored, its events from before the checkpoint are returned", async () => {
   const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warnings.mockRestore())
   const { start, ask, outcome, stored } = simulatedType(false)

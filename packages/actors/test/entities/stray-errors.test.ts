@@ -17,7 +17,7 @@ async function setUp() {
   return { walrus, entities, warnings, ask: (key: string) => entities.get(key).ask.with(PATIENT) }
 }
 
-test("an uncaught error fails the entity that it is traced to, but not another entity's running handler", async () => {
+test("an uncaught error fails the entity that caused it, and does not affect another entity's running handler", async () => {
   const { ask, warnings } = await setUp()
   const thread = await ask('one').thread()
   await ask('one').rejectAndReturn()

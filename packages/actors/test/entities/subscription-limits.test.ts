@@ -6,7 +6,7 @@ interface Worker {
   onRecords(records: readonly SubscribedRecord<string>[]): void
 }
 
-/** Three records, each with its value as its key. The handler of 'hangs' never ends. */
+/** Creates three records whose keys equal their values. The handler for 'hangs' never returns. */
 async function jobsOf({ walrus }: TestKit) {
   const topic = await walrus.topic<string>('jobs', { codec: 'utf8' })
   for (const value of ['a', 'hangs', 'b']) await topic.producer().append(value, { key: value })

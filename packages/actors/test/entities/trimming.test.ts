@@ -17,7 +17,7 @@ const KEPT_MAX = 1.25 * KEEP_BYTES + 4 * LARGE
 
 const bytesOf = ({ records }: StoredPartition): number => records.reduce((sum, { bytes }) => sum + bytes!.length, 0)
 
-test('records are trimmed a minute after their release, or once enough bytes have followed', () => {
+test('released records are trimmed after a minute, or once enough bytes have been written after them', () => {
   const delay = new TrimDelay(800)
   const release = (offset: number, timeMs: number, bytes = delay.bytes) => delay.release({ offset, timeMs, bytes })
   delay.add(new Uint8Array(9), new Uint8Array(90), 9)
@@ -63,7 +63,7 @@ test.each([
   },
 )
 
-test('replies from shards that died before a checkpoint count towards the next checkpoint', async () => {
+test("the size of a dead shard's replies counts towards the next checkpoint", async () => {
   const { log, ask, start, answer } = setUp(true, { keepBytes: KEEP_BYTES })
   for (let shard = 0; shard < 3; shard++) {
     const link = new Link()
@@ -79,7 +79,7 @@ test.each([
   { followed: KEEP_BYTES - 2 * LARGE, outcome: 'answered' },
   { followed: 2 * KEEP_BYTES, outcome: 'UNKNOWN_OUTCOME' },
 ])(
-  'a sender that stalls while $followed bytes of replies follow its own has the outcome $outcome',
+  'a sender that stalls while $followed more bytes of replies are written gets the outcome $outcome',
   async ({ followed, outcome }) => {
     const { log, system, senderLink, ask, go, run, start, answer } = setUp(true, { keepBytes: KEEP_BYTES })
     const other = new Senders(new Routes(system.kernel(0), log.viewOf(new Link())), async () => {}).get('other')

@@ -70,7 +70,7 @@ describe.each([false, true])('entity versions (shared log: %s)', (isShared) => {
     expect(log.partitions[0].events.records.map(({ headers }) => headers?.['v'])).toEqual([undefined, undefined, 2])
   })
 
-  test('an old runner that is assigned a migrated partition yields all partitions to new runners, and no caller fails', async () => {
+  test('once an old runner is assigned a migrated partition, it leaves all partitions to new runners, and no caller fails', async () => {
     const { start, ask, outcome, pass } = simulatedType(isShared, { partitions: 3 })
     const all = (method: string) => outcome(Promise.all(KEYS.map((key) => ask(key, method, 1))))
     await start(euros)
@@ -96,7 +96,7 @@ describe.each([false, true])('entity versions (shared log: %s)', (isShared) => {
     await outcome(ask('ada', 'add', 1))
     await old.stop()
     const { states, events } = log.partitions[0]
-    // Excludes checkpoints, in which a shard records that it is running.
+    // The counts exclude checkpoints, which a shard writes to record that it is running.
     const counts = () => [states.records.filter(({ key }) => key![0] !== 0xff).length, events.records.length]
     const before = counts()
     const broken = await start({ ...cents, migrate: { ...cents.migrate!, state } })
@@ -111,7 +111,7 @@ describe.each([false, true])('entity versions (shared log: %s)', (isShared) => {
   })
 })
 
-test('on one host, an old definition is refused, even without stored states, until it gets a higher version', async () => {
+test('on one host, an old definition is refused until it gets a higher version, even without stored states', async () => {
   const { start, ask, outcome, log } = simulatedType(false)
   const next = await start(cents)
   await outcome(ask('ada', 'add', 1))

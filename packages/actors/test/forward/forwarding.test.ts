@@ -4,7 +4,7 @@ import { readValues, temporaryDirectory } from '../log/fixture.js'
 
 const module = new URL('./kept-in-files.js', import.meta.url).href
 
-test('batches that were rejected, or in flight when the forwarding thread died, are stored once and in order', async () => {
+test('batches are stored once and in order if they were rejected, or were in flight when the forwarding thread died', async () => {
   const directory = temporaryDirectory()
   const events: WalrusEvent['type'][] = []
   const walrus = await Walrus.open(undefined, {

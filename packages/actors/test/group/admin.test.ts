@@ -56,7 +56,7 @@ test('an attached thread resets and deletes groups', async () => {
   expect(await lagsOf(topic)).toEqual([['reset', 3]])
 })
 
-test('a reset is written as one batch, even if it has more cursors than a commit puts in one batch', async () => {
+test('a reset is written as one batch, even if a commit of as many cursors would be split', async () => {
   const walrus = await openLog()
   const topic = await walrus.topic('t', { partitions: 260 })
   await handleAll(topic, 'g')
@@ -65,7 +65,7 @@ test('a reset is written as one batch, even if it has more cursors than a commit
   expect(walrus.stats().writers[0].batches - before).toBe(1)
 })
 
-test('a partition added while the group was stopped counts as lag from its start, and is included in a reset', async () => {
+test('a partition that is added while the group is stopped counts fully towards the lag, and is included in a reset', async () => {
   const { topic } = await handledLog()
   await topic.alter({ partitions: 2 })
   await topic.producer({ partition: 1 }).appendBatch([3, 4])

@@ -10,7 +10,7 @@ const RECORDS = 1000
 /** Limit on commits during one compaction, so that the result does not depend on the machine's speed. */
 const CONCURRENT_COMMITS_MAX = 2000
 
-/** Returns a function to await before each commit, which blocks once too many commits have overlapped the current compaction. */
+/** Returns a function to await before each commit. The function waits if too many commits have overlapped the current compaction. */
 function throttleCommits(): () => Promise<void> | undefined {
   let compaction: Promise<void> | undefined
   let concurrentCommits = 0

@@ -18,7 +18,7 @@ async function filled(walrus: Walrus, count: number, partitions = 1, name = 't')
   return topic
 }
 
-/** Like `filled`, in the shared log. */
+/** Like `filled`, but uses the shared log. */
 const newTopic = (count: number, partitions = 1): Promise<Topic<string>> =>
   filled(shared(), count, partitions, newName())
 
@@ -115,7 +115,7 @@ describe('a consumer', () => {
     expect(valuesOf(await consumer.read())).toEqual(range(4, 10))
     expect(await consumer.read(1)).toEqual([])
     expect(await consumer.peek()).toEqual([])
-    // Later reads have not overwritten the records of the first.
+    // Later reads have not overwritten the records returned by the first read.
     expect(valuesOf(first)).toEqual(range(0, 4))
     await append(topic, 10, 1)
     expect(valuesOf(await consumer.read(1))).toEqual(['10'])
@@ -137,7 +137,7 @@ describe('a consumer', () => {
     expect(valuesOf(await consumer.peek(2))).toEqual(valuesOf(await consumer.read(2)))
   })
 
-  test('reads the requested number of records across batches and windows, and they stay valid', async () => {
+  test('reads the requested number of records across batches and windows, and the records stay valid', async () => {
     const topic = await shared().topic(newName())
     const producer = topic.producer()
     const value = new Uint8Array(40_000)
@@ -153,7 +153,7 @@ describe('a consumer', () => {
     )
   })
 
-  test('peeks repeatedly beyond its buffer, and then reads the same records', async () => {
+  test('can peek repeatedly beyond its buffer, and then reads the same records', async () => {
     const topic = await newTopic(0, 2)
     for (let index = 0; index < 60; index++) {
       await topic.producer({ partition: index % 2 }).append(`${index} ${'x'.repeat(60_000)}`)
@@ -258,7 +258,7 @@ describe('a consumer', () => {
     const records = consumer[Symbol.asyncIterator]()
     expect(await take(records, 3)).toEqual(range(0, 3))
     const next = take(records, 2)
-    // After this the consumer has found no records and is waiting.
+    // After this call, the consumer has found no records and is waiting.
     await consumer.lag()
     await turn()
     await consumer.seek(1)
@@ -363,7 +363,7 @@ describe('a consumer', () => {
     await consumer.seek('end')
     const stop = new AbortController()
     const aborted = errorOf(consumer.read({ wait: true, signal: stop.signal }))
-    // After this the consumer has found no records and is waiting.
+    // After this call, the consumer has found no records and is waiting.
     await consumer.lag()
     await turn()
     stop.abort(new Error('enough'))
@@ -374,7 +374,7 @@ describe('a consumer', () => {
     expect(valuesOf(await topic.consumer('g').read())).toEqual(range(0, 3))
   })
 
-  test('consumes no record when a read is aborted, however late, and rejects an aborted peek', async () => {
+  test('consumes no record if a read is aborted at any point, and rejects an aborted peek', async () => {
     const consumer = (await newTopic(3)).consumer('g', { checkpoint: 'manual' })
     await consumer.lag()
     const outcomes = new Set<string>()
@@ -476,7 +476,7 @@ describe('leaving a consumer loop', () => {
     expect(await leave('2')).toEqual(range(0, 3))
     expect(await leave('2')).toEqual(['2'])
     expect(await leave('3')).toEqual(range(2, 4))
-    // The next call gets the record, even if it is peek or read.
+    // The next call gets the record, even if that call is `peek` or `read`.
     expect(await consumer.lag()).toBe(2)
     expect(valuesOf(await consumer.peek())).toEqual(range(3, 5))
     expect(valuesOf(await consumer.read(1))).toEqual(['3'])
@@ -512,7 +512,7 @@ describe('leaving a consumer loop', () => {
   })
 
   test.each([false, true])(
-    'in a scope that closes the log redelivers the record unless it was committed (consumer disposed: %s)',
+    'in a scope that closes the log causes an uncommitted record to be redelivered (consumer disposed: %s)',
     async (disposesOfConsumer) => {
       const directory = temporaryDirectory()
       async function scope(how: 'throw' | 'break' | 'commit'): Promise<string[]> {
@@ -608,7 +608,7 @@ describe('ending a consumer', () => {
       end: (abort: AbortController, consumer: Consumer<string>) => [abort.abort(), consumer.close()],
     },
     { first: 'close', end: (abort: AbortController, consumer: Consumer<string>) => [consumer.close(), abort.abort()] },
-  ])('by its signal and close together releases its partitions, $first first', async ({ end }) => {
+  ])('by its signal and close together releases its partitions ($first first)', async ({ end }) => {
     const topic = await newTopic(3)
     const abort = new AbortController()
     const consumer = topic.consumer('g', { signal: abort.signal })
@@ -690,7 +690,7 @@ describe('ending a consumer', () => {
     expect(valuesOf(await topic.consumer('g').read())).toEqual(range(2, 6))
   })
 
-  test('leaves no listener on its signal, even after another read', async () => {
+  test('leaves no listener on its signal, even if read is called afterwards', async () => {
     const topic = await newTopic(1)
     const { signal } = new AbortController()
     const consumer = topic.consumer('g', { signal })
@@ -750,7 +750,7 @@ describe('a reassigned partition', () => {
     expect(valuesOf(await second.read())).toEqual(['1', '3'])
   })
 
-  test('is released on leaving the loop that had one of its records in flight', async () => {
+  test("is released when the consumer leaves a loop that had one of the partition's records in flight", async () => {
     const topic = await newTopic(2, 2)
     const first = topic.consumer('g')
     const others: Consumer<string>[] = []
@@ -758,7 +758,7 @@ describe('a reassigned partition', () => {
       if (partition === 0) continue
       others.push(topic.consumer('g'))
       await others[0].lag()
-      // After this the first consumer knows which partition it must release.
+      // After this call, the first consumer knows which partition it must release.
       await first.lag()
       break
     }
@@ -824,7 +824,7 @@ describe('the cursor log', () => {
     expect((await again.stats()).groups).toEqual(groups.map((group) => ({ ...group, members: 0 })))
   })
 
-  test('rewinds a cursor that is past the end of the data before any append, and emits an event', async () => {
+  test('emits an event and rewinds a cursor that is past the end of the data, before anything is appended', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus, 0)

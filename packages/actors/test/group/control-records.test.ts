@@ -2,7 +2,7 @@ import { Walrus } from '@walrus-log/actors'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../../core/test/support/temporary.js'
 
-test("consumers get a tombstone whose headers merely contain the name of a control record's header", async () => {
+test('a tombstone is delivered to consumers even if its headers resemble those of a control record', async () => {
   await using walrus = await Walrus.open(temporaryDirectory())
   const users = await walrus.topic('users', { codec: 'json' })
   const producer = users.producer()

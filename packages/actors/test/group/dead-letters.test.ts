@@ -108,7 +108,7 @@ describe('dead letters', () => {
     expect([await pendingOf(letters), await redriven()]).toEqual([[], [1]])
   })
 
-  test('are left unchanged by an invalid filter, and their group cannot be paused', async () => {
+  test('are left unchanged if the filter is invalid, and their group cannot be paused', async () => {
     const { letters, put } = await scene({ partitions: 2 })
     await put(MIXED)
     const bad = [{ error: '' }, { offset: 1 }, { partition: 2 }, { ends: [-1] }, { key: 1 }, { keys: 'a' }]
@@ -138,7 +138,7 @@ describe('dead letters', () => {
     expect([await pendingOf(letters), await redriven()]).toEqual([[], [4]])
   })
 
-  test('are found after offsets that compaction has removed', async () => {
+  test('are found even if compaction has removed earlier offsets', async () => {
     const { letters, put, redriven } = await scene({ segmentEntries: 1, durability: 'disk' })
     for (const key of 'aabacd') await put([{ key }])
     await letters.discard({ offset: 1 })

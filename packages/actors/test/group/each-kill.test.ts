@@ -9,7 +9,7 @@ const KILLS = timesOf(2, 30)
 const RECORDS = 70 * (KILLS + 1)
 const KEYS = 7
 const PARALLEL = 4
-/** Per kill, each of the two consumers may repeat the attempts that it had in flight. */
+/** After each kill, both consumers may repeat the attempts that they had in flight. */
 const REPEATS_MAX = 2 * PARALLEL * KILLS
 
 test('kill -9 during each() loses no record or attempt, keeps the order per key, and repeats few attempts', async () => {

@@ -86,21 +86,24 @@ describe('each', () => {
   test.each([
     ['key', ['a1', 'b1', 'c1'], ['a1', 'b2', 'c1']],
     ['none', ['a1', 'a2', 'b1'], ['a1', 'a2', 'b2']],
-  ] as const)('with order %s, a slow record blocks only the records ordered after it', async (order, first, then) => {
-    const topic = await topicOf(['a1', 'a2', 'b1', 'b2', 'c1', 'd1'])
-    const calls = new Calls()
-    const consumer = topic.consumer('g')
-    const running = consumer.each(calls.deliver, { parallel: 3, order })
-    await calls.are(...first)
-    calls.end('b1')
-    await calls.are(...then)
-    expect(consumer.stats()).toMatchObject({ running: 3, waiting: 2, handled: 1, lag: 5 })
-    await consumer.close()
-    await running
-    expect(calls.begun.filter((_value, call) => !calls.signals[call].aborted)).toEqual(['b1'])
-    expect(await groupOf(topic)).toMatchObject({ lag: 5, deliveries: { waiting: 2, retrying: 0 } })
-    expect(await rest(topic)).toEqual(['a1', 'a2', 'b2', 'c1', 'd1'])
-  })
+  ] as const)(
+    'with order %s, lets a slow record block only the records that must follow it',
+    async (order, first, then) => {
+      const topic = await topicOf(['a1', 'a2', 'b1', 'b2', 'c1', 'd1'])
+      const calls = new Calls()
+      const consumer = topic.consumer('g')
+      const running = consumer.each(calls.deliver, { parallel: 3, order })
+      await calls.are(...first)
+      calls.end('b1')
+      await calls.are(...then)
+      expect(consumer.stats()).toMatchObject({ running: 3, waiting: 2, handled: 1, lag: 5 })
+      await consumer.close()
+      await running
+      expect(calls.begun.filter((_value, call) => !calls.signals[call].aborted)).toEqual(['b1'])
+      expect(await groupOf(topic)).toMatchObject({ lag: 5, deliveries: { waiting: 2, retrying: 0 } })
+      expect(await rest(topic)).toEqual(['a1', 'a2', 'b2', 'c1', 'd1'])
+    },
+  )
 
   test('with order partition, runs one record per partition at a time and follows new records', async () => {
     const topic = await topicOf([], 2)
@@ -177,7 +180,7 @@ describe('each', () => {
     await Promise.all([consumer.close(), running])
   })
 
-  test('gives each call its own signal, which aborts only while the call runs, even if it is accessed late', async () => {
+  test('gives each call its own signal, which can abort only while the call runs, even if the signal is first accessed later', async () => {
     const topic = await topicOf(['a', 'b', 'c', 'd'])
     const contexts: DeliveryContext[] = []
     const consumer = topic.consumer('g')
@@ -203,7 +206,7 @@ describe('each', () => {
     expect(delivered).toEqual(['a1', 'a2'])
   })
 
-  test('without dead letters, rejects with the last error when the other calls have ended, and loses nothing', async () => {
+  test('without a dead-letter topic, rejects with the last error once the other calls have ended, and loses nothing', async () => {
     const topic = await topicOf(['a1', 'b1', 'c1'])
     const calls = new Calls()
     const consumer = topic.consumer('g')
@@ -293,7 +296,7 @@ describe('each', () => {
     await Promise.all([first.close(), second.close(), ...running])
   })
 
-  test('stops reading a partition with 10,000 waiting records, continues with the others, and keeps all retries', async () => {
+  test('stops reading a partition once 10,000 records are waiting, but continues with the other partitions and keeps all retries', async () => {
     const topic = await topicOf([], 2)
     await sendAll(topic.producer({ partition: 0 }), Array(10_050).fill('bad'))
     const deliver = ({ value }: LogRecord<string>): void => {
@@ -336,7 +339,7 @@ describe('each', () => {
     expect((await groupOf(topic)).deliveries).toMatchObject({ retrying: 9001 })
   })
 
-  test('redelivers a few waiting records intact across 16 MiB of handled ones', async () => {
+  test('redelivers a few waiting records intact, even if 16 MiB of handled records lie between them', async () => {
     const topic = await topicOf(['a1'])
     await sendAll(topic.producer(), Array(9000).fill('x'.repeat(2000)))
     await topic.producer().flush()
@@ -353,7 +356,7 @@ describe('each', () => {
     expect(await rest(topic)).toEqual(['a1', 'a2', 'b1'])
   })
 
-  test('forgets waiting records when they are trimmed, and all delivery state on a seek', async () => {
+  test('forgets waiting records when they are trimmed, and forgets all delivery state on a seek', async () => {
     const topic = await topicOf(['a1', 'b1', 'c1', 'd1', 'e1'])
     const calls = new Calls()
     const consumer = topic.consumer('g')
@@ -380,7 +383,7 @@ describe('each', () => {
     expect(calls.signals[0].aborted).toBe(true)
   })
 
-  test('rejects invalid options by name and leaves the group, and refuses other calls on its consumer', async () => {
+  test('names an invalid option in its error and leaves the group, and refuses other calls on its consumer', async () => {
     const topic = await topicOf(['a1'])
     const wrong = { parallel: 0, order: 'time', retryMs: [1, -1], deadLetters: topic.name, retries: 3 }
     for (const [field, value] of Object.entries(wrong)) {
@@ -417,7 +420,7 @@ describe('redrive', () => {
     return shared().topic(deadLetters)
   }
 
-  test('appends each letter once to its original partition, for only the group that failed it', async () => {
+  test('appends each letter once to its original partition, and only the group that failed it receives it', async () => {
     const topic = await topicOf([], 2)
     await topic.producer({ partition: 1 }).appendBatch(['a1', 'a2', 'a3'], { key: 'a', headers: { trace: 7 } })
     const letters = await deadLetterAll(topic)

@@ -6,7 +6,7 @@ import { type Fault, Faults } from '../log/faults.js'
 import { errorOf, openLog, TestThread, temporaryDirectory } from '../log/fixture.js'
 
 const faults = new Faults()
-/** Kept small, because a writer that dies too often within a minute is not restarted. */
+/** The number of records is small, because a writer that dies too often within a minute is not restarted. */
 const RECORDS = 3
 
 async function openFaulty(directory: string): Promise<{ walrus: Walrus; topic: Topic<string> }> {
@@ -70,7 +70,7 @@ describe("with checkpoint: 'each', no record is repeated or skipped", () => {
   })
 })
 
-test('a cursor before the first offset moves to that offset and emits an event, even if another topic has corrupt settings', async () => {
+test('a cursor that points before the first offset is moved there with an event, even if another topic has corrupt settings', async () => {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)
   const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentEntries: 2 })
@@ -105,7 +105,7 @@ test('a corrupt cursor log fails consumers, but not producers', async () => {
   await walrus.close()
   const file = path.join(directory, 'default', '__cursors', '0', `${'0'.repeat(20)}.log`)
   const bytes = fs.readFileSync(file)
-  // Corrupt the first batch. The second batch proves that it was acknowledged.
+  // Corrupt the first batch. The second batch proves that the first was acknowledged.
   bytes[64 + 100] ^= 1
   fs.writeFileSync(file, bytes)
   const again = await openLog(directory)

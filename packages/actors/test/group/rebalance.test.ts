@@ -100,7 +100,7 @@ describe('each', () => {
 })
 
 describe('a consumer whose partition is still held by another member', () => {
-  /** The holder has a record in flight in both partitions, so it cannot yet release the one assigned to the newcomer. */
+  /** Sets up two consumers. The first has a record in flight in both partitions, so it cannot yet release one to the second. */
   async function contested(): Promise<
     Record<'holder' | 'newcomer', Consumer<string>> & { asked: () => Promise<void> }
   > {

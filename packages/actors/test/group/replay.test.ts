@@ -9,7 +9,7 @@ const RANGES = new URL('../workers/scan-ranges.js', import.meta.url)
 const numbers = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, at) => from + at)
 const open = (options: TopicOptions = {}) => logOf().topic<number>(newName(), { codec: 'json', ...options })
 
-/** Creates a topic with the numbers 0 to 29 at those offsets, in batches of 10. */
+/** Creates a topic with the numbers 0 to 29, in batches of 10. Each number equals its offset. */
 async function thirty(options?: TopicOptions): Promise<Topic<number>> {
   const topic = await open(options)
   await using producer = topic.producer()
@@ -65,7 +65,7 @@ describe.each(['a loop', 'each', 'read'])('the to option of a consumer, in %s', 
     expect(await consume(topic)).toEqual(numbers(6, 13))
   })
 
-  test('ends even if later records await a retry, and the next consumer receives those', async () => {
+  test('ends the consumer even if later records await a retry, and the next consumer receives those records', async () => {
     const topic = await thirty()
     const first = topic.consumer('g')
     const running = first.each(
@@ -92,7 +92,7 @@ test('a read stops inside a batch, and the slices of a scan report the offsets t
   expect(await scanned(topic, { from: 99 })).toEqual([])
 })
 
-test('the to option is rejected together with follow or positions, and so is a name over 255 characters', async () => {
+test('the to option cannot be combined with follow or positions, and a name over 255 characters is rejected', async () => {
   const topic = await open()
   await expectRefusal(() => topic.read({ to: 1, follow: true }), 'INVALID_ARGUMENT', { field: 'follow' })
   await expectRefusal(() => topic.read({ to: 1, positions: [] }), 'INVALID_ARGUMENT', { field: 'positions' })

@@ -33,7 +33,7 @@ function sessionWith(shares: Share[]): { session: ConsumerSession<string>; relea
   return { session: new ConsumerSession<string>(options as unknown as SessionOptions), releases }
 }
 
-test('a partition that is revoked before the session has seen its assignment is released', async () => {
+test('a partition is released if it is revoked before the session has seen its assignment', async () => {
   const { session, releases } = sessionWith([{ partition: 2, generation: 5, offset: 9, isRevoked: true }])
   await session.join({ notice: () => {}, end: async () => {} })
   expect(releases).toEqual([{ partition: 2, generation: 5 }])

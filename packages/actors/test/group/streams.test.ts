@@ -45,7 +45,7 @@ const toValue = () =>
     transform: (record: LogRecord<number>, _encoding, done) => done(null, record.value),
   })
 
-/** These finish a record before they ask for the next, so only the rejected order and later ones are redelivered. */
+/** These pipelines finish a record before they ask for the next, so only the rejected order and later ones are redelivered. */
 const exactWays: [string, Way][] = [
   ['pipeline(consumer, writable)', (consumer, warehouse) => pipeline(consumer, warehouse.writable())],
   [
@@ -148,7 +148,7 @@ describe('a record that fails in a Node stream', () => {
   })
 })
 
-test('a pipeline aborted during a write does not mark the record of a later loop as handled', async () => {
+test('a pipeline that is aborted during a write does not mark a record as handled once a later loop has received it', async () => {
   const topic = await orders()
   const consumer = topic.consumer('g')
   const stop = new AbortController()
@@ -173,7 +173,7 @@ test('a pipeline aborted during a write does not mark the record of a later loop
   expect((await topic.consumer('g').read(1))[0].value).toBe(0)
 })
 
-test('a pipeline over a consumer waits for more, and ends when the consumer is closed', async () => {
+test('a pipeline over a consumer waits for more records, and ends when the consumer is closed', async () => {
   const topic = await orders()
   const consumer = topic.consumer('g')
   const warehouse = new Warehouse(-1)

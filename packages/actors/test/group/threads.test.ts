@@ -110,7 +110,7 @@ describe('consumers of one group in several threads', () => {
     },
   )
 
-  test.each(['throw', 'exit'] as const)('lose nothing to a thread that ends by %s', async (end) => {
+  test.each(['throw', 'exit'] as const)('lose no record if a thread ends by %s', async (end) => {
     const topic = await newTopic()
     await append(topic, 0, 200)
     const doomed = new ConsumerThread(topic, 'each', { end })
@@ -123,7 +123,7 @@ describe('consumers of one group in several threads', () => {
     expectGuarantees([doomed, successor], 1)
   })
 
-  test('do not keep an idle thread alive, and take over its partitions', async () => {
+  test('let an idle thread exit, and take over its partitions', async () => {
     const topic = await newTopic()
     await append(topic, 0, 40)
     const idle = new ConsumerThread(topic, 'each', { end: 'forget' })

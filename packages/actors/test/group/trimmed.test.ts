@@ -10,7 +10,7 @@ const PARTITIONS = 3
 const GROUP = 'g'
 type Range = [from: number, to: number]
 
-/** Appends numbers in small batches. Each goes to partition `number % PARTITIONS`, at offset `number / PARTITIONS`. */
+/** Appends numbers in small batches. Each number goes to partition `number % PARTITIONS`, at offset `number / PARTITIONS`. */
 async function append(topic: Topic<string>, from: number, count: number): Promise<void> {
   const producers = Array.from({ length: PARTITIONS }, (_none, partition) => topic.producer({ partition }))
   for (let number = from; number < from + count; number++) {

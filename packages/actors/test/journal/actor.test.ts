@@ -233,7 +233,7 @@ describe('a failed append', () => {
     expect(system.events.some(({ type }) => type === 'restarted')).toBe(true)
   })
 
-  test('keeps later events out of the log if their commands saw the failed event', async () => {
+  test('keeps later events out of the log if their commands depended on the failed event', async () => {
     const { system, log, account, journal } = await open()
     log.isAutomatic = false
     const asks = [account.ask.deposit(5), account.ask.withdraw(5)].map(watched)
@@ -246,7 +246,7 @@ describe('a failed append', () => {
     expect(journal()).toEqual([])
   })
 
-  test('stops a fenced actor, which does not restart and reclaim the journal', async () => {
+  test('stops the actor if it was fenced, so that it cannot restart and reclaim the journal', async () => {
     const log = new TestLog()
     const { system, account } = await open({}, log)
     const other = await open({}, log)
@@ -306,7 +306,7 @@ describe('a handler that throws', () => {
     await expect(system.until(account.ask.fail(5))).rejects.toMatchObject({ code: 'ACTOR_FAILED' })
     expect(await system.until(account.ask.deposit(1))).toBe(2)
     expect(system.nowMs).toBe(0)
-    // Exceed the limit on pending appends: the actor must also resume after that pause.
+    // Exceed the limit on pending appends, which pauses the actor. It must resume after that pause too.
     log.isAutomatic = false
     const asks = Array.from({ length: 1_500 }, () => account.ask.deposit(1))
     await system.run()
@@ -482,7 +482,7 @@ describe('a snapshot', () => {
     ])
   })
 
-  test('trims earlier events according to keepEvents once it is durable', async () => {
+  test('causes earlier events to be trimmed according to keepEvents once the snapshot is durable', async () => {
     for (const [keepEvents, trims] of [
       [true, []],
       [false, [2, 5]],

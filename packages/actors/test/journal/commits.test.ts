@@ -39,7 +39,7 @@ function* permutations(left: readonly number[]): Generator<number[]> {
   }
 }
 
-test('for any order of completed and failed appends, replies are in order, reflect only durable events, and stop at a failure', () => {
+test('replies stay in order, reflect only durable events and stop at a failure, however the appends complete or fail', () => {
   const COMMANDS = 4
   const numbers = Array.from({ length: COMMANDS }, (_, number) => number)
   let runs = 0

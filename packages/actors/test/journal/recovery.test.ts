@@ -81,7 +81,7 @@ test('a trimmed journal is recovered from a snapshot, and recovery fails without
   await expect(recovered({ first: 100, records: [] })).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
 })
 
-test('a gap after the newest snapshot fails recovery with its offset, and a gap before it is ignored', async () => {
+test('recovery fails with the offset of a gap after the newest snapshot, and ignores a gap before it', async () => {
   for (const hole of [0, 2, 4]) {
     const records = [0, 1, 2, 3, 4].map((event) => (event === hole ? null : event))
     await expect(recovered({ records })).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', offset: hole })

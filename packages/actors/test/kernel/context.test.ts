@@ -104,7 +104,7 @@ describe('the stash', () => {
       },
     }))
 
-  it('defers messages, which are later handled and answered before those in the mailbox', async () => {
+  it('defers messages, and they are later handled and answered before the messages in the mailbox', async () => {
     const system = open(2)
     const log: number[] = []
     const { tell, ask } = system.refIn(0, system.spawnIn(1, store(log)))
@@ -331,7 +331,7 @@ describe('async handlers', () => {
     expect(most).toBe(3)
   })
 
-  it('that overlap all have their asks rejected if one fails and the actor restarts', async () => {
+  it('that are running concurrently all have their asks rejected if one fails and the actor restarts', async () => {
     const system = open()
     const gates: ((error?: Error) => void)[] = []
     const ref = system.spawn(
@@ -550,7 +550,7 @@ describe('spawning by URL', () => {
     expect(system.kernel(0).deadLetters.total).toBe(0)
   })
 
-  it('works from any thread, and creates a child of thread 0', async () => {
+  it("works from any thread, and makes the actor a child of thread 0's root", async () => {
     const system = open(2)
     const url = system.define(defineActor<{ where(): string }>(({ path }) => ({ where: () => path })))
     const ref = (await system.until(system.kernel(1).spawn(url, { name: 'x', placement: 'shared' }))) as ActorRef<{
@@ -596,7 +596,7 @@ describe('spawning by URL', () => {
   )
 
   it.each(['pinned', 'shared'] as const)(
-    'does not keep the system from stopping just as a %s actor fails to start',
+    'does not block a system stop that begins just as a %s actor fails to start',
     async (placement) => {
       const system = open(2)
       const url = system.define(defineActor<object>(() => ({ onStart: () => Promise.reject(new Error('no way')) })))

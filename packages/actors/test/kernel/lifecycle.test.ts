@@ -99,7 +99,7 @@ describe('an actor that is stopped', () => {
     expect(await system.until(ended)).toEqual({ reason: 'stopped' })
   })
 
-  it('still fires the timers that running handlers wait for', async () => {
+  it('still fires the timers that its running handlers are waiting for', async () => {
     const system = new TestSystem({ seed: SEED })
     const slow = defineActor<{ work(): Promise<string> }>(
       ({ timers }) => ({
@@ -320,7 +320,7 @@ describe('an actor that fails', () => {
     expect(left).toBe(1)
   })
 
-  it('and escalates restarts its parent, which kills and respawns its children', async () => {
+  it('and escalates the failure restarts its parent, which kills and respawns its children', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
     const child = logging(log)
@@ -346,7 +346,7 @@ describe('an actor that fails', () => {
     expect(system.kernel().cells.count).toBe(3)
   })
 
-  it('during startup and escalates is started again if its parent is resumed', async () => {
+  it('during startup and escalates the failure is started again if its parent is resumed', async () => {
     const system = new TestSystem({ seed: SEED })
     let starts = 0
     const child = defineActor<{ count(): number }>(() => ({
@@ -479,7 +479,7 @@ describe('an actor whose parent lives in another thread', () => {
     expect(await system.until(ended)).toEqual({ reason: 'stopped' })
   })
 
-  it('honours watch and unwatch requests that reach its new thread before it has restarted', async () => {
+  it('honours watch and unwatch requests that reach its new thread before the actor has restarted', async () => {
     const { system, child, setUps } = await open()
     system.killThread(4)
     await system.run()
@@ -664,7 +664,7 @@ describe('an actor that awaits a restart after its thread died', () => {
     }
   })
 
-  it('leaves no thread termination timer if it is killed after it has ended', async () => {
+  it('leaves no timer for terminating its thread if kill() is called after the actor has ended', async () => {
     const { system, ref } = await open()
     const kernel = system.kernel(0)
     await system.until(kernel.kill(ref))
@@ -750,7 +750,7 @@ describe('an actor that awaits a restart after its thread died', () => {
     if (placement === 'pinned') expect(() => system.kernel(thread)).toThrow(`no thread ${thread}`)
   })
 
-  it('keeps its pinned thread if a child in that thread is killed and is slow to stop', async () => {
+  it('keeps its pinned thread if a killed child in that thread is slow to stop', async () => {
     const system = new TestSystem({ seed: SEED })
     const slow = defineActor<object>(() => ({ onStop: () => new Promise(() => {}) }))
     const parent = defineActor<{ hatch(): ActorRef<object> }, undefined>(({ spawn }) => ({ hatch: () => spawn(slow) }))
@@ -830,7 +830,7 @@ describe('an actor that awaits a restart after its thread died', () => {
     expect(system.kernel(0).deadLetters.counts['thread-ended']).toBeGreaterThan(0)
   })
 
-  it('rejects asks with "is being restarted", or with "may be restarting" in threads that cannot know', async () => {
+  it('rejects asks with "is being restarted", or with "may be restarting" if the asking thread cannot be sure', async () => {
     const { system, ref } = await open()
     const refusals = async () => {
       const errors: string[] = []

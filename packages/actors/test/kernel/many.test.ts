@@ -33,7 +33,7 @@ const skynet = defineActor<Sum, { first: number; size: number; to: ActorRef<Sum>
 })
 
 describe('large numbers of actors', () => {
-  it('in a tree of 10,000 short-lived leaves need fewer than 100 slots at a time', async () => {
+  it('need fewer than 100 slots at a time for a tree with 10,000 short-lived leaves', async () => {
     const system = new TestSystem({ seed: SEED })
     const kernel = system.kernel()
     const probe = system.probe<Sum>()

@@ -55,7 +55,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(given[0]).not.toBe(sent)
   })
 
-  it("has unsendable arguments rejected at the sender, with the field's name", async () => {
+  it('never receives unsendable arguments: the sender gets an error that names the field', async () => {
     const system = open()
     const recorder = defineActor<{ keep(value: unknown): void }>(() => ({ keep() {} }))
     const ref = system.refIn(from, system.spawnIn(at, recorder))
@@ -98,7 +98,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(await system.until(ref.ask.total())).toBe(0)
   })
 
-  it("rejects an ask with the handler's error, including its stack, as the cause", async () => {
+  it("rejects an ask with an error whose cause is the handler's error, including its stack", async () => {
     const system = open()
     const bad = defineActor<{ work(): void }>(() => ({
       work() {
@@ -111,7 +111,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(error.cause.stack).toContain('messages.test.ts')
   })
 
-  it('lets an ask time out exactly at its timeout', async () => {
+  it('fails an unanswered ask exactly when its timeout expires', async () => {
     const system = open()
     const probe = system.probe<{ slow(): number }>(at)
     const ref = system.refIn(from, probe.ref)
@@ -126,7 +126,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(system.kernel(from).asks.count).toBe(0)
   })
 
-  it("lets a signal abort an ask, which rejects with the signal's reason", async () => {
+  it("rejects an ask with the signal's reason when the signal aborts", async () => {
     const system = open()
     const probe = system.probe<{ slow(): number }>(at)
     const ref = system.refIn(from, probe.ref)

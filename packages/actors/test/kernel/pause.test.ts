@@ -91,7 +91,7 @@ describe('context.fail', () => {
     expect(await system.until(ended)).toMatchObject({ reason: 'failed', error: { message: 'no use' } })
   })
 
-  it('has no effect on the context of an earlier incarnation', async () => {
+  it('has no effect when called on the context of an earlier incarnation', async () => {
     const { system, contexts, ref } = open()
     ref.tell.fail()
     await system.until(ref.ask.work(1))

@@ -33,7 +33,7 @@ const work = async (system: TestSystem, ref: ActorRef<Worker>, keys: string[]): 
 }
 
 describe('a router', () => {
-  it('distributes messages round-robin, also for senders in other threads', async () => {
+  it('distributes messages round-robin, including those from senders in other threads', async () => {
     const { system, workers } = setUp()
     const router = system.refIn(
       1,
@@ -42,7 +42,7 @@ describe('a router', () => {
     expect(await work(system, router, ['a', 'b', 'c', 'd'])).toEqual(['w0', 'w1', 'w2', 'w0'])
   })
 
-  it("sends a key's messages to the same routee as long as it lives, even if other routees end", async () => {
+  it("sends a key's messages to the same routee while that routee lives, even if other routees end", async () => {
     const { system, workers } = setUp()
     const by = { key: (_method: string, [key]: readonly unknown[]) => String(key) }
     const router = system.spawn(defineRouter<Worker>({ by }), { args: { routees: workers } })

@@ -18,12 +18,12 @@ describe('the supervision decision after a failure', () => {
     expect(judge(failure())).toEqual({ action: 'restart', pauseMs: 25, history: [1_000_000] })
   })
 
-  it('is restart instead of resume if the actor has no state yet', () => {
+  it('is to restart instead of resume if the actor has no state yet', () => {
     const options = fillSupervision({ onFailure: 'resume' })
     expect(judge(failure({ options, hasState: false }))).toMatchObject({ action: 'restart' })
   })
 
-  it('is stop once restartsMax is exceeded within the window', () => {
+  it('is to stop once restartsMax is exceeded within the window', () => {
     const options = fillSupervision({ restartsMax: 2, windowMs: 1_000 })
     expect(judge(failure({ options, history: [999_001, 999_500] }))).toEqual({ action: 'stop' })
     expect(judge(failure({ options, history: [999_000, 999_500] }))).toMatchObject({

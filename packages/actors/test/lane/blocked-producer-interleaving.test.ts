@@ -15,7 +15,7 @@ const OWN_LANE = 0
 const OTHER_LANE = 1
 const BELL = clientAt(CLIENT) + CLIENT_DOORBELL_AT
 const BLOCKED_FOR = clientAt(CLIENT) + CLIENT_BLOCKED_FOR_AT
-/** Per lane, the number of times that its writer has freed space. */
+/** The index of the per-lane counters that record how often each lane's writer has freed space. */
 const ROOM = clientAt(CLIENT) + CLIENT_WORDS
 
 let restore: () => void
@@ -49,7 +49,7 @@ const block = (words: Int32Array, lane: number, times: number) => (): void => {
   }
 }
 
-it('a blocked producer is woken for its lane, regardless of rings for another lane', () => {
+it("a blocked producer is woken when its lane has space, even if another lane's writer rings too", () => {
   const { words, explored } = memory()
   const states = explore({
     sides: [
@@ -66,7 +66,7 @@ it('a blocked producer is woken for its lane, regardless of rings for another la
   expect(states).toBeGreaterThan(300)
 })
 
-it('a producer that blocks on two lanes in turn is woken by one writer that frees space in both', () => {
+it('a producer that blocks on two lanes in turn is woken each time if one writer frees space in both', () => {
   const { words, explored } = memory()
   explore({
     sides: [
@@ -89,7 +89,7 @@ it('a producer that blocks on two lanes in turn is woken by one writer that free
   })
 })
 
-it('a producer that is blocked on one lane is not woken for another', () => {
+it('a producer that is blocked on one lane is not woken when another lane has space', () => {
   const { words, explored } = memory()
   const ends = () =>
     explore({

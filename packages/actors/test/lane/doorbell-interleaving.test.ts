@@ -103,7 +103,7 @@ describe('a doorbell, under every interleaving', () => {
     expect([...ends].sort()).toEqual([0, 1, 2, 3])
   })
 
-  it('wakes an owner that blocks while its event loop has the bell armed', () => {
+  it('wakes an owner that blocks while its event loop has armed the doorbell', () => {
     const words = new Int32Array(2)
     const send = (): void => {
       Atomics.store(words, WORK, 1)

@@ -71,7 +71,7 @@ describe('the doorbell of an event loop', () => {
     expect(waiter.polls).toBe(3)
   })
 
-  it('needs no ring for work on its own thread, and misses no concurrent or later work from others', async () => {
+  it('needs no ring for work from its own thread, and misses no work from other threads', async () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     const waiter = new WorkWaiter(words, 3)
@@ -94,7 +94,7 @@ describe('the doorbell of an event loop', () => {
     expect(isSleeping(words, BELL)).toBe(false)
   })
 
-  it('does not arm for a waiter that has nothing to wait for', () => {
+  it('is not armed for a waiter that has nothing to wait for', () => {
     const words = newWords()
     words[WORK] = 1
     const bell = new EventedDoorbell(words, BELL)
@@ -119,7 +119,7 @@ describe('the doorbell of an event loop', () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     const waiter: WorkWaiter = new WorkWaiter(words, 1, (polls) => {
-      // After the poll that found nothing, and before the wait.
+      // The work arrives after the poll that found nothing, and before the wait.
       if (polls === 1) queueMicrotask(() => work(words))
     })
     bell.add(waiter)
@@ -164,7 +164,7 @@ describe('the doorbell of an event loop', () => {
     expect(isSleeping(words, BELL)).toBe(false)
   })
 
-  it('removes a waiter that a listener finished during the same ring', async () => {
+  it('removes a waiter in the same ring if a listener has completed its work', async () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     let isOver = false
@@ -280,7 +280,7 @@ describe('the other wait primitives', () => {
     await waitWhile(words, WORK, 2)
   })
 
-  it('count nested KeepAlive holds with a single timer', () => {
+  it('use a single timer for nested KeepAlive holds', () => {
     const timers = countHeldTimers()
     const keepAlive = new KeepAlive()
     keepAlive.hold()

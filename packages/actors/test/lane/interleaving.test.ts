@@ -100,7 +100,7 @@ describe.each(['at-once', 'late'] as const)(
 )
 
 describe('the interleaving search', () => {
-  it('finds a sender that publishes before it has written', () => {
+  it('detects a sender that publishes an entry before writing it', () => {
     const words = new Int32Array(1)
     const memory = new Uint32Array(1)
     const { u32 } = steppedRegion(memory)

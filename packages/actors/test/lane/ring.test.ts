@@ -211,7 +211,7 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
     }
   })
 
-  it('can be filled to the last byte, and is unchanged by a send when full', () => {
+  it('can be filled to the last byte, and a further send changes nothing', () => {
     const lane = new ModelledLane({ ringBytes: 512, start: 2 ** 31 - 64, framing })
     for (let sent = 0; sent < 4; sent++) expect(lane.send(128)).toBe(true)
     expect(lane.writer.freeBytes()).toBe(0)
@@ -243,7 +243,7 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
     expect(reader.next()).toBe(again)
   })
 
-  it('refuses an entry larger than half the ring, which could wait forever', () => {
+  it('refuses an entry larger than half the ring, because it might never fit', () => {
     const lane = new ModelledLane({ ringBytes: 256, start: 0, framing })
     expect(() => lane.writer.claim(136)).toThrow('half of its ring')
   })
@@ -267,7 +267,7 @@ describe('a lane', () => {
     lane.send(64)
     lane.look()
     lane.next()
-    // Both sides die, the receiver before it has released its entry.
+    // Both sides die. The receiver has not yet released its entry.
     const words = new AtomicWords(lane.words)
     const reader = new LaneReader(lane.region, words, lane.place, MESSAGE_FRAMING)
     const writer = new LaneWriter(lane.region, words, lane.place, MESSAGE_FRAMING)

@@ -68,7 +68,7 @@ function recordAtomics(words: Int32Array, names: Record<number, string>): { acce
 }
 
 describe('the memory accesses of a lane', () => {
-  it('complete an entry and the padding before it before the tail advances', () => {
+  it('write an entry and its leading padding completely before the tail advances', () => {
     const region = Region.allocate(256)
     const words = new RecordingWords()
     const seen: number[][] = []

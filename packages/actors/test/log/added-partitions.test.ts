@@ -48,7 +48,7 @@ test('a read-only log follows added partitions, and adds none', async () => {
   expect(await errorOf(seen.alter({ partitions: 5 }))).toMatchObject({ code: 'READ_ONLY' })
 })
 
-test('a log that stopped before the directories of added partitions were created opens with all partitions', async () => {
+test('a log opens with all partitions even if it stopped before the directories of added partitions were created', async () => {
   const directory = temporaryDirectory()
   const first = await openLog(directory)
   await (await first.topic<number>('trips', JSON_TOPIC)).producer({ producerId: 'p' }).append(0)

@@ -125,7 +125,7 @@ describe('threads attached to a log', () => {
   test('can exit without close: their records are stored, and other threads continue', async () => {
     const walrus = await openLog()
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
-    // Together they need more slots than exist, so the slots of exited threads must be reclaimed.
+    // Together these threads need more slots than exist, so the slots of exited threads must be reclaimed.
     const names = [0, 1, 2, 3]
     for (const name of names) {
       expect(await new TestThread('attached', { handle: walrus.handle(), name, forgets: 50 }).ended).toBe(0)

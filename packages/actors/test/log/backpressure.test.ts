@@ -93,7 +93,7 @@ describe('with a stalled disk', () => {
     expect(await readValues(await again.topic<string>('t'))).toEqual(['first', ...sent, 'appended'])
   })
 
-  test('closing a producer while another thread closes the log waits for the records already sent', async () => {
+  test('a producer that is closed while another thread closes the log waits for its sent records', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory, { fileSystem: Faults.fileSystem })
     await walrus.topic('t', { codec: 'utf8' })
@@ -131,7 +131,7 @@ describe('with a stalled disk', () => {
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const thread = new TestThread('attached', { handle: walrus.handle(), name: 0 })
     faults.block(['write'])
-    // Three times the capacity of a lane.
+    // The records add up to three times the capacity of a lane.
     thread.post({ do: 'append and send', topic: 't', count: 3000 })
     expect(await thread.next()).toBe('appended')
     faults.unblock()

@@ -47,7 +47,7 @@ test.each([
   ['a length beyond the end of the batch', BATCH_HEADER_BYTES + RECORD_VALUE_LENGTH_AT, 1000, []],
   ['a length of almost 4 GiB', BATCH_HEADER_BYTES + RECORD_VALUE_LENGTH_AT, 0xffff_fff0, []],
 ])(
-  'a batch whose producer wrote %s yields the records before it, then throws SEGMENT_CORRUPT',
+  'if a producer wrote %s, the batch yields the preceding records and then throws SEGMENT_CORRUPT',
   (_what, at, lie, before) => {
     const batch = batchOf(0, ({ u32 }) => {
       u32[at >>> 2] = lie

@@ -54,7 +54,7 @@ test('overlapping calls of next settle in order, whatever their timing', async (
   }
 })
 
-test('no value follows return, throw or break, even if more are buffered', async () => {
+test('no value is yielded after return, throw or break, even if more are buffered', async () => {
   const left = numbers()
   for await (const value of left.values) if (value === 1) break
   expect(left.ends()).toBe(1)

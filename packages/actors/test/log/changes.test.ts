@@ -65,7 +65,7 @@ test('changes to a thousand topics all run, with bounded concurrency', async () 
 
 const requestOf = (name: string): OpenProducerRequest => ({ topic: 't', slot: 0, name, partition: null })
 
-test('producers requested while their topic is busy are opened together, each with its own result', async () => {
+test('producers that are requested while their topic is busy are opened together, and each gets its own result', async () => {
   const changes = new Changes()
   const log: string[] = []
   const busy = step(log, 'busy')
@@ -87,7 +87,7 @@ test('producers requested while their topic is busy are opened together, each wi
   expect(opened).toEqual([['a', 'bad', 'c'], ['d']])
 })
 
-test('all waiting producer openings are rejected once changes are no longer accepted', async () => {
+test('all waiting requests to open a producer are rejected once changes are no longer accepted', async () => {
   const openings = new ProducerOpenings(
     () => Promise.reject(new Error('closed')),
     async () => [],

@@ -11,7 +11,7 @@ interface Report {
 /** The errors allowed for a call while the log closes or its topic is deleted. */
 const CODES = ['CLOSED', 'UNKNOWN_TOPIC', 'MAILBOX_FULL', 'CONSUMER_FENCED', 'PRODUCER_FENCED', 'OUT_OF_SEQUENCE']
 
-test('close during concurrent appends, reads, trims and deletions on several threads settles every call, keeps acknowledged records, and lets the process exit', async () => {
+test('closing under load from several threads settles every call, keeps acknowledged records, and lets the process exit', async () => {
   const random = randomOf('close amid')
   for (let round = 0; round < timesOf(1, 8); round++) {
     const directory = temporaryDirectory()

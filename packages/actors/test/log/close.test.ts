@@ -73,7 +73,7 @@ describe('close', () => {
     }
   })
 
-  test('by await using does not mask the error of a failed append', async () => {
+  test('through await using does not mask the error of a failed append', async () => {
     const walrus = await openLog()
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const failing = async (): Promise<void> => {
@@ -88,7 +88,7 @@ describe('close', () => {
   test('of a producer leaves the log open, and frees its lanes for reuse', async () => {
     const walrus = await openLog(undefined, { laneBytesMax: 2 << 20 })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
-    // Far more producers than fit in lane memory at once.
+    // Open far more producers than fit in lane memory at once.
     for (let index = 0; index < 100; index++) {
       await using producer = topic.producer()
       producer.send(String(index))
@@ -142,7 +142,7 @@ describe('a process', () => {
     expect(values).toEqual(['appended', 'appended', 'sent', 'appended', 'appended', 'sent', 'appended'])
   })
 
-  test('with a following reader stays alive until the reader is aborted', async () => {
+  test('stays alive while a reader follows a topic, until the reader is aborted', async () => {
     const { messages, code } = await runProcess('process', { directory: temporaryDirectory(), mode: 'follow' })
     expect([messages, code]).toEqual([['acknowledged', 'still here', 'aborted'], 0])
   })

@@ -9,7 +9,7 @@ const logOf = sharedLog()
 
 const COMPACT: TopicOptions = { codec: 'json', cleanup: 'compact', segmentEntries: 10, durability: 'disk' }
 
-/** Polls for the result of the reader pool's background work. */
+/** Polls until the condition holds, because the reader pool works in the background. */
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5))
 }
@@ -24,7 +24,7 @@ async function filled(walrus: Walrus, options: TopicOptions = {}): Promise<Topic
   return topic
 }
 
-/** The records of `filled` that survive compaction: the newest sealed segment and the open one. */
+/** The records of `filled` that survive compaction: those in the newest sealed segment and in the open one. */
 const LEFT = Array.from({ length: 15 }, (_none, index) => `${80 + index}:k${index % 5}=${80 + index}`)
 
 describe('compaction by key', () => {
@@ -142,7 +142,7 @@ describe('compaction by key', () => {
     expect(offsets(await consumer.read(3))).toEqual(expected.filter((n) => n >= 150).slice(0, 3))
   })
 
-  test('rejects invalid settings by name', async () => {
+  test('rejects an invalid setting, and names it in the error', async () => {
     const wrong = (options: object) => logOf().topic(newName(), options as TopicOptions)
     await expectRefusal(wrong({ cleanup: 'wipe' }), 'INVALID_ARGUMENT', { field: 'cleanup' })
     await expectRefusal(wrong({ deleteGraceMs: -1 }), 'INVALID_ARGUMENT', { field: 'deleteGraceMs' })

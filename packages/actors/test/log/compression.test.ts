@@ -29,7 +29,7 @@ function compressedOf(directory: string): number[] {
   })
 }
 
-/** Polls for the result of the reader pool's background work. */
+/** Polls until the condition holds, because the reader pool works in the background. */
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5))
 }
@@ -110,7 +110,7 @@ describe('compression', () => {
     expect(fs.readFileSync(name)).toEqual(corrupt)
   })
 
-  test('with an unknown codec is rejected by name', async () => {
+  test('with an unknown codec is rejected, and the error names the option', async () => {
     const walrus = await openLog()
     const wrong = { compression: 'gzip' } as unknown as TopicOptions
     await expectRefusal(walrus.topic('t', wrong), 'INVALID_ARGUMENT', { field: 'compression' })

@@ -27,7 +27,7 @@ describe('the durability in an acknowledgement', () => {
     }
   })
 
-  test('is honored for a duplicate that asks for more durability than the original', async () => {
+  test('is the stricter one if a duplicate asks for more durability than the original', async () => {
     const walrus = await openLog()
     const topic = await walrus.topic<string>('t', { codec: 'utf8', durability: 'os' })
     const producer = topic.producer({ producerId: 'named' })

@@ -149,7 +149,7 @@ describe('names and options', () => {
     expect(error.field).toMatch(new RegExp(`^${field}`))
   })
 
-  test('topic rejects unknown and invalid options by name', async () => {
+  test('topic() rejects an unknown or invalid option, and names it in the error', async () => {
     const walrus = await openLog()
     const wrong: [object, string][] = [
       [{ partition: 2 }, 'partition'],
@@ -165,7 +165,7 @@ describe('names and options', () => {
     expect(await walrus.topics()).toEqual([])
   })
 
-  test('producer and read reject unknown and invalid options by name', async () => {
+  test('producer() and read() reject an unknown or invalid option, and name it in the error', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8', partitions: 2 })
     for (const options of [{ partition: 2 }, { partition: -1 }]) {
       await expectRefusal(() => topic.producer(options), 'INVALID_ARGUMENT', { field: 'partition' })

@@ -87,7 +87,7 @@ async function expectKeptAfterReopen({ directory, walrus, outcomes }: FailingLog
   await again.close()
 }
 
-/** Runs the workload repeatedly, with the fault at successive calls until it no longer fires. Returns the outcome of each run. */
+/** Repeats the workload, injecting the fault at a later call each time, until the fault no longer fires. Returns each run's outcome. */
 async function failInTurn(fault: Omit<Fault, 'at'>, { walrus, outcomes }: FailingLog): Promise<Outcome[]> {
   const found: Outcome[] = []
   for (let at = 1, isOver = false; !isOver; at += STRIDE) {
@@ -303,7 +303,7 @@ test('records that were sent and later refused are reported once, by flush or by
   expect(await readValues(await again.topic<string>('t'))).toEqual(['kept', 'kept too'])
 })
 
-test('a sync failure at any point of close acknowledges none of the records that it covered', async () => {
+test('if a sync fails at any point during close, none of the records that it covered is acknowledged', async () => {
   const directory = temporaryDirectory()
   let walrus = await openFaulty(directory)
   for (let at = 1, isOver = false; !isOver; at += strideOf(3)) {

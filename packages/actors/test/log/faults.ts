@@ -25,7 +25,7 @@ export interface Fault {
   when?: 'before' | 'after'
   kinds?: readonly CallKind[]
   roles?: readonly (keyof typeof ROLE_BITS)[]
-  /** After the disk failure, the writer dies before its nth following call of any kind, counted from 1. */
+  /** Makes the writer die after the disk failure, just before its nth file system call of any kind (counted from 1). */
   thenDieAt?: number
 }
 
@@ -34,7 +34,7 @@ export interface LoggedCall {
   failed: boolean
   /** The base offset of the segment, or -1 for other files. */
   base: number
-  /** A hash of the file's path, because segments of several partitions have the same base offset. */
+  /** A hash of the file's path. It distinguishes segments of different partitions that have the same base offset. */
   fileId: number
 }
 

@@ -54,7 +54,7 @@ async function appendUntilFull(topic: Topic<string>): Promise<string[]> {
   }
 }
 
-// A `disk` topic seals its segments as they fill. An `os` topic seals them later, when there is no space left to do so.
+// A `disk` topic seals its segments as they fill. An `os` topic tries to seal them later, when the disk is already full.
 describe.each(['disk', 'os', 'none'] as const)('a topic with durability %s on a full disk', (durability) => {
   test('can be trimmed, and then accepts records again', async (context) => {
     const directory = smallDisk(context)

@@ -304,7 +304,7 @@ test('a msgpack value whose getter encodes another value is rejected, and the ne
   expect(await readValues(topic)).toEqual([{ n: 2 }])
 })
 
-test('a batch that has to wait keeps the values that its array held at the call', async () => {
+test('a batch that has to wait is not affected by later changes to its array', async () => {
   const topic = await fixture.walrus.topic<string>(newName(), { codec: 'utf8' })
   const producer = topic.producer({ producerId: 'opens later' })
   const values = ['a', 'b']

@@ -102,7 +102,7 @@ describe('a main thread with inline writers', () => {
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const producer = topic.producer()
     const values = Array.from({ length: 5000 }, (_none, index) => `${index}`.padEnd(1000))
-    // All in one turn of the event loop.
+    // Send everything in one turn of the event loop.
     for (const value of values) while (!producer.send(value)) producer.readySync()
     await producer.flush()
     expect(await readValues(topic)).toEqual(values)
@@ -133,7 +133,7 @@ describe('appendSync', () => {
     const walrus = await openLog(undefined, { writers: 'inline', durability: 'disk', laneBytesMax: 2 ** 21 })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const producer = topic.producer()
-    // More than the lane holds, so that some of them wait for room.
+    // Append more records than the lane holds, so that some of them wait for room.
     const values = Array.from({ length: 3000 }, (_none, index) => `${index}`.padEnd(1000))
     const before = values.map((value) => producer.append(value))
     expect(producer.appendSync('last')).toMatchObject({ offset: 3000, durability: 'disk' })

@@ -48,7 +48,7 @@ test('waiting for the lock times out with LOCKED, and leaves no file open', asyn
 })
 
 test.each([-1, 0.5, Number.POSITIVE_INFINITY, '100', null])(
-  'a lockWaitMs of %j is rejected by name',
+  'a lockWaitMs of %j is rejected, and the error names the option',
   async (lockWaitMs) => {
     const opening = Walrus.open(temporaryDirectory(), { lockWaitMs: lockWaitMs as number })
     await expectRefusal(opening, 'INVALID_ARGUMENT', { field: 'lockWaitMs' })

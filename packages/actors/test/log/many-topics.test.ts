@@ -52,7 +52,7 @@ test('topics and named producers that are opened concurrently are created once a
   }
 })
 
-test('an idle topic with periodic syncs is not synced', async () => {
+test('a topic with periodic syncs is not synced while it is idle', async () => {
   const walrus = await openLog(temporaryDirectory(), { writerThreadsMax: 2 })
   const busy = await walrus.topic<string>('busy', { codec: 'utf8', durability: { everyMs: 1 } })
   const idle = await walrus.topic<string>('idle', { codec: 'utf8', durability: { everyMs: 1 } })
@@ -73,7 +73,7 @@ test("topics with durability 'disk' share a second sync thread, and other topics
   const walrus = await openLog(temporaryDirectory(), { writerThreadsMax: 1 })
   const open = async (name: string, durability: 'os' | 'disk'): Promise<number> => {
     const topic = await walrus.topic<string>(name, { codec: 'utf8', durability })
-    // Large enough that the writer leaves the sync to the sync threads.
+    // The records are large enough that the writer leaves the sync to the sync threads.
     const acks = await Promise.all(['a', 'b', 'c'].map((letter) => topic.producer().append(letter.repeat(200_000))))
     expect(acks.map(({ durability }) => durability)).toEqual(Array(3).fill(durability))
     expect(await readValues(topic)).toHaveLength(3)

@@ -71,7 +71,7 @@ describe.each([true, false])('with a write-ahead log: %s', (hasWal) => {
     for (let opening = 0; opening < 2; opening++) expect(await valuesOf(root, 'renamed')).toEqual(values)
   })
 
-  test('removing the file that the error names accepts the loss', async () => {
+  test('the log opens without the lost topic once the file named in the error is removed', async () => {
     const { root, log } = await logWith(hasWal)
     moveAway(path.join(log, 't0'), true)
     const entry = path.join(log, '.partitions', 't0.0')
@@ -81,7 +81,7 @@ describe.each([true, false])('with a write-ahead log: %s', (hasWal) => {
   })
 })
 
-test('a write-ahead log that is mounted late loses nothing', async () => {
+test('no record is lost if the write-ahead log is mounted late', async () => {
   const { root, log, values } = await logWith(true)
   const putBack = moveAway(path.join(log, '.wal'), true)
   await expectRefusal(valuesOf(root), 'SEGMENT_CORRUPT')

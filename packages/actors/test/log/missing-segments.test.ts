@@ -39,7 +39,7 @@ const LOSSES: Record<string, { lose: (segments: string[]) => void; offset: numbe
 }
 
 describe('a cleanly closed log', () => {
-  test("that has lost its first segment, its last segment or its end is refused until recovery 'tail' accepts the loss", async () => {
+  test("that has lost its first segment, its last segment or its end opens only with recovery 'tail'", async () => {
     const losses = Object.entries(LOSSES)
     const directory = await closedLog(...Object.keys(LOSSES))
     for (const [name, { lose }] of losses) lose(segmentsOf(directory, name))

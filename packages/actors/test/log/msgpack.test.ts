@@ -41,7 +41,7 @@ describe('a msgpack value round-trips', () => {
 
   test('with more than 65,535 properties', () => {
     const wide = Object.fromEntries(Array.from({ length: 70_000 }, (_, index) => [`k${index}`, index]))
-    // Both as a value, and as an actor's state, which may contain Maps.
+    // Test the object both as a value and as an actor's state, which may contain Maps.
     expect(roundTrip({ wide, after: 1 })).toStrictEqual({ wide, after: 1 })
     expect(roundTrip(withStoredMaps([wide, new Map()]))).toStrictEqual([wide, new Map()])
   })
@@ -77,7 +77,7 @@ describe('previously unreadable stored values are decoded as far as possible:', 
       ]),
       n: { b: 1 },
     })
-    // Together with a Map that a journal stored as a Map.
+    // Decode it next to a Map that a journal stored explicitly as a Map.
     expect(hex('92 81 90 01 d4 4d 00 92 a1 61 01')).toStrictEqual([new Map([[[], 1]]), new Map([['a', 1]])])
   })
 

@@ -93,14 +93,14 @@ describe('a named producer', () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     const old = await opened(topic)
     await opened(topic)
-    // More batches than may be in flight, while the writer refuses them.
+    // Send more batches than may be in flight at once. The writer refuses them all.
     const sent = Array.from({ length: 5_000 }, () => expectRefusal(old.appendBatch(['x']), 'PRODUCER_FENCED'))
     await Promise.all(sent)
     await old.close().catch(() => {})
     expect(await readValues(topic)).toEqual([])
   })
 
-  test('of one partition does not fence the same name on other partitions', async () => {
+  test('on one partition does not fence a producer with the same name on other partitions', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8', partitions: 2 })
     const left = await opened(topic, 0)
     const right = await opened(topic, 1)
@@ -114,7 +114,7 @@ describe('a named producer', () => {
     expect(await readAll(topic)).toHaveLength(4)
   })
 
-  test('of one partition does not prevent the trimming of another', async () => {
+  test('on one partition does not prevent another partition from being trimmed', async () => {
     const directory = temporaryDirectory()
     let walrus = await openLog(directory)
     let topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2, segmentEntries: 10 })
@@ -259,7 +259,7 @@ describe('explicit sequences', () => {
 })
 
 describe('a failing disk', () => {
-  test('refuses the records in flight, and resending stores each once without a gap', async () => {
+  test('refuses the records in flight, and a resend stores each record once, without a gap', async () => {
     const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability: 'disk', writerThreadsMax: 1 })
     const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentBytes: 8192 })
     const producer = await opened(topic)
@@ -332,7 +332,7 @@ describe('a writer that dies', () => {
     }
   })
 
-  test("keeps a producer's sequence, as does a disk error, even after the log lost all earlier records", async () => {
+  test("or hits a disk error keeps a producer's sequence, even after the log lost all earlier records", async () => {
     const actionOf = { death: 'exit 1', disk: 'EIO' } as const
     const directory = temporaryDirectory()
     const options = { fileSystem: Faults.fileSystem, writerThreadsMax: 1 }
@@ -367,7 +367,7 @@ describe('a writer that dies', () => {
     }
   })
 
-  test('while a name is being opened delays the opening until the restart, and lastSequence is correct', async () => {
+  test('while a named producer is being opened delays the opening until the restart, and lastSequence is correct', async () => {
     const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability: 'disk', writerThreadsMax: 1 })
     for (const at of [1, 2, 3, 4]) {
       const topic = await walrus.topic<string>(`t${at}`, { codec: 'utf8', segmentBytes: 4096 })
@@ -385,7 +385,7 @@ describe('a writer that dies', () => {
   })
 })
 
-test('after repeated kill -9 with recent records resent, each record is stored once', async () => {
+test('each record is stored once if recent records are resent after every kill -9', async () => {
   const random = randomOf('kill named')
   const directory = temporaryDirectory()
   const acknowledged = [-1, -1]

@@ -38,7 +38,7 @@ describe('a read', () => {
     for (const segmentBytes of [8192, 64 << 20]) {
       const topic = await topicWith(logOf(), 0, { segmentBytes })
       const producer = topic.producer()
-      // More than one reader window, so that entire windows precede the start offset.
+      // Write more than one reader window, so that entire windows precede the start offset.
       const count = segmentBytes < 10_000 ? 400 : 4000
       for (let index = 0; index < count; index++)
         await sendAll(producer, [`${index}`.padEnd(segmentBytes < 10_000 ? 100 : 1000, '.')])
@@ -70,7 +70,7 @@ describe('a read', () => {
   })
 
   test.each(['this thread', 'a worker'])(
-    "never exposes another record's bytes through a record that is kept too long: %s",
+    "never exposes another record's bytes if the caller keeps a record too long: %s",
     async (thread) => {
       const walrus = logOf()
       const topic = await topicWith(walrus, 0)
@@ -115,7 +115,7 @@ describe('a read', () => {
     expect(read).toEqual(range(0, 100))
   })
 
-  test('fixes its start and end at the call, however late the first batch is requested', async () => {
+  test('determines its start and end when it is called, however late the first batch is requested', async () => {
     const topic = await topicWith(logOf(), 3)
     const [all, newer, none] = [topic.read(), topic.read({ from: 'end', follow: true }), topic.read({ from: 'end' })]
     await topic.producer().append('later')
@@ -128,7 +128,7 @@ describe('a read', () => {
     expect(await none.next()).toEqual({ done: true, value: undefined })
   })
 
-  test('returns batches in call order, and checks for abort or close before each', async () => {
+  test('returns batches in the order requested, and checks for an abort or close before each batch', async () => {
     const walrus = await openLog()
     const topic = await topicWith(walrus, 0)
     const producer = topic.producer()
@@ -148,7 +148,7 @@ describe('a read', () => {
     await expectRefusal(others.next(), 'CLOSED')
   })
 
-  test('of one partition returns only that partition, and of all partitions keeps the order within each', async () => {
+  test('of one partition returns only that partition, and a read of all partitions keeps the order within each', async () => {
     const topic = await logOf().topic<number>(newName(), { codec: 'json', partitions: 3 })
     const producer = topic.producer()
     await sendAll(producer, range(0, 3000))
@@ -163,7 +163,7 @@ describe('a read', () => {
     }
   })
 
-  test('that is left by break or throw releases its files when the log is closed', async () => {
+  test('that is ended by break or throw releases its files when the log is closed', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await topicWith(walrus, 50_000, { segmentBytes: 64 << 10 })

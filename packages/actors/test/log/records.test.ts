@@ -98,7 +98,7 @@ function refuse(): never {
   throw new Error('nobody may look')
 }
 
-test('a json topic warns once about the content that it drops, including an error with its own fields', async () => {
+test('a json topic warns once if it drops content, even for an error that has its own fields', async () => {
   const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   const losses: [place: string, value: unknown][] = [
     ['value.job.error', { job: { error: new RangeError('empty') } }],
@@ -126,7 +126,7 @@ test('a json topic warns once about the content that it drops, including an erro
   }
 })
 
-test('a topic created with the wrong codec rejects the first value, with advice that works', async () => {
+test('a topic created with the wrong codec rejects the first value, and the error explains how to fix the codec', async () => {
   const walrus = logOf()
   const meant = { json: { km: 5 }, utf8: 'text', bytes: Uint8Array.of(120) }
   for (const [codec, value] of Object.entries(meant)) {
@@ -165,7 +165,7 @@ test('a record converted to JSON shows nested errors, with their causes and plai
   ])
 })
 
-test('a msgpack topic rejects values whose content would be lost, naming their path, and keeps the others', async () => {
+test('a msgpack topic rejects values whose content would be lost, and the error names the path', async () => {
   const topic = await topicOf<unknown>(logOf(), 'msgpack')
   const producer = topic.producer()
   const unserializables = [
@@ -320,7 +320,7 @@ describe('record sizes', () => {
     .filter((length) => length >= 0)
 
   for (const laneBytesMax of [4 * KIB * KIB + 8 * KIB * KIB, 256 * KIB * KIB]) {
-    test(`around every boundary are stored in order, with ${laneBytesMax / KIB / KIB} MiB of lanes`, async () => {
+    test(`around every boundary are accepted and the records stay in order, with ${laneBytesMax / KIB / KIB} MiB of lanes`, async () => {
       const walrus = await openLog(undefined, { laneBytesMax })
       const random = randomOf('sizes')
       const topic = await topicOf<Uint8Array>(walrus, 'bytes')
@@ -354,7 +354,7 @@ describe('record sizes', () => {
     })
   }
 
-  test('up to the maximum are stored, and a larger record or batch is rejected before anything is written', async () => {
+  test('up to the maximum are accepted, and a larger record or batch is rejected before anything is written', async () => {
     const topic = await topicOf<Uint8Array>(logOf(), 'bytes')
     const producer = topic.producer()
     const largest = new Uint8Array(RECORD_BYTES_MAX - 3).fill(7)

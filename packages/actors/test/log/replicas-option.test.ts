@@ -41,7 +41,7 @@ test.each([{ replicas: 2, copies: 3 }, { replicas: 0 }])('%o is refused, and cha
   expect(await configOf(name)).not.toHaveProperty('replicas')
 })
 
-test('a config can be spread into options that override copies', async () => {
+test("a topic's config can be spread into new options that override the copies setting", async () => {
   const { name: _name, createdMs: _createdMs, ...settings } = (await logOf().topic(newName(), { copies: 3 })).config
   expect((await logOf().topic(newName(), { ...settings, copies: 2 })).config.replicas).toBe(2)
 })

@@ -30,13 +30,13 @@ const segmentsOf = (walrus: Walrus, topic: Topic) =>
     .filter((name) => name.endsWith('.log'))
     .sort()
 
-/** Polls for the background work that a seal triggers. */
+/** Polls until the condition holds, because the work that follows a seal runs in the background. */
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5))
 }
 
 describe('retention', () => {
-  test('deletes excess segments as others are sealed, and keeps at least the configured records', async () => {
+  test('deletes excess segments as new ones are sealed, and keeps at least the configured number of records', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus, { retention: { records: 25 } })
@@ -109,7 +109,7 @@ describe('retention', () => {
     expect(await readValues(topic)).toEqual(numbers(41, 95))
   })
 
-  test('rejects invalid settings by name', async () => {
+  test('rejects an invalid setting, and names it in the error', async () => {
     const walrus = await openLog()
     const wrong: [string, object][] = [
       ['retention.ms', { retention: { ms: -1 } }],
@@ -154,7 +154,7 @@ describe('a writer that dies', () => {
 })
 
 describe('a trim', () => {
-  test('is exact for readers on any thread, and survives a reopen', async () => {
+  test('takes effect at the exact offset for readers on any thread, and survives a reopen', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus)

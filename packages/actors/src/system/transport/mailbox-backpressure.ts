@@ -17,7 +17,7 @@ import {
 } from './layout.js'
 
 const CHUNK_CELLS = ARENA_CHUNK_BYTES / (CELL_WORDS * 4)
-/** Cells are assigned to a receiving thread in blocks that fill a pair of cache lines. */
+/** The number of cells in a block. Cells are assigned to a receiving thread in blocks, each of which fills a pair of cache lines. */
 const BLOCK_CELLS = 128 / (CELL_WORDS * 4)
 
 /** The word index of a cell in the arena. Any thread that has the receipt may call this. */
@@ -33,9 +33,9 @@ export class Credit {
   readonly life: number
   readonly bytesMax: number
   readonly receipt: number
-  /** The word index of its cell. */
+  /** The word index of this credit's cell. */
   readonly at: number
-  /** The total bytes sent under this cell, including by its earlier users. */
+  /** The total bytes sent against this cell, including those of earlier credits that used the cell. */
   sent: number
   /** The size of the last message that did not fit in the mailbox or the lane. */
   refusedBytes = 0
@@ -54,7 +54,7 @@ export class Credit {
     Atomics.store(cells, at + CELL_WANTED_AT, 0)
   }
 
-  /** Whether the mailbox has room for this many more bytes. An empty one accepts any message. */
+  /** Whether the mailbox has room for this many more bytes. An empty mailbox accepts a message of any size. */
   takes(bytes: number): boolean {
     if (((this.sent - this.#begunSeen) | 0) + bytes <= this.bytesMax) return true
     this.#begunSeen = Atomics.load(this.#cells, this.at + CELL_BEGUN_AT)
@@ -67,12 +67,12 @@ export class Credit {
     return Math.max((this.sent - Atomics.load(this.#cells, this.at + CELL_BEGUN_AT)) | 0, 0)
   }
 
-  /** Whether the actor has begun every message that was sent. */
+  /** Whether the actor has started to handle every message that was sent. */
   get isSettled(): boolean {
     return ((this.sent - Atomics.load(this.#cells, this.at + CELL_BEGUN_AT)) | 0) <= 0
   }
 
-  /** Requests a ring once the mailbox is half empty and the refused message fits. The caller must then check for room again. */
+  /** Asks to be woken once the mailbox is half empty and the refused message fits. The caller must then check for room again. */
   want(): void {
     const openMax = Math.max(Math.min(this.bytesMax >>> 1, this.bytesMax - this.refusedBytes), 0)
     Atomics.store(this.#cells, this.at + CELL_WANTED_AT, (this.sent - openMax) | 0 | 1)
@@ -92,8 +92,8 @@ export function addBegun(cells: Int32Array, at: number, bytes: number): boolean 
 }
 
 /**
- * The cells of one sending thread. Their arena chunks belong to the thread's number, and a later thread with that number reuses them,
- * because receivers may still be counting the earlier thread's messages there.
+ * The cells of one sending thread. A later thread with the same number reuses their arena chunks, because receivers may still be counting
+ * the earlier thread's messages in those chunks.
  */
 export class CreditCells {
   readonly #memory: ActorMemory
@@ -163,7 +163,6 @@ export class CreditCells {
   }
 }
 
-/** The error for an exhausted arena. */
 export function noRoom(what: string): WalrusError {
   return new WalrusError(
     'MAILBOX_FULL',

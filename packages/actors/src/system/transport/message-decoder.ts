@@ -28,7 +28,7 @@ import {
 
 const SCRATCH_BYTES = 64 * 1024
 
-/** Messages are copied here for decoding, because short strings in a small private buffer decode without a native call. */
+/** Messages are copied here for decoding, because short strings can be decoded from a small private buffer without a native call. */
 const scratch = Buffer.from(new ArrayBuffer(SCRATCH_BYTES))
 const scratchWords = new Uint32Array(scratch.buffer)
 
@@ -44,7 +44,7 @@ export class MessageDecoder {
     this.#refs = refs
   }
 
-  /** Returns values that share no memory with the lane. `encoding` is the entry's kind word. */
+  /** Decodes a message into values that share no memory with the lane. `encoding` is the entry's kind word. */
   decode(region: Region, at: number, bytes: number, encoding: number): unknown[] {
     switch (encoding & ENCODING_MASK) {
       case ENCODING_EMPTY:

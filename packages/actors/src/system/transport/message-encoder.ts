@@ -16,7 +16,7 @@ import { ObjectEncoder } from './object-codec.js'
 import { bodiesHeadBytes, LOOP_BYTES_MAX, packingOptions, STRUCTURES_FROM } from './packing.js'
 import { areAllPlain, bufferPrototype, Preparation, type RefCodec, uint8Prototype } from './sendable.js'
 
-/** msgpackr's flags: return the internal buffer with `start` and `end`, and pack the next value at the same position. */
+/** Flags that make msgpackr return its internal buffer (with `start` and `end`), and pack the next value at the same position. */
 const REUSE_BUFFER = 512
 const RESET_BUFFER = 1024
 
@@ -32,12 +32,12 @@ export class MessageEncoder {
   /** The result of the last `encode`: its size, and the encoding bits for the kind word. */
   bytes = 0
   encoding = 0
-  /** The last message defines structures that later ones refer to. */
+  /** Whether the last message defines structures that later messages refer to. */
   hasNewStructures = false
   #packr = new Packr(packingOptions())
   #nextStructure = STRUCTURES_FROM
   #lastStructure: unknown
-  /** The decoder must reset before the next message. The caller clears this once it has arranged that. */
+  /** Whether the decoder must reset before the next message. The caller clears this flag once it has arranged the reset. */
   isFresh = true
   readonly #refs: RefCodec
   readonly #root: string
@@ -58,8 +58,8 @@ export class MessageEncoder {
   }
 
   /**
-   * Encodes values, which `write` can copy out until the next call. Throws `INVALID_ARGUMENT` for an unsendable value. Runs the values'
-   * getters, so never call it while space in a lane is reserved.
+   * Encodes the values. `write` can copy the result until the next call. Throws `INVALID_ARGUMENT` for an unsendable value. Encoding runs
+   * the values' getters, so never call this while space in a lane is reserved.
    */
   encode(values: readonly unknown[]): void {
     this.hasNewStructures = false
@@ -96,7 +96,7 @@ export class MessageEncoder {
     const { length } = value
     const prototype = Object.getPrototypeOf(value)
     const isBuffer = prototype === bufferPrototype
-    // An empty array may be detached, which the slow path checks.
+    // An empty array may have a detached buffer, so leave it to the slow path, which checks for that.
     if ((!isBuffer && prototype !== uint8Prototype) || length === 0) return false
     this.encoding = isBuffer ? ENCODING_BYTES | FLAG_BUFFER : ENCODING_BYTES
     this.bytes = length

@@ -1,8 +1,8 @@
 import type { Region } from '@walrus-log/core'
 
 /**
- * Encodes messages of only numbers, booleans, null and undefined, at 8 bytes each. This avoids the general packer, whose cold code alone
- * slows a thread that has just woken. Numbers are stored as doubles, and the other values as tagged NaNs.
+ * Encodes messages that contain only numbers, booleans, null and undefined, in 8 bytes per value. This avoids the general packer, whose
+ * code is cold in a thread that has just woken. Numbers are stored as doubles, and the other values as tagged NaNs.
  */
 const VALUES_MAX = 16
 /** The high word of a constant: a quiet NaN with our own payload. The low word is the constant's index. */
@@ -44,7 +44,7 @@ export function readNumbers(region: Region, at: number, bytes: number): unknown[
   return values
 }
 
-/** Decodes the 8-byte value at that index. */
+/** Decodes the 8-byte value at `index`. */
 function readNumber({ u32, f64 }: Region, index: number): unknown {
   if (u32[2 * index + 1] === CONSTANT) return CONSTANTS[u32[2 * index]]
   const value = f64[index]

@@ -19,7 +19,7 @@ const KINDS_BITS = 32
 const CONSTANTS = [undefined, null, false, true] as const
 const KIND_NUMBER = 4
 const KIND_TEXT = 5
-/** Longer strings are faster with a native call. */
+/** The maximum length of a string in this encoding. Longer strings are faster to encode with a native call. */
 const TEXT_MAX = 63
 const OBJECT_BYTES_MAX = HEAD_BYTES + (KINDS_BITS / KIND_BITS) * (TEXT_MAX + 1)
 const KEYS_SHIFT = 16
@@ -33,7 +33,7 @@ const isOwn = objectPrototype.hasOwnProperty
 class Step {
   readonly from: Step | null
   readonly by: string
-  /** The first key seen after this node, which leads to `next`. Most nodes have no other. The initial value matches no accepted key. */
+  /** The first key seen after this node; `next` is its child node. Most nodes have only one child. The initial value matches no valid key. */
   key = '__proto__'
   next: Step | null = null
   others: Map<string, Step> | null = null
@@ -63,7 +63,7 @@ export class ObjectEncoder {
   #steps = 0
   #shapes = 0
 
-  /** Returns false if the object does not fit this encoding. Runs its getters. */
+  /** Encodes the object, which runs its getters. Returns false if this encoding cannot represent the object. */
   encode(value: object): boolean {
     // Read a property first, so that V8 can constant-fold `getPrototypeOf` instead of calling its runtime.
     if (value.constructor !== Object || Object.getPrototypeOf(value) !== objectPrototype) return false
@@ -153,7 +153,7 @@ export class ObjectEncoder {
   }
 }
 
-/** Returns the position of the next member, or -1 if the string is too long or not Latin-1. */
+/** Writes a string. Returns the position of the next member, or -1 if the string is too long or not Latin-1. */
 function writeText(u8: Uint8Array, at: number, text: string): number {
   const { length } = text
   if (length > TEXT_MAX) return -1
@@ -213,7 +213,7 @@ function readText(): string {
   return String.fromCharCode.apply(null, codes)
 }
 
-/** A shape is compiled after this many reads, because compiling costs as much as a few hundred of them. */
+/** A shape is compiled after this many reads. It is not compiled at once, because compiling costs as much as a few hundred reads. */
 const READS_BEFORE_CODE = 10
 
 /** Builds objects of one shape from the values that `readMember` returns. */
@@ -230,7 +230,7 @@ class Shape {
   }
 }
 
-/** Compiles an object literal, as msgpackr does. It is several times faster than setting the keys one by one. */
+/** Compiles an object literal, as msgpackr does. A literal is several times faster than setting the keys one by one. */
 function codeFor(keys: readonly string[]): (() => object) | undefined {
   const members = keys.map((key) => `${JSON.stringify(key)}:read()`)
   try {

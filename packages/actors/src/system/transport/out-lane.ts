@@ -57,7 +57,7 @@ import type { RefCodec } from './sendable.js'
 
 /** A ring that is found full this many times is replaced by a larger one. */
 const FULL_COUNT_MAX = 2
-/** Limit on method names that are sent once per lane. Further names are sent with every message. */
+/** The maximum number of method names that a lane remembers. Any further name is sent with every message that uses it. */
 const METHODS_MAX = 4096
 /**
  * Entries are published as soon as they reach this count or size. With larger batches, a fast receiver would stop polling (after about 20
@@ -130,7 +130,7 @@ export class OutLane {
     const at = this.#at
     undoMove(this.#memory, at)
     if (words[at + LANE_RECEIVER_LIFE_AT] !== this.life) {
-      // The previous receiver has ended and the new one has not opened the lane, so its contents can be discarded.
+      // The previous receiver has ended and the new one has not opened the lane, so the lane's contents can be discarded.
       freeOldRing(this.#memory, at, true)
       Atomics.store(words, at + LANE_HEAD_AT, 0)
       Atomics.store(words, at + LANE_TAIL_AT, 0)
@@ -142,7 +142,7 @@ export class OutLane {
     return location
   }
 
-  /** Whether messages are queued for room. */
+  /** Whether any messages are queued until the lane has room. */
   get isWaiting(): boolean {
     return this.#waiting.length > 0
   }
@@ -195,7 +195,7 @@ export class OutLane {
     this.#put((KIND_STRUCTURES << KIND_SHIFT) | this.#encoder.encoding, 0, 0, 0, 0, true)
   }
 
-  /** Drops an encoded message without sending its structures, because it is too large. If it defined any, both ends reset. */
+  /** Drops an encoded message that is too large, without sending its structures. If it defined any, the encoder and decoder are reset. */
   discardEncoded(): void {
     if (this.#encoder.hasNewStructures) this.#encoder.reset()
   }
@@ -207,7 +207,7 @@ export class OutLane {
     this.#put((kind << KIND_SHIFT) | this.#encoder.encoding, 0, 0, 0, 0, true)
   }
 
-  /** Like `sendControl`, for an answer. The value is encoded alone, so that it can use the same fast encodings as the ask. */
+  /** Like `sendControl`, but sends an answer. The value is encoded on its own, so that it can use the same fast encodings as the ask. */
   sendAnswer(ask: number, value: unknown): void {
     this.#encoder.encode([value])
     if (this.#encoder.isFresh) this.#sendFresh()
@@ -230,7 +230,7 @@ export class OutLane {
     this.#wait(KIND_FRESH << KIND_SHIFT, 0, life, 0, 0, EMPTY)
   }
 
-  /** Writes the encoded message as an entry. If there is no room, queues it if `isKept`, and otherwise returns false. */
+  /** Writes the encoded message as an entry. If there is no room, the message is queued if `isKept` is set; otherwise returns false. */
   #put(kind: number, slot: number, life: number, receipt: number, ask: number, isKept: boolean): boolean {
     const name = this.#name
     const payloadBytes = this.#encoder.bytes + (name === undefined ? 0 : name.length)
@@ -276,7 +276,7 @@ export class OutLane {
     this.#encoder.write(region, at + name.length)
   }
 
-  /** Writes a message that is too large for the ring to a run of the arena, which the receiver frees. */
+  /** Writes a message that is too large for the ring to a run of arena chunks. The receiver frees the run. */
   #putBig(kind: number, payloadBytes: number, slot: number, life: number, receipt: number, ask: number): boolean {
     const at = this.#claim(ENTRY_HEADER_BYTES)
     if (at < 0) return false
@@ -325,7 +325,7 @@ export class OutLane {
     return false
   }
 
-  /** The position for the next entry, after any unpublished ones, or -1 if there is no room. */
+  /** Returns the position for the next entry, which follows any unpublished entries, or -1 if there is no room. */
   #claim(entryBytes: number): number {
     if (this.#end !== 0) {
       if (this.#end + entryBytes <= this.#lane.limit) return this.#end
@@ -396,7 +396,7 @@ export class OutLane {
     return this.#lane.freeBytes() >= (entryBytes <= entryBytesMax ? 2 * entryBytes : entryBytesMax)
   }
 
-  /** Asks to be rung once the lane is half empty. The caller must then check for room again. */
+  /** Asks to be woken once the lane is half empty. The caller must then check for room again. */
   wantRoom(): void {
     this.publish()
     const { words } = this.#memory
@@ -408,7 +408,7 @@ export class OutLane {
     cancelWantHead(this.#memory.words, this.#at)
   }
 
-  /** Called when the receiver has ended. Frees the runs that it would have freed, and returns how many messages no actor began. */
+  /** Called when the receiver has ended. Frees its unconsumed arena runs, and returns the number of messages that were never started. */
   end(): number {
     this.publish()
     this.#waiting.length = 0

@@ -6,12 +6,12 @@ import { Special } from './sendable.js'
 // must see the same messages in the same order. If a packed message is not sent after all, the decoder must still receive any shapes that
 // it defined.
 
-/** Limit on shapes per lane. New ones evict the oldest, which are resent when needed. */
+/** The maximum number of shapes per lane. A new shape evicts the oldest, which is resent when it is needed again. */
 const STRUCTURES_MAX = 1024
 /** The id of msgpackr's first structure. */
 export const STRUCTURES_FROM = 0x40
 
-/** Returns a new object each time, because msgpackr modifies it. */
+/** The options for msgpackr. Each call returns a new object, because msgpackr modifies it. */
 export const packingOptions = (): object => ({
   sequential: true,
   useRecords: true,

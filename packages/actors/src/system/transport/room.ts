@@ -3,7 +3,7 @@ import { LANE_ROOM_TARGET_AT, LANE_WANTS_ROOM_AT } from './layout.js'
 // Wakes the sender of a full lane when there is room. The sender stores its target and then rereads the head. The receiver stores the head
 // and then checks for a waiting sender. At least one of them therefore sees the other's store.
 
-/** Asks to be rung when the head reaches `target`. The sender must then reread the head. `at` is the lane's record. */
+/** Asks to be woken when the head reaches `target`. The sender must then reread the head. `at` is the index of the lane's record. */
 export function wantHead(words: Int32Array, at: number, target: number): void {
   Atomics.store(words, at + LANE_ROOM_TARGET_AT, target)
   Atomics.store(words, at + LANE_WANTS_ROOM_AT, 1)
@@ -13,7 +13,7 @@ export function cancelWantHead(words: Int32Array, at: number): void {
   if (Atomics.load(words, at + LANE_WANTS_ROOM_AT) !== 0) Atomics.store(words, at + LANE_WANTS_ROOM_AT, 0)
 }
 
-/** Whether to ring the sender, now that the receiver has stored this head. */
+/** Whether the receiver must wake the sender after it has stored this head. */
 export function isHeadWanted(words: Int32Array, at: number, head: number): boolean {
   if (Atomics.load(words, at + LANE_WANTS_ROOM_AT) === 0) return false
   return ((head - Atomics.load(words, at + LANE_ROOM_TARGET_AT)) | 0) >= 0

@@ -8,7 +8,7 @@ import type { Address } from '../kernel/address.js'
 export interface RefCodec {
   /** The address of a ref, or undefined if the value is not a ref. */
   addressOf(value: object): Address | undefined
-  /** A ref to that address, in this thread. */
+  /** Returns this thread's ref to the address. */
   refTo(address: Address): unknown
 }
 
@@ -23,14 +23,14 @@ export class Special {
 
 export const SPECIAL_REF = 0
 export const SPECIAL_ERROR = 1
-/** A body that follows the packed values: its index and class number. */
+/** Refers to a body that follows the packed values, by its index and class number. */
 export const SPECIAL_BODY = 2
 /** An object with an own `__proto__` key, as a list of entries. */
 export const SPECIAL_ENTRIES = 3
 export const SPECIAL_NEGATIVE_ZERO = 4
 export const SPECIAL_DATE = 5
 
-/** Smaller binary values are packed inline, because a second copy costs less than a separate body. */
+/** The minimum size of a body. Smaller binary values are packed inline, because copying them twice costs less than a separate body. */
 export const BODY_BYTES_MIN = 4096
 
 /** Limit on the length of the path in an error. */
@@ -82,8 +82,8 @@ export function areAllPlain(values: readonly unknown[], depth = 0): boolean {
 }
 
 /**
- * Copies a message's values into a form that msgpack can pack. Large binary values are collected in `bodies`, uncopied. Throws
- * `INVALID_ARGUMENT`, with the argument and path in `field`.
+ * Copies a message's values into a form that msgpack can pack. Large binary values are not copied, but collected in `bodies`. Throws
+ * `INVALID_ARGUMENT` for an unsendable value, with the argument and path in `field`.
  */
 export class Preparation {
   readonly bodies: Uint8Array[] = []
@@ -164,7 +164,7 @@ export class Preparation {
     if (length === 0 && isDetached(memory)) throw this.#refuse('binary data whose memory was transferred away')
     const bytes = new Uint8Array(memory, from, length)
     if (length >= BODY_BYTES_MIN) return this.#addBody(kind, bytes)
-    // Use this realm's classes, by which the packer recognizes binary values.
+    // Use this realm's classes, because the packer recognizes binary values by their class.
     return bodyOf(bytes.slice().buffer, kind)
   }
 

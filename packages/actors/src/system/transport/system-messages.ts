@@ -11,7 +11,7 @@ export interface PlaceOptions {
   bulkhead?: string | undefined
 }
 
-/** The calls between a system's threads. `system/system-part.ts` adds those that return snapshots. */
+/** The calls between a system's threads. `system/system-part.ts` adds the calls that return snapshots. */
 export interface SystemCalls {
   /** Answered by thread 0: returns the number of a thread for a new actor. */
   place(options: PlaceOptions): number

@@ -34,7 +34,7 @@ type Event =
 interface Alarms {
   set(plan: Plan): void
   setLater(plan: Plan): void
-  /** Persists no event. */
+  /** Sets the reminder without persisting an event. */
   setQuietly(plan: Plan): void
   setAndFail(plan: Plan): void
   cancel(name: string): void
@@ -43,7 +43,7 @@ interface Alarms {
   count(): number
 }
 
-/** Its state is the number of its events. */
+/** Defines an entity with reminders. Its state is the number of its events. */
 function alarmsOf(mayFail: () => void) {
   const same = (count: unknown): number => {
     mayFail()
@@ -91,7 +91,7 @@ interface Process {
   readonly system: TestSystem
   readonly link: Link
   readonly senders: Senders
-  /** Stops the runner gracefully and starts another: immediately, or, with `between`, after it has stopped and `between` has run. */
+  /** Stops the runner gracefully and starts another. If `between` is given, it is called after the stop and before the start. */
   restartRunner(between?: () => void): void
   open: number
 }
@@ -255,7 +255,7 @@ export class ReminderStory {
     faults[name]()
   }
 
-  /** Deletes an entity or runs a reminder without a runner, racing with the start of the next runner. */
+  /** Deletes an entity or runs a reminder while no runner is active. The change races with the start of the next runner. */
   #changeAlone(process: Process, link: Link): void {
     if (link.isDead) return
     const keyIndex = below(this.#random, this.#keys.length)
@@ -368,7 +368,7 @@ export class ReminderStory {
     await this.#runFor(2_000, 20)
     const counts = new Map<string, unknown>()
     for (const key of this.#keys) this.#checkEvents(key, endMs)
-    // Periodic reminders would change the count.
+    // Cancel all reminders, because periodic ones would change the count.
     for (const key of this.#keys) for (const name of NAMES) this.#ask(this.#processes[0], key, 'cancel', name)
     await this.#drain()
     const stored = storedEntitiesOf('lists', this.#log.viewOf(new Link()).partitions, assert.fail as never, () => {})
@@ -386,7 +386,7 @@ export class ReminderStory {
     for (const key of this.#keys) assert.equal(counts.get(key), this.#checkEvents(key, 0), `the state of ${key}`)
   }
 
-  /** Periodic reminders must have fired since `sinceMs`. Returns the number of events after the last deletion. */
+  /** Checks a key's events, and that its periodic reminders fired since `sinceMs`. Returns the number of events after the last deletion. */
   #checkEvents(key: string, sinceMs: number): number {
     const records = this.#log.partitions.flatMap(({ events }) => events.records)
     const pending = new Map<string, Plan>()

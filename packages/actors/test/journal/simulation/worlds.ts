@@ -13,7 +13,7 @@ import { Link, SimulatedEntityLog } from './simulated-kind-log.js'
 /** Stores tags in order. A command replies with the index of its first tag. */
 export interface List {
   add(tag: string): number
-  /** Two events, `tag` and `tag+`. */
+  /** Persists two events, `tag` and `tag+`. */
   addTwo(tag: string): number
   addLater(tag: string): number
   addAndWait(tag: string): number
@@ -82,7 +82,7 @@ export interface World {
   compact(): void
   /** Stops injecting faults. */
   heal(): void
-  /** Returns undefined if old events are trimmed. */
+  /** Returns a key's events, or undefined if this world trims old events. */
   events(key: string): unknown[] | undefined
   /** The lag of the consumer group that assigns the partitions. */
   lag(): number
