@@ -5,8 +5,8 @@ import { afterAll, beforeAll } from 'vitest'
 import { Walrus } from '#actors/index.js'
 
 /**
- * A log that the tests of one file share, each using its own topics, because starting a log's threads takes longer than most tests. Only
- * for tests that neither close the log nor inspect all of it.
+ * A log shared by the tests of one file, because starting a log's threads takes longer than most tests. Each test uses its own topics, and
+ * must neither close the log nor inspect all of it.
  */
 export function sharedLog(): () => Walrus {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-log-'))

@@ -3,7 +3,7 @@ import { type Alarm, TimerQueue } from '#actors/runtime/timer-queue.js'
 import { check, fc } from './support/seeded.js'
 
 describe('TimerQueue', () => {
-  it('fires due alarms by time and then in insertion order, and skips cancelled alarms', () => {
+  it('fires due alarms in time order, breaks ties by insertion order, and skips cancelled alarms', () => {
     const steps = fc.array(fc.tuple(fc.integer({ min: 0, max: 50 }), fc.boolean()), { maxLength: 200 })
     check(fc.tuple(steps, fc.integer({ min: 0, max: 60 })), ([alarms, nowMs]) => {
       const queue = new TimerQueue()

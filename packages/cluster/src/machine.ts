@@ -19,7 +19,7 @@ import type { Tls } from './tls.js'
 /** The clock, randomness and file system of a node and its actors. Simulations supply their own. */
 export interface Machine extends Clock {
   readonly fs: FileSystem
-  /** Lowers the threshold of a rare action, so that short simulations reach it too. */
+  /** Lowers the threshold that triggers a rare action, so that the action also occurs in short simulations. */
   sooner?(count: number): number
 }
 
@@ -31,7 +31,7 @@ export interface NodeMachine extends Machine {
   lock(directory: string): DirectoryLock
   startActors(options: ActorSystemOptions): Promise<Actors>
   startMaintenanceThreads(): Promise<MaintenanceThreads>
-  /** Throws `INVALID_ARGUMENT` for an invalid option. */
+  /** Starts the object store's thread. Throws `INVALID_ARGUMENT` for an invalid option. */
   startTier(store: string | StoreOptions): Promise<TierThread>
   /** Loads node/kafka/listener.ts, the only module that imports the Kafka package. Naming its type here would create an import cycle. */
   loadKafka(): Promise<unknown>
@@ -79,7 +79,7 @@ async function startTier(store: string | StoreOptions): Promise<TierThread> {
     minThreads: 1,
     maxThreads: 1,
     concurrentTasksPerWorker: Number.MAX_SAFE_INTEGER,
-    // Otherwise the thread blocks between calls, which stalls its prefetches and sockets.
+    // With atomics, the thread would block between calls, which would stall its prefetches and sockets.
     atomics: 'disabled',
     ...threadFlags('package'),
   }).on('error', () => {})
@@ -99,7 +99,7 @@ async function startTier(store: string | StoreOptions): Promise<TierThread> {
   }
 }
 
-/** At most one of these threads rewrites segments at a time. */
+/** The size of the maintenance pool. Only one of its threads rewrites segments at a time. */
 const MAINTENANCE_THREADS_MAX = 3
 const MAINTENANCE_IDLE_MS = 10_000
 

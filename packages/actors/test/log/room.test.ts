@@ -22,7 +22,7 @@ import {
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { expectRefusal } from './fixture.js'
 
-// These tests run a producer without a writer. They simulate the writer's stores where needed.
+// These tests run a producer without a writer. Where needed, they update shared memory as the writer would.
 
 const PRODUCER = { producerId: 7, epoch: 0, sequenceNext: 0, level: LEVEL_OS }
 const VALUE = new Uint8Array(1000)
@@ -38,7 +38,7 @@ function fixture() {
   return { memory, client, partitions }
 }
 
-test('a keyless record waits for space in any lane, and a keyed record for space in its own', () => {
+test('a keyless record waits for space in any lane, but a keyed record waits for its own lane', () => {
   const { memory, client, partitions } = fixture()
   const records = new RecordWriter({
     topic: 't',
@@ -57,7 +57,7 @@ test('a keyless record waits for space in any lane, and a keyed record for space
     Atomics.store(memory.words, at + LANE_HEAD_AT, Atomics.load(memory.words, at + LANE_TAIL_AT))
     const { hasRoom } = records
     Atomics.store(memory.words, at + LANE_HEAD_AT, head)
-    // The producer caches the head, so let it see the restored value.
+    // The producer caches the head, so make it read the restored value.
     expect(records.hasRoom).toBe(false)
     return hasRoom
   }

@@ -33,7 +33,7 @@ const add = (left: Sum, right: Sum): Sum => ({
 const COUNT = 3000
 const ALL = { total: (COUNT * (COUNT - 1)) / 2, count: COUNT }
 
-/** Creates topic `n` with the numbers from 0, in several partitions and many segments. */
+/** Creates topic `n`, which holds the numbers from 0 upward in several partitions and many segments. */
 async function numbers(walrus: Walrus): Promise<void> {
   const topic = await walrus.topic<number>('n', { codec: 'json', partitions: 3, segmentBytes: 4096 })
   const producer = topic.producer()
@@ -63,7 +63,7 @@ describe('a scan', () => {
     expect(parts.reduce(add)).toMatchObject(ALL)
   })
 
-  test('starts at the first offset after a trim, and stops at the end as of the call', async () => {
+  test('starts at the first untrimmed record, and ignores records appended after the call', async () => {
     const walrus = logOf()
     const topic = await walrus.topic<number>(newName(), { codec: 'json' })
     const producer = topic.producer()
@@ -125,7 +125,7 @@ describe('a scan', () => {
     expect(await walrus.scan<Sum>('n', SUM, { reduce: add, args: { factor: 1 } })).toMatchObject(ALL)
   })
 
-  test('reuses the threads of the last scan with the same module unless that scan failed, and stops them on close', async () => {
+  test('reuses its threads for the same module unless it failed, and the threads stop on close', async () => {
     const walrus = await openLog()
     await numbers(walrus)
     const started = new Map<number, Promise<unknown>>()

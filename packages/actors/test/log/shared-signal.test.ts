@@ -4,7 +4,7 @@ import { type ActorRef, defineActor, type LogRecord } from '#actors/index.js'
 import { openLog, temporaryDirectory } from './fixture.js'
 
 // Node warns of a leak if a signal has more than ten listeners.
-test('a signal shared by many waiting calls gets one listener, aborts them all, and keeps no listener afterwards', async () => {
+test('a signal shared by many calls aborts them all through one listener, which is then removed', async () => {
   const walrus = await openLog()
   const topic = await walrus.topic<string>('t', { codec: 'utf8' })
   const end = new AbortController()

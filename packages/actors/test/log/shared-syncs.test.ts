@@ -30,7 +30,7 @@ async function startAppending(directory: string, options: object) {
   return { child, closed, rounds, ends }
 }
 
-test('records that only the write-ahead log had synced survive kill -9 and the loss of their pages', async () => {
+test('records synced only in the write-ahead log survive kill -9, even if their segment pages are lost', async () => {
   const directory = temporaryDirectory()
   const { child, closed, rounds, ends } = await startAppending(directory, { writers: 'threads', stays: true })
   const reader = await openLog(directory, { readOnly: true })
@@ -60,7 +60,7 @@ test.each(['threads', 'inline'])('a process with a write-ahead log exits by itse
   await expectRounds(await openLog(directory), rounds)
 })
 
-test('many topics share one sync per round, even after a trim and a deletion, and close removes the write-ahead log', async () => {
+test('many topics share one sync per round even after a trim and a deletion, and closing removes the write-ahead log', async () => {
   const directory = temporaryDirectory()
   // An inline writer handles all appends of a turn in one pass.
   const walrus = await openLog(directory, { writers: 'inline', writerThreadsMax: 1, durability: 'disk' })

@@ -29,7 +29,7 @@ async function readFrom(topic: Topic<string>, from: string[]) {
 
 type Opened = Awaited<ReturnType<typeof open>>
 
-/** Each copies the log as of the call, and returns the directory of the copy. */
+/** Each function copies the log in its current state, and returns the directory of the copy. */
 const DISASTERS: Record<string, (log: Opened, directory: string) => Promise<string>> = {
   async 'a restored backup'({ walrus }) {
     const copy = temporaryDirectory()
@@ -44,7 +44,7 @@ const DISASTERS: Record<string, (log: Opened, directory: string) => Promise<stri
 }
 
 describe.each(Object.entries(DISASTERS))('after %s', (_, keep) => {
-  test('a read from a lost position fails with the offset of the divergence, however far the log has grown', async () => {
+  test('a read from a lost position fails and reports where the log diverged, however far it has grown since', async () => {
     const directory = temporaryDirectory()
     let log = await open(directory)
     await log.append('kept', 10)
@@ -71,7 +71,7 @@ describe.each(Object.entries(DISASTERS))('after %s', (_, keep) => {
     }
   })
 
-  test('the id of a lost scheduled record cancels nothing, and the id of a surviving one still works', async () => {
+  test('the id of a lost scheduled record cancels nothing, but the id of a surviving record still works', async () => {
     const directory = temporaryDirectory()
     let log = await open(directory)
     const kept = await log.orders.schedule('kept', HOUR)
@@ -119,7 +119,7 @@ test('a schedule id from an earlier release cancels its record only if the recor
   expect(await Promise.all([lost, kept].map((id) => log.orders.unschedule(id)))).toEqual([false, true])
 })
 
-test('scheduled records that a rescue has trimmed away are reported, and block no others', async () => {
+test('scheduled records trimmed by a rescue are reported, and do not block other records', async () => {
   const directory = temporaryDirectory()
   let log = await open(directory)
   const [lost, kept] = await Promise.all(['lost', 'kept'].map((value) => log.orders.schedule(value, HOUR)))
@@ -220,7 +220,7 @@ test("records lost by an 'os' topic are reported, and later records get a higher
 test.each([
   ['os', ['reboot']],
   ['disk', []],
-] as const)('with durability %s, a reboot is reported as %j', async (durability, reasons) => {
+] as const)('with durability %s, a reboot reports the divergence reasons %j', async (durability, reasons) => {
   const directory = temporaryDirectory()
   for (let opening = 0; opening < 2; opening++) await (await open(directory, { durability })).walrus.close()
   const [files, folder] = [new NodeFileSystem(), path.join(directory, 'default', 'orders')]
@@ -228,7 +228,7 @@ test.each([
   expect((await open(directory)).divergences()).toMatchObject(reasons.map((reason) => ({ reason })))
 })
 
-test('a position in a deleted topic diverges at the start of a new topic with the same name', async () => {
+test('a position in a deleted topic diverges at the first offset if the topic is recreated', async () => {
   const { walrus, orders, append } = await open(temporaryDirectory())
   await append('old', 3)
   const { positions } = await readFrom(orders, [])

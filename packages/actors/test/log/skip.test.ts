@@ -61,7 +61,7 @@ describe("a log opened with recovery: 'skip'", () => {
     const topic = await log.topic<string>('t', { codec: 'utf8', segmentEntries: 2 })
     const producer = topic.producer()
     for (let n = 0; n < 10; n++) await producer.append(`value ${n}`)
-    // Far more than a reader buffers.
+    // Append far more data than a reader buffers.
     const value = 'x'.repeat(1000)
     for (let n = 10; n < 10_000; n++) while (!producer.send(value)) await producer.ready()
     await producer.flush()

@@ -13,7 +13,7 @@ import { expectRefusal, openLog, readValues } from './fixture.js'
 
 const LANE_BYTES = 16 << 20
 
-test("a closed partition's slot is reused after a delay, and stale references to it read as deleted", () => {
+test("a closed partition's slot is reused after a delay, and stale references see the partition as deleted", () => {
   const memory = SharedMemory.allocate(LANE_BYTES)
   let nowMs = 0
   const slots = new PartitionSlots(memory, () => nowMs)
@@ -33,7 +33,7 @@ test("a closed partition's slot is reused after a delay, and stale references to
   expect(currentPartitions(memory, { partitions: [{ slot: 7 }] } as TopicPlace)).toHaveLength(1)
 })
 
-test("a topic in reused slots works, and a deleted topic's producer and reader do not reach it", async () => {
+test("a topic works in reused slots, and a deleted topic's producer and reader cannot access it", async () => {
   // Pretend that all other slots are in use, and that the reuse delay of each closed slot has passed.
   const { take, retire } = PartitionSlots.prototype
   onTestFinished(() => void vi.restoreAllMocks())
@@ -64,7 +64,7 @@ test("a topic in reused slots works, and a deleted topic's producer and reader d
   expect(await readValues(topic)).toEqual([...'cde'])
 })
 
-test('a free lane slot is reassigned to another writer that has none of its own', () => {
+test('a free lane slot is reassigned to another writer if that writer has no free slot', () => {
   const memory = SharedMemory.allocate(LANE_BYTES)
   const take = (writer: number): number => claimLaneSlot(memory, { writer, slot: writer, client: 0, producerId: 1 }, 2)
   for (const lane of [take(0), take(0)]) releaseLaneSlot(memory, lane, 0)

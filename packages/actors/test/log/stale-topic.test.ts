@@ -56,7 +56,7 @@ describe('a handle to a deleted topic', () => {
     },
   )
 
-  test('has its existing producers and consumers refused after the topic is recreated', async () => {
+  test('refuses calls from its existing producers and consumers after the topic is recreated', async () => {
     const name = newName()
     const walrus = logOf()
     const stale = await walrus.topic<string>(name, { codec: 'utf8' })

@@ -6,7 +6,7 @@ import { Walrus } from '#actors/index.js'
 import { measurementsOf } from '#actors/views/measurements.js'
 import { expectRefusal, openLog, temporaryDirectory } from './fixture.js'
 
-test('a log without a store rejects the features that need one, and changes nothing', async () => {
+test('a log without a store rejects features that need a store, and stays unchanged', async () => {
   const directory = temporaryDirectory()
   await expectRefusal(Walrus.open(directory, { durability: 'store' }), 'INVALID_ARGUMENT', { field: 'durability' })
   expect(fs.readdirSync(directory)).toEqual([])
@@ -20,7 +20,7 @@ test('a log without a store rejects the features that need one, and changes noth
   expect(walrus.stats()).not.toHaveProperty('store')
 })
 
-test("a 'store' topic has a version that older releases refuse, and opens without a store only with another durability", async () => {
+test("a 'store' topic has a version that older releases refuse, and needs a store until its durability is changed", async () => {
   const walrus = await openLog()
   new TopicStore(new NodeFileSystem(), walrus.directory).open('a', {}, { durability: 'store' }, 1)
   const version = (): number => JSON.parse(fs.readFileSync(path.join(walrus.directory, 'a/topic.json'), 'utf8')).version

@@ -4,7 +4,7 @@ import path from 'node:path'
 import { Walrus } from '@walrus-log/actors'
 import { expect, it, onTestFinished } from 'vitest'
 
-it('reading from a trimmed position fails with an error that names the partition, so that the reader can drop that position', async () => {
+it('reading from a trimmed position fails with an error that names the partition', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'walrus-trimmed-position-'))
   const walrus = await Walrus.open(directory, { durability: 'os', writers: 'inline' })
   onTestFinished(async () => {

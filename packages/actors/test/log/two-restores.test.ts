@@ -16,7 +16,7 @@ async function open(directory: string) {
   return { walrus, orders, append, readFrom }
 }
 
-test('positions and schedule ids of a restored backup do not match the records of a newer one', async () => {
+test('positions and schedule ids from one restored backup do not match records in a newer backup', async () => {
   const [older, newer] = [temporaryDirectory(), temporaryDirectory()]
   const afterMs = 3_600_000
   const original = await open(temporaryDirectory())

@@ -26,7 +26,7 @@ async function failOneSync(directory: string, options: OpenOptions): Promise<voi
   await walrus.close()
 }
 
-test("a log's failure is a warning only if there is no onEvent", async () => {
+test('a log failure causes a warning only if there is no onEvent handler', async () => {
   const warnings = failureWarnings()
   await failOneSync(temporaryDirectory(), { onEvent() {} })
   const directory = temporaryDirectory()
@@ -53,7 +53,7 @@ test('failures to write watermarks or statistics are reported, and appends conti
     .toEqual(['publishing statistics: EISDIR', 'publishing watermarks for other processes: EISDIR'])
 })
 
-test("an actor's failure causes a warning unless an ask reports it, and so does the crash of its thread", async () => {
+test('a thread crash causes a warning, as does an actor failure that no ask reports', async () => {
   const warnings = failureWarnings()
   await using system = await ActorSystem.start()
   const ref = await system.spawn<EndsModule>(actorUrl('ends'), { name: 'ends', placement: 'pinned', args: undefined })

@@ -9,7 +9,7 @@ import { openLog, randomOf, temporaryDirectory } from './fixture.js'
 /** The largest records are twice this size. */
 const LARGE_BYTES = 512 * 1024
 const PARTITIONS = 2
-/** So small that the largest batches never fit in the arena, and other large batches rarely do. */
+/** The memory limit. It is so small that the largest batches never fit in the arena, and other large batches rarely do. */
 const LANE_BYTES_MAX = 4 * LARGE_BYTES
 const faults = new Faults()
 
@@ -26,7 +26,7 @@ interface Sender {
   number: number
   partition: number
   name: string | undefined
-  /** The lengths of the sender's records, in order. `offsets` has the acknowledged ones. */
+  /** The lengths of the sender's records, in order. `offsets` holds the offsets of the acknowledged records. */
   lengths: number[]
   offsets: Map<number, number>
   refused: Set<number>
@@ -91,7 +91,7 @@ async function work(producer: Producer<Uint8Array>, sender: Sender, random: () =
     if (random() < 0.3) await Promise.all(jobs.splice(0))
   }
   await Promise.all(jobs)
-  // close may repeat a refusal that an append has already reported.
+  // `close` may report the same refusal that an append has already reported.
   await producer.close().catch((error) => expect(error).toBeInstanceOf(WalrusError))
 }
 

@@ -60,12 +60,12 @@ async function expectIntact(topic: Topic<string>, { acks, sent }: Done): Promise
   }
 }
 
-/** The number of writer deaths per log before the restart backoff grows long. */
+/** How often a log's writer can die before the restart backoff becomes long. */
 const DEATHS_PER_LOG = 5
-/** Odd, so that the two exit codes alternate. */
+/** The step between sampled calls. It is odd, so that the two exit codes alternate. */
 const STRIDE = strideOf(9)
 
-/** Samples the call numbers, unless the run is exhaustive. */
+/** Returns a sample of the call numbers, or all of them in an exhaustive run. */
 const someOf = (callNumbers: number[]): number[] => callNumbers.filter((_call, index) => index % strideOf(3) === 0)
 
 /** Runs the workload on a new topic for each fault, until a fault no longer fires. Returns the number of writer deaths. */

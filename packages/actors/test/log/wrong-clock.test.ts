@@ -1,4 +1,4 @@
-// Tests how one opening with a clock that is far ahead affects a topic's history.
+// Tests how a topic's history is affected if the log is opened once with a clock that is far ahead.
 
 import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
@@ -12,7 +12,7 @@ test("a clock past 2094 does not push the leader epoch beyond Kafka's 31 bits", 
   expect(leaderEpochAfterLoss(9, Date.UTC(2099, 0))).toBe(10)
 })
 
-test('reboots are still detected after an opening with a clock that was a year ahead', async () => {
+test('reboots are still detected after the log was opened with a clock that was a year ahead', async () => {
   const directory = temporaryDirectory()
   const { now } = Date
   const date = vi.spyOn(Date, 'now')

@@ -18,7 +18,7 @@ function pointMemory(selectStart: number): { memory: SharedMemory; words: Int32A
 
 describe('a double-buffered point, under every interleaving', () => {
   it.each([0, 1, 2 ** 31 - 2, -2])(
-    'is never read torn or older than the previous read (selector starting at %i)',
+    'never appears torn or older than in the previous read (selector starting at %i)',
     (start) => {
       const { memory, words, wide } = pointMemory(start)
       const move = (): void => {
@@ -98,7 +98,7 @@ describe('the arena, under every interleaving', () => {
     return { arena: new Arena(shifted, wordCount * 32 * chunk), words: shifted }
   }
 
-  it('gives two concurrent threads runs that do not overlap, and frees both', () => {
+  it('allocates non-overlapping runs to two concurrent threads, and frees both runs', () => {
     const { arena, words } = smallArena(1)
     // Only 4 of 32 chunks are free, so that the threads contend.
     words[bits] = ~(0b1111 << 14)
@@ -127,7 +127,7 @@ describe('the arena, under every interleaving', () => {
     expect(ends).toEqual(new Set(['14,16', '14']))
   })
 
-  it('allocates the words of a long run all or nothing while another thread allocates single chunks', () => {
+  it('allocates a long run completely or not at all while another thread allocates single chunks', () => {
     const { arena, words } = smallArena(2)
     const long = (): number => {
       const at = arena.take(33 * chunk)

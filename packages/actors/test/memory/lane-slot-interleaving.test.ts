@@ -107,7 +107,7 @@ function smallMemory() {
   return { memory, raw, region, explored }
 }
 
-/** Publishes a batch in the order of `PartitionLane`. */
+/** Publishes a batch, with the same sequence of steps as `PartitionLane`. */
 function send({ words, arena }: SharedMemory, lane: number): number {
   const writer = new LaneWriter(arena, new AtomicWords(words), lanePlace(words, lane), RECORD_FRAMING)
   const at = writer.claim(ENTRY_BYTES)
@@ -167,13 +167,13 @@ function write(memory: SharedMemory): number {
   return slot
 }
 
-/** Acknowledges the first partition, even if it has nothing new. */
+/** Acknowledges the first partition's batches, even if none of them is new. */
 function sync(memory: SharedMemory, snapshotOf: (table: LaneTable) => WrittenSnapshot): void {
   const snapshot = snapshotOf(new LaneTable(memory, WRITER, LANES))
   acknowledge(memory, WRITER, new SharedPartition(memory, FIRST), snapshot, WRITTEN)
 }
 
-/** The slot's first use: its batch is settled, but its ready bit is still set. */
+/** Uses the slot for the first time. Afterwards its batch is settled, but its ready bit is still set. */
 function useSlotOnce(memory: SharedMemory): void {
   send(memory, take(memory, FIRST))
   takeLane(memory, new Map())
@@ -205,7 +205,7 @@ function exploreSyncThread(
     plain: raw,
     stores,
     always() {
-      // An assertion takes longer than a step of the search.
+      // Call `expect` only on a mismatch, because it takes longer than a step of the search.
       const moves = settledOf(raw) === 2 ? movesOf(raw, SECOND) : 1
       if (moves !== 1) expect(moves).toBe(1)
     },

@@ -20,7 +20,7 @@ const AT = partitionAt(SLOT)
 const BELL = AT + PARTITION_WORDS
 const BITS = BELL + 1
 const CONTROL = BELL + 2
-/** The first offset, and the value published to other processes. */
+/** The words that hold the first offset and the value published to other processes. */
 const FIRST = BELL + 3
 const PUBLISHED = BELL + 4
 
@@ -35,7 +35,7 @@ function smallMemory(): { memory: SharedMemory; words: Int32Array; explored: Int
   const { readPoint, writePoint, readPointOffset } = SharedMemory.prototype
   const wide = new BigInt64Array(words.buffer)
   const memory = { words, wide, arena: {}, readPoint, writePoint, readPointOffset } as unknown as SharedMemory
-  // Explore only the words in use, because each state copies them and is keyed by them.
+  // Explore only the words in use, because each state copies them and uses them as its key.
   const explored = [words.subarray(AT, AT + PARTITION_WRITTEN_AT + 2 * POINT_WORDS), words.subarray(BELL)]
   return { memory, words, explored }
 }
@@ -74,7 +74,7 @@ it('every write is covered by a later scheduled sync', () => {
   expect(states).toBeGreaterThan(300)
 })
 
-it('a truncation always learns of a concurrent failed sync by a thread that did not hold the partition', () => {
+it('a truncation always detects a concurrent sync failure, even if the syncing thread did not hold the partition', () => {
   const { memory, explored } = smallMemory()
   // Mirrors `SyncLoop`, which does not touch the files while a truncation is pending.
   const sync = (): boolean => {
@@ -115,7 +115,7 @@ it.each([
   const publish = (): void => {
     const first = Atomics.load(words, FIRST)
     Atomics.store(words, PUBLISHED, first)
-    // This ring exists only to let the test's writer finish.
+    // Ring only so that the test's writer can finish.
     if (first === 2) ring(words, BELL)
   }
   const callWriter = (): void => {

@@ -14,7 +14,7 @@ import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { replay, SEED } from '../support/seeded.js'
 
 const CHUNK = ARENA_CHUNK_BYTES
-/** The bitmap words of a small arena. Each covers 32 chunks. */
+/** The number of bitmap words in a small arena. Each word covers 32 chunks. */
 const BIT_WORDS = 5
 
 function startWorker(name: string, workerData: object): Promise<unknown[]> {
@@ -28,7 +28,7 @@ const newArena = (chunks: number): { arena: Arena; words: Int32Array } => {
 }
 
 describe('the arena', () => {
-  it('never gives a chunk to two of four concurrent threads, and is fully free when they finish', async () => {
+  it('never allocates a chunk twice when four threads compete, and is empty when they finish', async () => {
     const chunks = BIT_WORDS * 32
     const { arena, words } = newArena(chunks)
     const owners = new Int32Array(new SharedArrayBuffer(chunks * 4))
@@ -92,7 +92,7 @@ describe('the arena', () => {
 })
 
 describe('a point that one thread updates at full speed', () => {
-  it('is never read torn or moving backwards by another thread in a million reads', async () => {
+  it('never appears torn or moves backwards when another thread reads it a million times', async () => {
     const memory = SharedMemory.allocate(2 * 1024 * 1024)
     const slot = 7
     const at = partitionAt(slot)

@@ -23,7 +23,7 @@ function pair(ringBytes: number, start = 0): Pair {
   return { sender, receiver, region, rings: () => rings, rooms: () => rooms }
 }
 
-/** Sends, and receives until nothing is left. */
+/** Sends the messages, and then receives until none is left. */
 function roundTrip({ sender, receiver }: Pair, messages: readonly unknown[]): unknown[] {
   const received: unknown[] = []
   for (const message of messages) sender.send(message)
@@ -115,7 +115,7 @@ describe('a message lane', () => {
     expect(roundTrip(pair(256), [text, 1, text])).toEqual([text, 1, text])
   })
 
-  it('queues messages in the sender while the ring is full, and flush returns true until they are sent', () => {
+  it('queues messages in the sender while the ring is full, and flush() returns true until all are sent', () => {
     const { sender, receiver, rings, rooms } = pair(1024)
     for (let number = 0; number < 200; number++) sender.send(number)
     const rung = rings()
@@ -143,7 +143,7 @@ describe('a message lane', () => {
     expect([...message.bytes, ...message.doubles]).toEqual([1, 2, 3, 4.5])
   })
 
-  it('captures a message at the send, even if it has to wait for space', () => {
+  it('sends a message as it was when send() was called, even if it has to wait for space', () => {
     const { sender, receiver } = pair(256)
     const message = { n: 1, text: 'y'.repeat(80) }
     for (let sent = 0; sent < 4; sent++) sender.send(message)

@@ -103,7 +103,7 @@ describe('calls over two lanes to another thread', () => {
     expect(timers()).toBe(0)
   })
 
-  it('reject if the log is closed while they are in flight, which lets close finish', async () => {
+  it('reject if the log is closed while they are in flight, so that closing can finish', async () => {
     const call = calls.never()
     const closings = [connection.close(), connection.close()]
     Atomics.store(memory.words, HEADER_STATE_AT, STATE_CLOSED)

@@ -59,7 +59,7 @@ const permille = fc.nat(1000)
 const name = fc.constantFrom(...NAMES)
 const group = fc.constantFrom(...GROUPS)
 
-/** Builds one kind of step, repeated `weight` times. */
+/** Builds one kind of step. It is repeated `weight` times, so that it is chosen more often. */
 function step<Value>(
   weight: number,
   what: string,

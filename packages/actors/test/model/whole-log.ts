@@ -9,7 +9,7 @@ interface Sent {
 
 interface NameModel {
   partition: number
-  /** Offsets by sequence. */
+  /** The offset of each record, indexed by its sequence number. */
   offsets: number[]
   values: string[]
   holder: Producer<string> | undefined

@@ -57,7 +57,7 @@ test('a program cannot use internal members, and removing them has not loosened 
   ])
 })
 
-test('an editor shows the plumbing types, released internal members and the former names as deprecated', () => {
+test('editors mark plumbing types, previously released internal members and old names as deprecated', () => {
   const deprecated = editor.getSuggestionDiagnostics(file).filter(({ reportsDeprecated }) => reportsDeprecated)
   expect(new Set(deprecated.map(textOf))).toEqual(
     new Set([...PLUMBING, 'copies', 'copiesWanted', 'holder', 'buffers', 'kernel']),

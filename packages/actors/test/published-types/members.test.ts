@@ -26,7 +26,7 @@ test('every export, and every public option, method and property, has a doc comm
   expect(without).toEqual([])
 })
 
-test('the type of every optional option accepts undefined', () => {
+test('every option that may be omitted also accepts undefined', () => {
   expect(options.filter(({ refusesUndefined }) => refusesUndefined).map(({ place }) => place)).toEqual([])
 })
 
@@ -207,7 +207,7 @@ async function routed(args: object): Promise<void> {
   await system.run()
 }
 
-/** Result types: users only pass back values that the package returned. */
+/** These are result types, not options: users only pass back values that the package returned. */
 const results = ['End', 'ActorNode', 'ActorSystemSnapshot', 'GroupLag', 'LogSnapshot']
 
 const types = new Set(options.map(({ owner }) => owner).filter((owner) => !results.includes(owner)))

@@ -10,7 +10,7 @@ export interface Member {
   /** The name of the containing type. */
   owner: string
   name: string
-  /** Whether it is an optional property of a value that the user supplies. */
+  /** Whether the member is an optional property of a value that the user supplies. */
   isOption: boolean
   /** Whether the option can be omitted but not set to `undefined` under `exactOptionalPropertyTypes`. */
   refusesUndefined: boolean

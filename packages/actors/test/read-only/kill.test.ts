@@ -16,7 +16,7 @@ interface Acknowledged {
 /** The values of a topic, by partition and offset. */
 type Values = string[][]
 
-test('a read-only follower sees every acknowledged record once and in order across kill -9, and none that recovery removes', async () => {
+test('across kill -9, a read-only follower sees each acknowledged record once and in order, and no record that recovery removes', async () => {
   const random = randomOf('read-only kill')
   const directory = temporaryDirectory()
   const seen: Record<string, Values> = { os: [[], []], disk: [[], []] }
@@ -31,7 +31,7 @@ test('a read-only follower sees every acknowledged record once and in order acro
     const topic = await reader.topic<string>(name)
     for await (const batch of topic.read({ follow: true, signal: abort.signal })) {
       for (const { partition, offset, value } of batch) {
-        // In order, without gaps or duplicates.
+        // Records must arrive in order, without gaps or duplicates.
         expect(offset).toBe(seen[name][partition].length)
         seen[name][partition].push(value)
       }

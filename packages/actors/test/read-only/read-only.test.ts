@@ -132,7 +132,7 @@ describe('a log that another process writes, opened with readOnly', () => {
     expect(await thread.next()).toEqual({ records: 4, gaps: [] })
   })
 
-  test('shows group cursors, and allows peeking and reading from them without moving them', async () => {
+  test('shows group cursors, and can peek and read from a cursor without moving it', async () => {
     const { writer, reader, name } = await newTopic()
     await writer.append('a', 'b', 'c', 'd')
     const topic = await reader.topic<string>(name)

@@ -78,8 +78,8 @@ export interface SharedWriter {
 }
 
 /**
- * Shares one writer process and one reader among tests. The returned function switches the writer to a new topic, and includes its name in
- * the result.
+ * Shares one writer process and one reader among tests. The returned function switches the writer to a new topic, and returns the topic's
+ * name along with the writer and reader.
  */
 export function sharedWriter(): () => Promise<SharedWriter & { name: string }> {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-log-'))

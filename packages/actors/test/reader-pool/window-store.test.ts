@@ -21,7 +21,7 @@ test('windows of the standard sizes are reused, and oversized ones are not kept'
   expect(store.takeWindow()).toBe(larger)
 })
 
-test('iterating a batch whose window was reused throws RECORD_OVERWRITTEN, and not a corruption error', () => {
+test('iterating a batch whose window was reused throws RECORD_OVERWRITTEN instead of a corruption error', () => {
   const window = new WindowStore().takeWindow(64 * 1024)
   const content = refill(window)
   const records = ['a', 'b', 'c'].map((value) => ({ value: Buffer.from(value) }))
@@ -35,7 +35,7 @@ test('iterating a batch whose window was reused throws RECORD_OVERWRITTEN, and n
   expect(() => walk.next()).toThrow('RECORD_OVERWRITTEN')
 })
 
-test('if a larger window cannot be allocated, the reader keeps its window and returns it once', () => {
+test('if a larger window cannot be allocated, the reader keeps its current window and releases it only once', () => {
   const store = new WindowStore()
   const window = store.takeWindow(64 * 1024)
   expect(() => store.takeLarger(window, 2 ** 52)).toThrow(RangeError)

@@ -34,7 +34,7 @@ test('a read-only log lists the pending records, whether the writer is running o
   expect(await again.unschedule(second.id)).toBe(true)
 })
 
-test('a listing is limited to 8 MiB, also for an attached log', async () => {
+test('a listing is limited to 8 MiB, even on an attached log', async () => {
   const walrus = await openLog()
   await using attached = await Walrus.attach(walrus.handle())
   const files = await attached.topic<Uint8Array>('files', { codec: 'bytes' })

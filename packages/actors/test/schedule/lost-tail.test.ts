@@ -72,7 +72,7 @@ describe('a scheduler whose log has lost its tail', () => {
     expect(failed).toEqual([])
   })
 
-  test.each([57, 75, 89])('appends identical records once each in a topic that has grown (seed %i)', runStory)
+  test.each([57, 75, 89])('appends each identical record once after the topic has grown (seed %i)', runStory)
 
   test.each([
     ['is known', true],
@@ -97,7 +97,7 @@ describe('a scheduler whose log has lost its tail', () => {
     expect(world.textsOf('a')).toHaveLength(7)
   })
 
-  test('does not cancel a record that was appended', async () => {
+  test('refuses to cancel a record that was already appended', async () => {
     const { world, send } = worldWith(2)
     const { firstId } = await world.settled(send([['x', world.dateMs() + 1000]]))
     const copy = world.copyLog()
@@ -107,7 +107,7 @@ describe('a scheduler whose log has lost its tail', () => {
     expect((await world.settled(send([], [firstId]))).cancelled).toEqual([false])
   })
 
-  test('reports the records that it cannot compare, because the topic was trimmed', async () => {
+  test('reports records that it cannot compare because the topic was trimmed', async () => {
     const { world, send } = worldWith()
     await world.settled(send([['earlier', 0]]))
     await world.settled(send([['trimmed', world.dateMs() + 1000]]))
@@ -150,7 +150,7 @@ describe('a scheduler whose log has lost its tail', () => {
     expect(replayed.progressSinceMs).toBe(Number.POSITIVE_INFINITY)
   })
 
-  test("tracks sequence numbers from the first request after an earlier release's checkpoint, until the topic is deleted", () => {
+  test("after restoring an earlier release's checkpoint, tracks sequence numbers from the first request until the topic is deleted", () => {
     const state = new ScheduleState()
     state.restore({ type: 'begin', logBytes: 0, cleanedTo: 0, receipts: [] })
     expect(state.progressSinceMs).toBe(Number.POSITIVE_INFINITY)

@@ -64,7 +64,7 @@ describe('scheduled records on one host', () => {
     await untilPending((await open(directory)).mails, 1)
   })
 
-  test('are flushed by close(), included in a backup, and can be cancelled there from an attached log', async () => {
+  test('survive close() and a backup, and can be cancelled in the backup through an attached log', async () => {
     const [directory, target] = [temporaryDirectory(), temporaryDirectory()]
     const first = await open(directory)
     const scheduled = first.mails.schedule(1, { afterMs: YEAR_MS })
@@ -106,7 +106,7 @@ describe('scheduled records on one host', () => {
     expect(await readValues(topic)).toEqual([])
   })
 
-  test('create no topic and report no statistics until the first is scheduled', async () => {
+  test('create no topic and report no statistics until the first record is scheduled', async () => {
     const directory = temporaryDirectory()
     const { mails } = await open(directory)
     expect(await mails.stats()).not.toHaveProperty('scheduled')

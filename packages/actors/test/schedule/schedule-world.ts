@@ -17,7 +17,7 @@ import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
 export interface TargetPartition {
   records: { text: string; dateMs: number; dateMaxMs: number }[]
-  /** The scheduler's records, each batch followed by a copy that another producer has appended. */
+  /** The batches that the scheduler has appended. Each is followed by a copy that another producer appended. */
   batches: StoredBatch[]
   epoch: number
   isRefusing?: boolean
@@ -61,9 +61,9 @@ export class ScheduleWorld {
   scheduler!: Scheduler
   /** The fraction of calls that fail, or that take a hundred times as long. */
   faultRate = 0
-  /** How many of the next batches appended to the schedule log are lost. */
+  /** The number of upcoming batches that the schedule log will lose. */
   batchesToLose = 0
-  /** The highest date that the clock has reached. */
+  /** The latest time that the clock has ever shown. */
   dateMaxMs = 0
   readBytes = 0
   targetReads = 0
@@ -117,7 +117,7 @@ export class ScheduleWorld {
     return { first: this.#first, next: this.#next, batches: [...this.batches] }
   }
 
-  /** Rolls the log back to the copy; the target topics keep their records. `isKnown` is true for a rescue, false for a sole replica's repair. */
+  /** Rolls the log back to the copy. The target topics keep their records. `isKnown` is true for a rescue, false if a sole replica is repaired. */
   loseTail({ first, next, batches }: LogCopy, isKnown = true): void {
     this.#first = first
     this.#next = next

@@ -9,7 +9,7 @@ interface Known {
   topic: string
   id: number
   dueMs: number
-  /** The highest date that the clock had reached when the item was acknowledged. */
+  /** The latest time that the clock had shown when the item was acknowledged. */
   acknowledgedMs: number
   cancellations: number
 }
@@ -191,7 +191,7 @@ describe('the scheduler', () => {
     expect((await world.settled(send([], [firstId]))).cancelled).toEqual([true])
   })
 
-  test('keeps the receipts of all recent clients, and makes new ones wait at the limit', () => {
+  test('keeps the receipts of all recent clients, and makes new clients wait once the limit is reached', () => {
     const state = new ScheduleState()
     const target = { topic: 'a', createdMs: 1 }
     const request = (client: number, dateMs: number): void =>
@@ -218,7 +218,7 @@ describe('the scheduler', () => {
     expect(world.textsOf('a')).toEqual(['lost at first', 'kept'])
   })
 
-  test('trims its log past a record that is due in a year, whose id stays valid', async () => {
+  test("trims its log past a record that is due in a year, and the record's id stays valid", async () => {
     const world = worldWith('a')
     const send = clientOf(world, 'a')
     const dueMs = world.dateMs() + YEAR_MS

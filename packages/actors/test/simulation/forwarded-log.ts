@@ -21,7 +21,7 @@ import { hostActors } from '#actors/walrus/hosting.js'
 import type { LazyWalrus } from '#actors/walrus/lazy-walrus.js'
 import { checkOpenOptions, type OpenOptions } from '#actors/walrus/open-options.js'
 import { OpenWalrus } from '#actors/walrus/open-walrus.js'
-// `walrus.entities` imports this on first use, which would otherwise wait for the real disk.
+// `walrus.entities` imports this module on first use. Load it now, so that the import does not wait for the real disk.
 import '#actors/entities/open-entities.js'
 
 /** No batch here is larger than its lane. */
@@ -30,7 +30,7 @@ const FAILED: ThreadEnd = { reason: 'failed', error: new Error('the thread was k
 
 export interface SimulatedThread {
   machine: Machine
-  /** Runs the action on this thread shortly, after those posted earlier. */
+  /** Runs the action on this thread soon, after any actions posted earlier. */
   post(action: () => void): void
   /** Stops the thread and closes its connections. */
   end(): void
@@ -39,14 +39,14 @@ export interface SimulatedThread {
 export interface ForwardedLogOptions {
   opener: SimulatedThread
   startForwarder: () => SimulatedThread & { destination: Destination }
-  /** As in `Walrus.open`, but small by default. It determines how many batches a lane can have in flight. */
+  /** The option of `Walrus.open`, but with a small default. It determines how many batches a lane can have in flight. */
   laneBytesMax?: number | undefined
   /** Called when a consumer receives its assignment. */
   onShares: (member: number, shares: readonly Share[]) => void
   onReleased: (releases: readonly Holding[]) => void
 }
 
-/** The log that `Cluster.connect` returns, with the production classes from `Topic` down. Only its two threads are simulated. */
+/** The log that `Cluster.connect` returns. `Topic` and the layers below it are production code; only the two threads are simulated. */
 export class ForwardedLog {
   readonly #options: ForwardedLogOptions
   readonly #host: ForwardingHost
@@ -166,7 +166,7 @@ export class ForwardedLog {
     this.#client.close()
     this.close().catch(() => {})
     if (this.#actors === undefined) return
-    // Module-level registries would otherwise keep the open logs and systems, and their memory.
+    // Otherwise module-level registries would retain the open logs and systems, and their memory.
     this.#host.groups.close()
     this.#actors.system.close({ deadlineMs: 0 }).catch(() => {})
     this.#actors.walrus.close().catch(() => {})

@@ -12,7 +12,7 @@ export type Fate =
   | 'unknown'
   | 'acknowledged'
   | 'refused'
-  /** Found missing when nothing was in flight, so it must never appear later. */
+  /** The batch was missing when nothing was in flight, so it must never appear later. */
   | 'gone'
 
 export interface SentBatch {
@@ -22,7 +22,7 @@ export interface SentBatch {
   fate: Fate
   /** The offset of the first record, once acknowledged. */
   offset: number
-  /** Whether it must survive a power failure. */
+  /** Whether the batch must survive a power failure. */
   isDurable: boolean
 }
 
@@ -35,7 +35,7 @@ const needsResend = (fate: Fate): boolean => fate === 'refused' || fate === 'unk
 export class Sender {
   readonly batches: SentBatch[] = []
   producerId: number
-  /** 0 for an anonymous sender. */
+  /** The producer's epoch; 0 for an anonymous sender. */
   epoch = 0
   readonly #name: string
   #lane: PartitionLane | undefined
@@ -84,7 +84,7 @@ export class Sender {
 
   #post(batch: SentBatch): boolean {
     const lane = this.#lane!
-    // Collecting may reveal a refusal, after which this batch would leave a gap.
+    // Collecting outcomes may reveal a refused batch. Sending this batch would then leave a gap.
     if (this.isNamed) {
       lane.collect()
       if (!this.#isNext(batch)) return false
@@ -111,7 +111,7 @@ export class Sender {
     return this.isNamed && this.batches.some(({ fate }) => needsResend(fate))
   }
 
-  /** Collects the outcomes of its batches. Returns whether any is still pending. */
+  /** Collects the outcomes of the sender's batches. Returns whether any batch is still pending. */
   collect(): boolean {
     return this.#lane?.collect() ?? false
   }

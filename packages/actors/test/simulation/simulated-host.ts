@@ -36,10 +36,10 @@ import { hostActors } from '#actors/walrus/hosting.js'
 import { checkOpenOptions, type OpenOptions } from '#actors/walrus/open-options.js'
 import { OpenWalrus } from '#actors/walrus/open-walrus.js'
 import { replace } from '../support/replace.js'
-// The host imports this on first use, which would otherwise wait for the real disk.
+// The host imports this module on first use. Load it now, so that the import does not wait for the real disk.
 import '#actors/log/schedule/scheduler.js'
 
-/** Each folder below this one is a simulated disk. */
+/** Each subfolder of this folder is a simulated disk. */
 export const DISKS = path.resolve('/simulated')
 const SYNC_MS_MAX = 10
 /** The writer loop and the sync loop also run at this interval, for their timed work. */
@@ -118,7 +118,7 @@ export class SimulatedHosts {
     syncBuiltinESMExports()
   }
 
-  /** Must be called on the host's simulated thread. The log is never closed; ending that thread kills it. */
+  /** Opens a log. Must be called on the host's simulated thread. The log is never closed; ending that thread kills it. */
   async open(given: SimulatedHostOptions): Promise<Walrus> {
     const { root, onEvent, recovery } = given
     this.#hosts.set(path.dirname(root), given)

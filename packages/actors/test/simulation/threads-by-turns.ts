@@ -34,7 +34,7 @@ const LANES_USED = 32
 /** A wait that takes more rounds than this is treated as a deadlock. */
 const ROUNDS_MAX = 10_000
 
-/** Thrown if a wait can never end, because the other side is already on the call stack or does nothing that satisfies the wait. */
+/** Thrown if a wait can never end: the other side is already on the call stack, or does nothing that would end the wait. */
 class Deadlock extends Error {}
 
 /** Unwinds a thread that has died. Everything that it did after its death is undone. */

@@ -10,7 +10,7 @@ let running: VirtualThread | undefined
 /** Attributes all timers, clock readings and waits to `thread` until the next call. With `undefined` they are real again. */
 export function switchTo(thread: VirtualThread | undefined): void {
   running = thread
-  // A turn belongs to one thread, but its state is module-level.
+  // A turn belongs to one thread, but its state is global, so end it before switching threads.
   if (thread !== undefined) endTurn()
 }
 
@@ -25,7 +25,7 @@ export function asThread<Result>(thread: VirtualThread, action: () => Result): R
   }
 }
 
-/** Makes timers, dates, random numbers and waits on shared memory follow `switchTo`. Returns the function that undoes this. */
+/** Makes timers, dates, random numbers and shared-memory waits use the thread that `switchTo` selects. Returns a function that undoes this. */
 export function installVirtualTime(): () => void {
   const uninstall = install(() => running)
   return () => {

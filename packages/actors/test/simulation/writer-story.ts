@@ -85,7 +85,7 @@ class PartitionStory {
     this.#taken.clear()
   }
 
-  /** The offset up to which the next opening may assume that the partition is synced. */
+  /** The offset up to which the partition may be assumed to be synced when it is next opened. */
   get synced(): number {
     if (!this.isDisk || this.hasDropped) return 0
     const known = this.batches.filter(({ fate }) => fate === 'acknowledged')
@@ -120,7 +120,7 @@ class PartitionStory {
 class WriterStory {
   readonly disk: SimulatedDisk
   recoveries = 0
-  /** Partitions that had a ticket when the power failed. */
+  /** The number of partitions that had a ticket when the power failed. */
   replays = 0
   readonly #shape: StoryShape
   readonly #options: TurnsOptions | undefined
@@ -273,7 +273,7 @@ class WriterStory {
     if (this.disk.isDead) this.#recover()
   }
 
-  /** Runs before each disk call of one side, and injects its death or a concurrent action. */
+  /** Runs before each disk call of one side. It may kill the threads or inject a concurrent action. */
   #between(side: 'writer' | 'sync'): void {
     if (this.#plannedFailure !== undefined && --this.#plannedFailure.calls < 0) return this.#threads.die()
     if (this.#isStoresTurn()) this.#stepStore()
@@ -449,7 +449,7 @@ class WriterStory {
   }
 }
 
-/** The key in the fault counts for partitions whose write-ahead log was replayed after a power failure. */
+/** The key under which the fault counts record partitions whose write-ahead log was replayed after a power failure. */
 export const REPLAYED = 'partition replayed'
 
 /** Runs the story of one seed, and throws if a guarantee is violated. */

@@ -105,7 +105,7 @@ test('an actor receives existing and new records once, in order within each part
   expect((await committed(topic))?.lag).toBe(0)
 })
 
-test('at most inFlight messages are outstanding, each with at most batch records', async () => {
+test('no more than inFlight messages are outstanding, and none exceeds the batch size', async () => {
   const { ref, subscription } = await open({ batch: 10, inFlight: 3, args: { isHeld: true } })
   while (subscription.stats().inFlight < 3) await new Promise((resolve) => setTimeout(resolve, 5))
   await ref.ask.seen()

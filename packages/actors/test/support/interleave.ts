@@ -217,7 +217,7 @@ function visit(exploration: Exploration, state: State, stack: State[], seen: Set
   }
 }
 
-/** The ways in which a side can continue: not at all, with its next access, or by returning from its wait. */
+/** Lists the ways in which a side can continue: by making its next access, or by returning from its wait. The list may be empty. */
 function continuations(side: SideState): (string | undefined)[] {
   if (side.hasEnded) return []
   if (side.sleepsOn === undefined) return [undefined]
@@ -331,7 +331,7 @@ export function steppedWords(memory: Int32Array): Int32Array {
   return words
 }
 
-/** Allows code that refuses to block the main thread to run here. Its waits must be stepped, or end by themselves. */
+/** Lets code that refuses to block the main thread run here. Its waits must be stepped by the explorer, or end by themselves. */
 export function pretendWorkerThread(): () => void {
   const threads = createRequire(import.meta.url)('node:worker_threads') as { isMainThread: boolean }
   const before = threads.isMainThread

@@ -5,7 +5,7 @@ import { startSystem } from './fixture.js'
 
 const user = new AsyncLocalStorage<string>()
 
-/** Records the async context in which it handles messages, including after an `await` and in timers. */
+/** An actor that records the async context in which it handles messages, including after an `await` and in timers. */
 const witness = defineActor<{ note(): void; wait(): Promise<void>; seen(): (string | undefined)[] }>(({ timers }) => {
   const seen: (string | undefined)[] = [user.getStore()]
   const note = () => void seen.push(user.getStore())

@@ -105,7 +105,7 @@ describe('the end of an actor is reported for every cause', () => {
   })
 
   test.each(['stop', 'kill'] as const)(
-    "after %s, asks are rejected with ACTOR_STOPPED during and after the thread's exit",
+    'after %s, asks are rejected with ACTOR_STOPPED both while the thread exits and afterwards',
     async (how) => {
       const { system } = await startSystem()
       for (let round = 0; round < 5; round++) {
@@ -126,7 +126,7 @@ describe('the end of an actor is reported for every cause', () => {
     },
   )
 
-  test('a blocked thread that continues causes a thread-unblocked event', async () => {
+  test('a thread-unblocked event is emitted when a blocked thread resumes', async () => {
     const open = shutGate()
     const { system, events } = await startSystem({ blockedMs: 50 })
     const ref = await spawnEnds(system, 'shared')

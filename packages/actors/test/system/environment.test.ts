@@ -31,7 +31,7 @@ it.each([
 
 // Node reserves about 10 GB of address space for each WebAssembly memory, and needs less than 20 GB for everything else.
 it.runIf(process.platform === 'linux')(
-  'with limited address space, the error names the Node flag that makes the log work',
+  'if address space is limited, the error names the Node flag that fixes the problem',
   async () => {
     const tour = (...flags: string[]) => {
       const command = [process.execPath, ...flags, worker('tour'), path.join(temporaryDirectory(), 'log')]

@@ -12,7 +12,7 @@ import { actorUrl, startSystem, type TallyModule } from './fixture.js'
 
 type NurseryModule = typeof import('../workers/actor-nursery.js')
 
-/** Asks in this test have no timeout, because its timer would cause an extra turn. */
+/** Disables the ask timeout in this test, because its timer would cause an extra turn. */
 const NO_DEADLINE = { timeout: Number.POSITIVE_INFINITY }
 
 /** Returns each thread's turn count, once all threads are asleep. */

@@ -17,7 +17,7 @@ export default defineActor<Tally, { start: number }>(({ args, self, spawn, walru
 `
 const ZERO_TS = `export const zero: number = 0 as number\n`
 
-/** Supports both placements, because a shared thread also loads other actors' modules. */
+/** Spawns the actor and returns its total. Both placements are tested, because a shared thread also loads other actors' modules. */
 async function total(system: ActorSystem, url: URL, placement: 'pinned' | 'shared' = 'pinned'): Promise<number> {
   const spawned = await system.spawn(url as never, { placement, args: { start: 40 } } as never)
   const tally = spawned as unknown as ActorRef<Tally & { isRef(value: unknown): boolean }>
@@ -69,7 +69,7 @@ describe('an actor module', () => {
     expect(run(['--import', tsx], url('main.ts'))).toEqual(['42\n42\n42\n42', expect.not.stringMatching('Error')])
   })
 
-  test('is compiled with the tools that the process preloaded, if their hooks do not reach threads', () => {
+  test("is compiled with the process's preloaded tools even if their hooks do not apply to threads", () => {
     // Use tsx's copy of esbuild, which installs no hooks.
     const tsx = createRequire(import.meta.url).resolve('tsx/package.json')
     const esbuild = pathToFileURL(createRequire(tsx).resolve('esbuild')).href
@@ -119,7 +119,7 @@ describe('an actor module', () => {
     expect(await total(system, url('tally.actor.cjs'))).toBe(42)
   })
 
-  test('that cannot be loaded or started causes an error that names the file', async () => {
+  test('causes an error that names the file if it cannot be loaded or started', async () => {
     const url = program({
       'syntax.js': 'export default defineActor((}',
       'throws.js': 'throw new RangeError("at load")',

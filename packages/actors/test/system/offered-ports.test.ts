@@ -7,8 +7,8 @@ import { ActorSystem as OtherSystem } from '#actors/system/actor-system.js'
 import { Walrus as OtherWalrus } from '#actors/walrus/walrus.js'
 import { openLog, TestThread } from '../log/fixture.js'
 
-// If two dependencies each bring a copy of this package, both copies run in the same threads. Here they are the bundle and the unbundled
-// modules.
+// If two dependencies each include a copy of this package, both copies run in the same threads. In these tests, the two copies are the
+// bundle and the unbundled modules.
 
 test('a thread can attach to a system while another copy of the package runs its own system', async () => {
   const systems = [await ActorSystem.start(), await OtherSystem.start()]

@@ -21,7 +21,7 @@ describe('a remote object', () => {
     await expect(remote.fail('on purpose')).rejects.toMatchObject({ name: 'RangeError', message: 'on purpose' })
   })
 
-  test('cannot be wrapped using a log instead of an actor system', async () => {
+  test('cannot be wrapped if a log is passed instead of an actor system', async () => {
     const { ref } = await calculator()
     const log = { spawn: async () => ref, actors: async () => undefined }
     expect(() => wrapRemote(log as never, ref as never)).toThrow(expect.objectContaining({ field: 'spawner' }))
@@ -57,7 +57,7 @@ describe('a remote object', () => {
     expect(await remote.refuse().catch((thrown: unknown) => thrown)).toBeInstanceOf(WalrusError)
   })
 
-  test('rejects a call that cannot be sent with the original error', async () => {
+  test('rejects with the original error if a call cannot be sent', async () => {
     const { remote, close } = await calculator()
     close()
     const error = await remote.add(1, 2).catch((thrown: unknown) => thrown)
@@ -78,7 +78,7 @@ describe('a remote object', () => {
     expect(await counter()).toBe(2)
   })
 
-  test('rejects a callback that is not a proxy, and the error gives its position and the fix', async () => {
+  test('rejects a callback that is not a proxy, with an error that gives its position and the fix', async () => {
     const { remote } = await calculator()
     const refused = (call: Promise<unknown>) => call.catch((error: WalrusError) => error)
     const callback = async () => {}
@@ -105,7 +105,7 @@ describe('a remote object', () => {
     await expect(new remote()).rejects.toMatchObject({ name: 'RangeError', message: 'nothing to begin with' })
   })
 
-  test('rejects calls on proxies from before a restart, and is not affected by them', async () => {
+  test('rejects calls on proxies created before a restart, and keeps working', async () => {
     const { remote } = await calculator()
     const before = await remote.counter()
     expect(await before()).toBe(1)

@@ -19,7 +19,7 @@ describe('an actor system', () => {
     expect(await watched).toEqual({ reason: 'stopped' })
     expect(await system.find('tally')).toBeUndefined()
     expect(await codeOf(tally.ask.total())).toBe('ACTOR_STOPPED')
-    // The name is free.
+    // The name can be used again.
     const next = await system.spawn<TallyModule>(actorUrl('tally'), { name: 'tally', args: undefined })
     expect(await next.ask.total()).toBe(0)
   })
@@ -169,7 +169,7 @@ describe('an actor system', () => {
       })),
     )
     busy.tell.work()
-    // Neither wait would end if the actor kept the thread.
+    // Neither wait would end if the actor monopolized the thread.
     while (messages === 0) await new Promise((resolve) => setTimeout(resolve, 1))
     const before = messages
     while (messages === before) await new Promise((resolve) => setTimeout(resolve, 1))
@@ -221,7 +221,7 @@ describe('an actor system', () => {
     expect(await codeOf(inside!.ask.total())).toMatch(/^ACTOR_/)
   })
 
-  test("rejects asks with ACTOR_STOPPED after the actor's attached thread has detached cleanly", async () => {
+  test("rejects asks with ACTOR_STOPPED after the actor's thread has detached cleanly", async () => {
     const { system, events } = await startSystem()
     const worker = new Worker(new URL('../workers/system-attached.js', import.meta.url), {
       workerData: { ...system.handle(), staysIn: true },
@@ -280,7 +280,7 @@ describe('an actor system', () => {
     expect((await system.inspect()).actors).toEqual([])
   })
 
-  test('emits lifecycle events, and at most one dead-letter event per second and thread', async () => {
+  test('emits lifecycle events, and at most one dead-letter event per second for each thread', async () => {
     const { system, events } = await startSystem()
     const tally = await system.spawn<TallyModule>(actorUrl('tally'), { name: 'tally', args: { start: 0 } })
     expect(await codeOf(tally.ask.fail())).toBe('ACTOR_FAILED')

@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest'
 import { threadFlags } from '#actors/runtime/threads/thread-flags.js'
 import { program, run } from './program.js'
 
-test("the package's threads drop preloads and the flags that a Worker rejects, but keep Yarn's", () => {
+test("the package's threads drop preloads and flags that a Worker rejects, but keep Yarn's flags", () => {
   const yarn = '--require "/my app/.pnp.cjs" --experimental-loader file:///my%20app/.pnp.loader.mjs'
   const NODE_OPTIONS = `-r "/an agent.js" ${yarn} --title app --import=tsx --dns-result-order ipv4first`
   expect(threadFlags('package', { execArgv: ['--import', 'tsx'], env: { NODE_OPTIONS, A: 'b' } })).toEqual({

@@ -53,7 +53,7 @@ describe('a log with actors', () => {
     expect(values).toEqual(['a', 'b', 'from attached', 'own', 'c', 'from onStop'])
   })
 
-  test('lists its own threads in the actor tree, under a reserved name that find() and the metrics ignore', async () => {
+  test('lists its own threads in the actor tree under a reserved name, which find() and the metrics ignore', async () => {
     const walrus = await openLog(undefined, { writerThreadsMax: 2, durability: 'disk' })
     const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2 })
     for (const partition of [0, 0, 1, 1]) await topic.producer({ partition }).append('record')
@@ -89,7 +89,7 @@ describe('a log with actors', () => {
     expect(measurementsOf(snapshot).get('walrus_actor_handled_total')).toMatchObject([{ labels: { actor: '/log' } }])
   })
 
-  test("lists no writer if it is read-only, and the opener's thread as the writer if writers are inline", async () => {
+  test("lists no writer if it is read-only, and lists the opener's thread if writers are inline", async () => {
     const inline = await openLog(undefined, { writers: 'inline' })
     await (await inline.topic<string>('t', { codec: 'utf8' })).producer().append('record')
     const pool = { name: 'reader-pool' }
@@ -130,7 +130,7 @@ describe('a log with actors', () => {
     expect(await walrus.find('echo')).toBe(echo)
   })
 
-  test('is not required by actors of a standalone system until they use context.walrus', async () => {
+  test('is missing in a standalone system, whose actors fail only when they use context.walrus', async () => {
     const { system } = await startSystem()
     const pinned = await system.spawn<Appender>(actorUrl('appender'), { args: undefined })
     const { cause } = await pinned.ask.append('a').catch((error) => error)

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { defineActor, defineJournaledActor, TestLog, TestSystem } from '#actors/index.js'
 
-test.each([0, 1])('an ask that times out says why the actor in thread %i fails to start', async (thread) => {
+test.each([0, 1])('an ask that times out reports why the actor in thread %i failed to start', async (thread) => {
   const system = new TestSystem({ threads: 2 })
   const broken = defineActor(() => ({
     onStart() {
@@ -17,7 +17,7 @@ test.each([0, 1])('an ask that times out says why the actor in thread %i fails t
   })
 })
 
-test('a journaled actor whose name is not a valid topic name ends immediately, and its asks say why', async () => {
+test('a journaled actor ends immediately if its name is not a valid topic name, and asks report the reason', async () => {
   const system = new TestSystem({ walrus: new TestLog() })
   const definition = defineJournaledActor<{ count(): number }, number, number>({
     initial: 0,

@@ -299,7 +299,7 @@ describe('administration', () => {
       expect(seen).toEqual(['a', 'b'])
     }))
 
-  test('a record on which a subscribed actor always fails can be skipped by pausing and resetting the group', () =>
+  test('a record that always makes a subscribed actor fail can be skipped by pausing and resetting the group', () =>
     withTestKit(async (kit) => {
       const topic = await jobsOf(kit.walrus)
       const seen: string[] = []
@@ -347,7 +347,7 @@ describe('entities and actors', () => {
     ),
   )
 
-  test('reminders run when due, and those missed during an outage run after it', () =>
+  test('reminders run when due, and those missed during an outage run afterwards', () =>
     withTestKit(async (kit) => {
       const rungMs: number[] = []
       const alarm = defineJournaledActor<{ set(days: number): void; ring(): void }, null, never>({

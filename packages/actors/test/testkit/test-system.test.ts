@@ -44,7 +44,7 @@ describe('a probe', () => {
     expect(system.nowMs).toBe(0)
   })
 
-  it('reports the message that arrived instead of the expected one, and the seed', async () => {
+  it('reports the seed and the actual message if an unexpected message arrives', async () => {
     const system = new TestSystem({ seed: 7 })
     const probe = system.probe()
     probe.ref.tell.other(1)
@@ -77,7 +77,7 @@ describe('a system of simulated threads', () => {
     return got
   }
 
-  it('repeats its order with the same seed, and varies it with other seeds', async () => {
+  it('delivers messages in the same order with the same seed, and in other orders with other seeds', async () => {
     const first = await orderOf(1)
     expect(first).toHaveLength(60)
     expect(await orderOf(1)).toEqual(first)
@@ -112,7 +112,7 @@ describe('a system of simulated threads', () => {
     return value
   }
 
-  it('exposes a race between two async handlers with some seeds, reproducibly', async () => {
+  it('reproducibly exposes a race between two async handlers with some seeds', async () => {
     const seeds = Array.from({ length: 200 }, (_, seed) => seed)
     const sums: number[] = []
     for (const seed of seeds) sums.push(await sumOf(seed))

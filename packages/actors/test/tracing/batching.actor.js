@@ -4,7 +4,7 @@ import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-ho
 import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import { defineActor } from '@walrus-log/actors'
 
-/** Sets up an SDK that exports only when flushed, to the file named by `args`. */
+/** Sets up an SDK that exports spans to the file named by `args`, but only when it is flushed. */
 export default defineActor(({ args }) => {
   /** @type {import('@opentelemetry/sdk-trace-base').SpanExporter} */
   const exporter = {

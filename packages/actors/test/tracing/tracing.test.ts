@@ -57,7 +57,7 @@ describe('trace headers', () => {
     expect(parseTrace(traceparent, 'a=b')).toBeUndefined()
   })
 
-  test('binary headers, as Kafka clients send them, continue their trace', async () => {
+  test('binary headers from Kafka clients continue their trace', async () => {
     new Sdk()
     const topic = await newTopic()
     const headers = { traceparent: Buffer.from(TRACEPARENT), tracestate: Buffer.from('a=b') }
@@ -69,7 +69,7 @@ describe('trace headers', () => {
     expect(seen).toEqual([TRACE_ID, 'a=b'])
   })
 
-  test("a later version's known fields are parsed, and an invalid tracestate is dropped without the traceparent", () => {
+  test("a later version's known fields are parsed, and an invalid tracestate is dropped while the traceparent is kept", () => {
     const traceparent = TRACEPARENT
     expect(parseTrace(`01${traceparent.slice(2)}-more`, 'a=b , ,c@d=e')).toEqual({
       traceparent,
@@ -142,7 +142,7 @@ describe('a producer', () => {
 })
 
 describe('a consumer', () => {
-  test("handles a record with a malformed or missing traceparent outside any trace, including the caller's", async () => {
+  test("uses no trace, not even the caller's, for a record with a malformed or missing traceparent", async () => {
     const topic = await newTopic()
     const producer = topic.producer()
     const given = [TRACEPARENT, ...MALFORMED, undefined]
@@ -168,7 +168,7 @@ describe('a consumer', () => {
     expect(sdk.spans).toEqual([])
   })
 
-  test('that reads batches enters the trace of each record with inTraceOf', async () => {
+  test("can enter each record's trace with inTraceOf when it reads batches", async () => {
     const topic = await newTopic()
     const sdk = new Sdk()
     const id = await sdk.request('request', () => topic.producer().append(0))
@@ -239,7 +239,7 @@ describe('an actor', () => {
     expect(sdk.pathOf(sdk.named('process later')[0])).toEqual(['request', 'ask later', 'process later'])
   })
 
-  test("that fails, synchronously or not, records the error in its own span and in the ask's span", async () => {
+  test("records a synchronous or asynchronous failure in both its own span and the ask's span", async () => {
     const sdk = new Sdk()
     const definition = defineActor(() => ({
       now() {
@@ -262,7 +262,7 @@ describe('an actor', () => {
     })
   })
 
-  test('in a thread without an SDK propagates the trace of each ask', async () => {
+  test('propagates the trace of each ask even if its thread has no SDK', async () => {
     const sdk = new Sdk()
     const [relay, to] = [await spawnRelay(), await walrus.spawn(noter)]
     const answers: unknown[] = []
@@ -276,7 +276,7 @@ describe('an actor', () => {
     expect(sdk.pathOf(sdk.named('process note')[0])).toEqual(['request', 'ask relay', 'process note'])
   })
 
-  test('in a thread without an SDK propagates the trace of each record', async () => {
+  test('propagates the trace of each record even if its thread has no SDK', async () => {
     const sdk = new Sdk()
     const from = await newTopic()
     const id = await sdk.request('request', () => from.producer().append(0))
@@ -290,7 +290,7 @@ describe('an actor', () => {
     ])
   })
 
-  test('with a journal stores the trace with its events, continues it once they are durable, and recovers', async () => {
+  test('with a journal stores the trace with its events, and continues the trace once they are durable', async () => {
     const sdk = new Sdk()
     const counter = defineJournaledActor<{ add(by: number): unknown; total(): number }, number, number>({
       initial: 0,

@@ -31,7 +31,7 @@ class Pair {
   }
 }
 
-/** Any Unicode character. fast-check's `binary` unit would first build a table of all of them, which takes a second. */
+/** Generates any Unicode character. fast-check's `binary` unit is avoided because it takes a second to build its character table. */
 const unit = fc
   .oneof(fc.integer({ min: 0, max: 0xd7ff }), fc.integer({ min: 0xe000, max: 0x10_ffff }))
   .map((codePoint) => String.fromCodePoint(codePoint))

@@ -147,7 +147,7 @@ describe('waiting for lane space, under every interleaving', () => {
 })
 
 describe('a replacement thread, under every interleaving', () => {
-  /** An otherwise unused header word. It holds the incarnation whose end has been reported to the sender. */
+  /** An otherwise unused header word. It holds the last incarnation whose end was reported to the sender. */
   const REPORTED = 20
   const memoryOf = (): ActorMemory => {
     const memory = new ActorMemory({

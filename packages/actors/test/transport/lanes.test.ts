@@ -89,7 +89,7 @@ describe('a mailbox', () => {
     expect(tell(to, sent)).toBe(true)
   })
 
-  it('that is empty accepts a message larger than its limit', () => {
+  it('accepts a message larger than its limit if it is empty', () => {
     const to = addressOf(1, 100)
     expect(tell(to, 'x'.repeat(1000))).toBe(true)
     expect(tell(to, 1)).toBe(false)
@@ -116,7 +116,7 @@ describe('a mailbox', () => {
     expect(tell(to, 'x'.repeat(1000))).toBe(true)
   })
 
-  it('wakes a waiting sender when half of it is free, or when its thread has ended', async () => {
+  it('wakes a waiting sender when it is half empty, or when its thread has ended', async () => {
     const to = addressOf(1, 800)
     while (tell(to, 1));
     let woken = 0
@@ -237,7 +237,7 @@ describe('a lane', () => {
   })
 
   it('delivers object shapes that first appeared in messages refused after encoding', () => {
-    // Leaves a few free bytes, but not enough for a message.
+    // This mailbox limit leaves a few bytes free, but not enough for a message.
     const to = addressOf(1, 210)
     while (tell(to, 1));
     const shapes = Array.from({ length: 10 }, (_, shape) => [
@@ -321,7 +321,7 @@ describe('a lane', () => {
 })
 
 describe('the credit cell of an actor that has ended', () => {
-  it('is reused only once its messages in flight are accounted for, such as when its thread ends', () => {
+  it('is reused only after its messages in flight are accounted for, for example when its thread ends', () => {
     const cells = new CreditCells(memory, 0, 1)
     const credit = cells.take(1, 0, 1, 100)
     credit.sent += 10
@@ -368,7 +368,7 @@ describe('a thread that has ended', () => {
     expect(sender.transport.isGone(1)).toBe(true)
   })
 
-  it('while moving to a larger ring is succeeded by a thread that continues in the old ring', () => {
+  it('while moving to a larger ring leaves the old ring for its successor to use', () => {
     const to = addressOf(1, BIG_MAILBOX)
     tell(to, 'before')
     sender.transport.endTurn()
@@ -402,7 +402,7 @@ describe('a thread that has ended', () => {
     expect(receiver.take()).toEqual([['by the third']])
   })
 
-  it('has no lanes reopened by a stale ready bit until its number is reused', () => {
+  it('does not have its lanes reopened by a stale ready bit until its number is reused', () => {
     const next = (...args: unknown[]): boolean => receiver.transport.tell(addressOf(0), 'note', args, 0)
     next('first')
     receiver.transport.endTurn()

@@ -21,7 +21,7 @@ test('a thread that is woken only occasionally never polls', () => {
   for (let atMs = 0; atMs < 1000; atMs += 2) expect(cycle(credit, atMs, 1.9, 0.1)).toBe(false)
 })
 
-test('a thread that was woken soon after going to sleep polls until polling finds no work', () => {
+test('a thread woken soon after it went to sleep keeps polling until it finds no more work', () => {
   const credit = new PollCredit()
   expect(credit.mayPoll(0)).toBe(false)
   expect(cycle(credit, 0, 0.05, 0.01)).toBe(true)

@@ -73,7 +73,7 @@ describe('the threads of a system', () => {
     expect(await kernel.ask(to, 'echo', { c: 1 })).toEqual([{ c: 1 }])
   })
 
-  it('are assigned round-robin once sharedThreadsMax is reached', async () => {
+  it('are assigned to actors round-robin once sharedThreadsMax is reached', async () => {
     const threads = []
     for (let index = 0; index < 6; index++) threads.push(await host.place(SHARED))
     expect(new Set(threads).size).toBe(2)
@@ -125,7 +125,7 @@ describe('the threads of a system', () => {
     expect([10, 11]).toContain(deadLetters)
   })
 
-  it('are reported to kernels as stopped once released, however they actually end', async () => {
+  it('are reported to kernels as stopped if they were released, regardless of how they end', async () => {
     const thread = await host.place(PINNED)
     await kernel.tell(addressOf(thread), 'exit', 3)
     host.release(thread, false)
@@ -187,12 +187,12 @@ describe('the threads of a system', () => {
     await exit
   })
 
-  it('are reported once each time an actor blocks them, and then continue', async () => {
+  it('are reported once each time an actor blocks them, and resume afterwards', async () => {
     const open = shutGate()
     const thread = await host.place(PINNED)
     const answer = kernel.ask(addressOf(thread), 'blockAtGate')
     while (!events.some(({ type }) => type === 'thread-blocked')) await pause(5)
-    // Long enough for duplicate reports to appear.
+    // Wait long enough for any duplicate report to appear.
     await pause(400)
     open()
     expect(await answer).toBeUndefined()
@@ -214,7 +214,7 @@ describe('the threads of a system', () => {
     while (timers() > before) await new Promise((resolve) => setImmediate(resolve))
   })
 
-  it('that cannot start cause place() to reject', async () => {
+  it('cause place() to reject if they cannot start', async () => {
     const broken = new ThreadHost(memory, kernel.transport, {
       entry: new URL('../workers/nowhere.js', import.meta.url),
     })

@@ -25,7 +25,7 @@ export default defineActor(
         last = value
       },
       onStop() {
-        // Not awaited: the thread flushes it before exiting.
+        // Do not wait for the record, because the thread flushes it before exiting.
         if (last !== undefined) producer?.send(last)
       },
     }

@@ -78,7 +78,7 @@ function appendOneByOne(producer, { count = 0 }) {
   return Array.from({ length: count }, (_none, index) => producer.appendSync(`${name}:${index}`).offset)
 }
 
-/** Appends, and sends one more in the same turn of the event loop. @param {Order} order */
+/** Appends `count` records, and sends one more in the same turn of the event loop. @param {Order} order */
 async function appendAndSend({ topic, count = 0 }) {
   const producer = (await walrus.topic(topic)).producer()
   const appends = Array.from({ length: count }, (_none, index) => producer.append(`${index}`.padEnd(1000)))

@@ -151,7 +151,7 @@ if (isMainThread) {
   })
   process.disconnect()
 } else {
-  // Either the opener closes the log under this thread, or this thread closes it at about the same time.
+  // Either the opener closes the log while this thread is using it, or this thread closes it at about the same time.
   if (random() < 0.3) {
     await new Promise((resolve) => setTimeout(resolve, random() * 1500))
     isOver = true

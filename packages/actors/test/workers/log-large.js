@@ -1,7 +1,7 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { Walrus } from '#actors/index.js'
 
-// Appends values of the given lengths, each filled with its index.
+// Appends values of the given lengths. Each value is filled with its own index.
 const walrus = await Walrus.attach(workerData.handle)
 const producer = (await walrus.topic('t')).producer()
 /** @type {number[]} */

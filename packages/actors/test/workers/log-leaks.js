@@ -2,7 +2,7 @@ import fs from 'node:fs'
 import { Walrus } from '#actors/index.js'
 import { say } from './say.js'
 
-// Repeatedly opens and closes each kind of resource, and reports after each part what the process still holds. Needs --expose-gc.
+// Repeatedly opens and closes each kind of resource. After each kind, reports what the process still holds. Needs --expose-gc.
 const { directory, opens, rounds } = JSON.parse(process.argv[2])
 const warnings = /** @type {string[]} */ ([])
 process.on('warning', ({ name, message }) => void warnings.push(`${name}: ${message}`))

@@ -2,7 +2,7 @@ import path from 'node:path'
 import { getEnvironmentData } from 'node:worker_threads'
 import { NodeFileSystem, SEGMENT_HEADER_BYTES } from '@walrus-log/core'
 
-/** The real file system, which also records in a shared word the lowest position at which any thread has read a batch of topic `t`. */
+/** Wraps the real file system. A shared word records the lowest position at which any thread has read a batch of topic `t`. */
 class LowestReadFileSystem extends NodeFileSystem {
   /** @override @param {string} file @param {'read' | 'write' | 'create'} mode */
   open(file, mode) {

@@ -1,7 +1,7 @@
 import { Walrus } from '#actors/index.js'
 
-// Appends with named producers until it is killed, resuming at or before their last sequence; repeated records must be deduplicated.
-// Reports the acknowledged sequences.
+// Appends with named producers until it is killed, and reports the acknowledged sequences. Each producer resumes at or before its last
+// sequence, so repeated records must be deduplicated.
 const { directory, back } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory, { durability: 'disk', writerThreadsMax: 2 })
 const topic = await walrus.topic('t', { codec: 'utf8', partitions: 2, segmentBytes: 16 << 10 })

@@ -1,4 +1,4 @@
-// Schedules `count` numbers. With `appended`, reports when the topic has that many records, and waits to be killed. Otherwise it ends by itself.
+// Schedules `count` numbers. If `appended` is set, reports when the topic has that many records and waits to be killed. Otherwise exits.
 import { Walrus } from '#actors/index.js'
 
 const { directory, count, appended, at = 0 } = JSON.parse(process.argv[2])

@@ -11,7 +11,7 @@ import { defineActor } from '#actors/index.js'
  * }} Subscribed
  */
 
-/** Shared by all incarnations in this thread, so that the records survive a restart. @type {Seen[]} */
+/** The records received. All incarnations in this thread share the list, so that it survives a restart. @type {Seen[]} */
 const records = []
 let calls = 0
 let largest = 0

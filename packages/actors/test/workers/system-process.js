@@ -56,7 +56,7 @@ const parts = {
     ends.ask.ping().then((/** @type {number} */ answer) => say({ answer }))
   },
 
-  /** Waits for mailbox space of an actor in the same thread, which is restarted after a pause. */
+  /** Waits for space in the mailbox of an actor that runs in the same thread and is restarted after a pause. */
   async waits() {
     const failing = system.spawn(
       defineActor(() => ({

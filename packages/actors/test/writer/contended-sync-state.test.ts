@@ -23,7 +23,7 @@ it.each([
   shared.setRollWanted()
   partition.callWriter()
   threads.settle()
-  // Hold the partition as the sync thread would. A duplicate needs no new segment.
+  // Hold the partition as the sync thread would. The batch is a duplicate, so it needs no new segment.
   expect(shared.tryHold()).toBe(true)
   const again = partition.send(0, 1)
   threads.turn('writer')

@@ -31,7 +31,7 @@ test('a closed lane is reused for other partitions any number of times', () => {
   }
 })
 
-test("a closed lane's slot is reused for the same writer, and not for another", () => {
+test("a closed lane's slot is reused for the same writer, but not for another writer", () => {
   const { client, open } = fixture()
   client.closeLane(open(1, 0), 0)
   expect(open(1, 1).lane).toBe(1)

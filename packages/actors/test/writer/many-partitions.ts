@@ -17,7 +17,7 @@ import { replace } from '../support/replace.js'
 export const SLOTS = [0, 1, 2, 3]
 export const directoryOf = (slot: number): string => `/log/t${slot}/0`
 
-/** A random source for the simulated disk, under which no unsynced sector survives. */
+/** A random source that makes the simulated disk lose every unsynced sector. */
 const LOSE_ALL = (): number => 0.1
 
 /** Several durable partitions of one writer. The test drives the threads and the clock. */
@@ -93,7 +93,7 @@ export class ManyPartitions {
     return this.syncs - before
   }
 
-  /** Runs enough rounds that every partition has a ticket, and records that only the write-ahead log has synced. */
+  /** Runs rounds until every partition has a ticket and holds records that are synced only in the write-ahead log. */
   enter(): this {
     expect(this.rounds(15)).toBe(1)
     return this

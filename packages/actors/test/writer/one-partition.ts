@@ -18,7 +18,7 @@ export const DIRECTORY = '/log/t/0'
 
 /** A named producer's batch. */
 export interface Sent {
-  /** Its base offset or an encoded refusal, or undefined while it is pending. */
+  /** The batch's base offset or an encoded refusal; undefined while the batch is pending. */
   outcome: number | undefined
 }
 

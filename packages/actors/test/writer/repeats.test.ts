@@ -9,7 +9,7 @@ beforeAll(() => {
 })
 afterAll(() => restore())
 
-it('a duplicate that overlaps a batch in flight is refused with that batch when the sync fails', () => {
+it('a duplicate that overlaps a batch in flight is refused along with that batch if the sync fails', () => {
   const partition = new OnePartition()
   const { threads, disk } = partition
   const first = partition.send(0, 1)

@@ -16,7 +16,7 @@ afterAll(() => restore())
 const ALL_ACKNOWLEDGED = SLOTS.map(() => 'acknowledged')
 const CHECKPOINT_MS = 10_000
 
-/** Simulates a sync of partition 0 by the sync thread that has failed and lost pages, before the writer is notified. */
+/** Simulates a failed sync of partition 0 by the sync thread. Pages have been lost, but the writer has not been notified yet. */
 function failConcurrentSync(log: ManyPartitions): void {
   log.disk.coming.set('sync error', 0)
   const segment = log.disk.open(path.join(directoryOf(0), segmentFileName(0)), 'write')
@@ -25,7 +25,7 @@ function failConcurrentSync(log: ManyPartitions): void {
 }
 
 describe('partitions that wait for a sync together', () => {
-  it('share one sync, which survives a power failure', () => {
+  it('share one sync, and their records survive a power failure', () => {
     const log = new ManyPartitions()
     expect(log.rounds(1)).toBe(SLOTS.length)
     log.enter()
@@ -41,7 +41,7 @@ describe('partitions that wait for a sync together', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it('publish their watermarks with one write, before any is acknowledged', () => {
+  it('publish their watermarks with one write, before any batch is acknowledged', () => {
     const watermarks = path.join(temporaryDirectory(), 'watermarks')
     fs.writeFileSync(watermarks, new Uint8Array(4096))
     const log = new ManyPartitions({ watermarks }).enter()
@@ -63,7 +63,7 @@ describe('partitions that wait for a sync together', () => {
     expect(log.tickets).toBe(3)
   })
 
-  it('keep their tickets when a trim stores a first offset', () => {
+  it('keep their tickets when a trim stores a new first offset', () => {
     const log = new ManyPartitions().enter()
     log.threads.request('raiseFirstOffset', 0, 5)
     log.threads.request('raiseFirstOffset', 0, 3)
@@ -99,7 +99,7 @@ describe('a checkpoint', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it('whose sync fails restores the segment from the write-ahead log', () => {
+  it('restores the segment from the write-ahead log if its sync fails', () => {
     const log = new ManyPartitions().enter()
     log.nowMs += CHECKPOINT_MS
     log.threads.turn('writer')
@@ -121,7 +121,7 @@ describe('a checkpoint', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it("whose sync reports that the writer's pages were lost makes the writer refuse those records", () => {
+  it("makes the writer refuse its records if the checkpoint's sync reports that their pages were lost", () => {
     const log = new ManyPartitions().enter()
     // The idle partitions start to leave the write-ahead log, so their next writes are not copied to it.
     log.nowMs += CHECKPOINT_MS
@@ -145,7 +145,7 @@ describe('the write-ahead log', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it('is replayed at a close that follows a failed sync', () => {
+  it('is replayed at a close if a sync has failed', () => {
     const log = new ManyPartitions().enter()
     failConcurrentSync(log)
     log.threads.stop()
@@ -180,7 +180,7 @@ describe('the write-ahead log', () => {
     expect(log.senders.map(({ batches }) => batches.at(-1)!.fate)).toEqual(['refused', ...ALL_ACKNOWLEDGED.slice(1)])
   })
 
-  it('reports an unknown outcome if a partition cannot leave it because the disk is full', () => {
+  it('reports an unknown outcome if a partition cannot leave the log because the disk is full', () => {
     const log = new ManyPartitions().enter()
     const open = log.disk.open.bind(log.disk)
     replace(log.disk, 'open', (file, mode) => {

@@ -106,7 +106,7 @@ describe("a batch with durability 'store'", () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it('has an unknown outcome at the time limit, and is visible after the next commit', () => {
+  it('has an unknown outcome at the time limit, but becomes visible after the next commit', () => {
     const { store, fates, send, shared } = withStore()
     send()
     store.setPatient(false)
@@ -158,7 +158,7 @@ describe('a call that waits for the store', () => {
   const stateOf = async (wait: Promise<void>): Promise<string> =>
     Promise.race([wait.then(String, (error) => error.code), new Promise((resolve) => setImmediate(resolve, 'waits'))])
 
-  it('fails at the time limit, which counts from the last progress', async () => {
+  it('times out if it makes no progress within the time limit', async () => {
     const waits = new StoreWaits('s3://bucket/log', 1000)
     const wait = waits.limit(never, false, 0)
     waits.check({ lagSeconds: 1, lagBytes: 900 }, 500)
@@ -169,7 +169,7 @@ describe('a call that waits for the store', () => {
     expect(await stateOf(wait)).toBe('STORE_UNAVAILABLE')
   })
 
-  it('has no time limit if it is marked as patient, until the log closes', async () => {
+  it('has no time limit until the log closes, if it is marked as patient', async () => {
     const waits = new StoreWaits('s3://bucket/log', 1000)
     const wait = waits.limit(never, true, 0)
     const lag = { lagSeconds: 1, lagBytes: 1 }

@@ -4,8 +4,8 @@ import { openPartition } from '../../../core/test/support/partition.js'
 import { pretendWorkerThread } from '../support/interleave.js'
 import { DIRECTORY, OnePartition } from './one-partition.js'
 
-// While a file cannot be truncated, the next process may find the records written to it. A producer must therefore never be told that such
-// a record was not stored.
+// If a file cannot be truncated, the next process may find the records written to it. A producer must therefore never be told that such a
+// record was not stored.
 
 let restore: () => void
 beforeAll(() => {
@@ -49,7 +49,7 @@ it('a record has an unknown outcome if its writer died and the next writer canno
   expect(openPartition(DIRECTORY, { fs: disk.clone() }).offsetNext).toBe(100)
 })
 
-it("a record has an unknown outcome if its writer died and the next writer's files fail before it reaches the record", () => {
+it('a record has an unknown outcome if its writer died and the disk fails before the next writer reaches the record', () => {
   const partition = partitionWithRecord()
   const { threads, disk } = partition
   const sent = partition.send(1, 99)

@@ -36,10 +36,10 @@ import { type BackupDisk, openPartition } from './partition-files.js'
 
 const INCOMING = '.incoming'
 const PLAN_FILE = '.plan'
-/** Holds the id of the cluster that was backed up. */
+/** The file that holds the id of the cluster that was backed up. */
 const CLUSTER_FILE = '.cluster'
 
-/** Describes the records that are missing from a backup of a node's folder. */
+/** The file that describes which records are missing from a backup of a node's folder. */
 const OMISSION_FILE = '.omitted'
 const OMISSION_BYTES_MAX = 1024 * 1024
 
@@ -58,9 +58,9 @@ export interface PlannedPartition extends Ends {
 export interface PlannedTopic {
   config: TopicConfig
   partitions: PlannedPartition[]
-  /** Read after the cut, so they may include later epochs. Undefined if the cluster did not report them. */
+  /** The partitions' histories. They are read after the cut, so they may include later epochs. Undefined if the cluster did not report them. */
   histories?: History[] | undefined
-  /** Repeated in every topic, because earlier releases expect the plan to be a list of topics. */
+  /** The backup's limitations. They are repeated in every topic, because earlier releases expect the plan to be a list of topics. */
   caveat?: Caveat | undefined
 }
 
@@ -87,7 +87,7 @@ export function hasTopic(fs: FileSystem, target: string, { name, createdMs }: To
   )
 }
 
-/** Refuses a target that holds another log, before anything is written. */
+/** Throws if the target already holds a different log. Runs before anything is written. */
 export function claimTarget(
   fs: FileSystem,
   target: string,
@@ -103,7 +103,7 @@ export function claimTarget(
   if (known !== undefined && cluster !== undefined) {
     if (known !== cluster) throw anotherLog(target, 'it is a backup of another cluster')
   } else {
-    // No cluster id to compare, as in a copy of a node's files made by an earlier version. Compare the topics instead.
+    // The target has no cluster id, for example because an earlier version copied it from a node's files. Compare the topics instead.
     const existing = new TopicStore(fs, target).list()
     const shared = topics.filter(({ name }) => existing.some((other) => other.name === name))
     const other = shared.find((config) => !hasTopic(fs, target, config))
@@ -115,7 +115,7 @@ export function claimTarget(
   }
 }
 
-/** Performs steps 2 to 4. The staged records must already be durable. */
+/** Performs steps 2 to 4 (see the top of this file). The staged records must already be durable. */
 export function commitBackup(disk: BackupDisk, target: string, plan: readonly PlannedTopic[]): void {
   const { fs } = disk
   const incoming = path.join(target, INCOMING)
@@ -129,7 +129,7 @@ export function commitBackup(disk: BackupDisk, target: string, plan: readonly Pl
 
 const wasOpened = (fs: FileSystem, target: string): boolean => fs.exists(path.join(target, WATERMARKS_FILE))
 
-/** Performs steps 3 and 4 if a plan exists. The caller must hold the target's lock. */
+/** Performs steps 3 and 4 (see the top of this file) if a plan exists. The caller must hold the target's lock. */
 export function finishBackup(disk: BackupDisk, target: string): void {
   const { fs } = disk
   const file = path.join(target, INCOMING, PLAN_FILE)

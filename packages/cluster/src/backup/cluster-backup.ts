@@ -43,7 +43,7 @@ export interface ClusterBackupOptions {
   onProgress?: (progress: BackupProgress) => void
 }
 
-/** After trims or compaction have invalidated this many cuts, writes are held for the whole copy. By then little is left to copy. */
+/** How many cuts trims or compaction may invalidate before writes are held for the whole copy. By then little is left to copy. */
 const ROUNDS_UNHELD = 3
 const ROUNDS_MAX = 32
 const COPY_HOLD_MS_MIN = 500
@@ -73,7 +73,7 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<Back
 class ClusterBackup {
   readonly #options: ClusterBackupOptions
   readonly #disk: BackupDisk
-  /** Keyed by `idOf` the topic. */
+  /** The staged partitions of each topic, keyed by the topic's `idOf`. */
   readonly #staged = new Map<string, StagedPartition[]>()
   #bytes = 0
   #records = 0
@@ -91,7 +91,7 @@ class ClusterBackup {
     const { fs } = this.#disk
     fs.makeDirectory(target)
     finishBackup(this.#disk, target)
-    // The last run may have copied a node's files.
+    // The previous run may have copied a node's files instead. If it was interrupted, finish it first.
     finishStagedBackup(fs, target)
     await requireBackupRights(cluster)
     for (let round = 0; round < ROUNDS_MAX; round++) {

@@ -30,17 +30,17 @@ export interface TopicCut {
   ends: Ends[]
 }
 
-/** A hold ends as soon as the cut is taken, so this limit matters only if a leader is slow or down. It doubles with each attempt. */
+/** The initial time limit of a write hold, doubled with each attempt. It matters only if a leader is slow or down: the hold ends with the cut. */
 const HOLD_MS_MIN = 250
 const ATTEMPTS_MAX = 16
-/** Limit on readings per hold. The first few differ while writes in flight complete. */
+/** The maximum number of offset readings per hold. The first few readings differ, because writes in flight are still completing. */
 const READINGS_MAX = 64
 /** How long to wait for the nodes to confirm the release of a hold. */
 const RELEASE_MS = 250
 
 /**
- * Rejects with `FORBIDDEN` unless the client may back up the whole cluster. Otherwise its list of topics could be incomplete, and the
- * backup would lose the others without an error.
+ * Rejects with `FORBIDDEN` unless the client may back up the whole cluster. A client with fewer rights might not see every topic, and the
+ * backup would silently omit the hidden ones.
  */
 export async function requireBackupRights(cluster: BackupSource): Promise<void> {
   await cluster
@@ -48,7 +48,7 @@ export async function requireBackupRights(cluster: BackupSource): Promise<void> 
     .catch((error) => (systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? null : Promise.reject(error)))
 }
 
-/** Rejects with `NO_QUORUM` or `NOT_CONNECTED` if a partition has no leader within the cluster's time limit. */
+/** Takes a cut. Rejects with `NO_QUORUM` or `NOT_CONNECTED` if a partition has no leader within the cluster's time limit. */
 export const cutCluster = (machine: Machine, cluster: BackupSource): Promise<TopicCut[]> =>
   withCut(machine, cluster, async (cut) => cut)
 
@@ -65,7 +65,7 @@ export async function withCut<Result>(
     const id = machine.randomBytes(6).readUIntBE(0, 6)
     const ms = backoffMs(attempt, holdMs, HOLD_MS_MAX)
     const untilMs = machine.nowMs() + ms
-    // Not awaited: a node that is down must not prolong the hold on the others.
+    // Do not wait for the replies: a node that is down must not prolong the hold on the other nodes.
     void cluster.askEach((node) => node.holdWrites(id, ms))
     try {
       for (let reading = 0; reading < READINGS_MAX && (reading < 2 || machine.nowMs() < untilMs); reading++) {
@@ -91,7 +91,7 @@ async function read(cluster: BackupSource): Promise<TopicCut[]> {
     unlessDeleted(readOwnTopic(cluster, SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST)),
     unlessDeleted(readOwnTopic(cluster, CURSOR_TOPIC, CURSOR_TOPIC_REQUEST)),
   ])
-  // Earlier versions allowed topics named after a node's files. No record could ever be stored in them.
+  // Skip topics named after a node's files. Earlier versions allowed such names, but the topics could never store a record.
   const stored = configs.filter(({ name }) => !isNodeFileName(name))
   const topics = await Promise.all(stored.map((config) => unlessDeleted(readTopic(cluster, config))))
   return [...topics, ...own].filter((topic) => topic !== undefined)
@@ -112,7 +112,7 @@ function readOwnTopic(cluster: BackupSource, topic: string, request: TopicReques
   })
 }
 
-/** A topic created between the readings counts as empty in the first. A deleted topic is left out of the cut. */
+/** Compares two readings. A topic created between them counts as empty in the first, and a deleted topic is left out of the cut. */
 function agree(earlier: readonly TopicCut[], later: readonly TopicCut[]): boolean {
   const known = new Map(earlier.map((topic) => [idOf(topic.config), topic.ends]))
   return later.every(({ config, ends }) => {

@@ -53,7 +53,7 @@ export async function restoreTopic(source: Source, cluster: Cluster, signal: Abo
   throw new WalrusError('UNKNOWN_OUTCOME', message)
 }
 
-/** An existing topic keeps its settings, and is refused if its partitions or codec differ. If it is empty, missing partitions are added. */
+/** An existing topic keeps its settings, and is refused if its partitions or codec differ. If the topic is empty, missing partitions are added. */
 async function openLike(source: Source, cluster: Cluster): Promise<Topic> {
   const {
     name,
@@ -62,7 +62,7 @@ async function openLike(source: Source, cluster: Cluster): Promise<Topic> {
     initialPartitions = partitions,
     codec,
     durability,
-    // Only Kafka's clients can set these.
+    // Omit the Kafka settings, which only Kafka clients can set.
     kafka: _kafka,
     ...settings
   } = source.config
@@ -137,7 +137,7 @@ async function copy(
     for (const { key, headers, timestamp, bytes } of batch) {
       const options = { key, headers, timestamp }
       while (!(bytes === null ? producer.send(null, options) : producer.sendEncoded(bytes, options))) {
-        // Failed records also free up space. Flushing surfaces such a failure, so that no later record is sent.
+        // Failed records also free up space. Flush to detect such a failure before any later record is sent.
         await producer.flush()
         await producer.ready()
       }

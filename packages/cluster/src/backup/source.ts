@@ -4,7 +4,7 @@ import type { NodeCalls } from '../net/calls/node-calls.js'
 
 /** The part of the cluster client that a backup needs. */
 export interface BackupSource extends Pick<Destination, 'topics' | 'ends' | 'histories'> {
-  /** Undefined until a node has answered. */
+  /** The cluster's id; undefined until a node has answered. */
   readonly clusterId: string | undefined
   /** Calls the partition's leader, retrying across failovers. Set `isLoad` if the reply carries records. */
   askLeader<Result>(
@@ -26,7 +26,7 @@ export function unlessDeleted<Result>(call: Promise<Result>): Promise<Result | u
   })
 }
 
-/** Undefined for the cursor log, which needs no history, for a deleted topic, and if the node runs an earlier release. */
+/** Fetches a topic's histories. Undefined for the cursor log (which needs none), for a deleted topic, or if the node runs an earlier release. */
 export async function historiesOf(cluster: BackupSource, config: TopicConfig): Promise<History[] | undefined> {
   if (config.name === CURSOR_TOPIC) return undefined
   return unlessDeleted(cluster.histories(config)).catch((error) =>

@@ -51,16 +51,16 @@ const EMPTY: CopyEnd = { next: 0, mark: undefined, producers: [] }
 export class StagedPartition {
   readonly #options: StagedPartitionOptions
   readonly #partitionRef: { topic: string; createdMs: number; partition: number }
-  /** Undefined until the first cut. */
+  /** The end of the existing backup; undefined until the first cut. */
   #former: CopyEnd | undefined
-  /** Undefined while nothing is staged. */
+  /** The log of staged records; undefined while nothing is staged. */
   #log: ReplicaLog | undefined
   /** The leader's `ReplicaLog.purged`, sampled before this partition's records were last read. */
   #purged = 0
   /** Whether the staged records replace the backup's folder instead of extending it. */
   #replaces = false
   #isCompacted: boolean
-  /** Compaction may have removed a record from a batch that was copied for the last cut. */
+  /** Whether compaction may have removed a record from a batch that was copied for the last cut. */
   #hasThinned = false
 
   constructor(options: StagedPartitionOptions) {
@@ -82,7 +82,7 @@ export class StagedPartition {
     if (this.#former === undefined) {
       const former = this.#loadFormer()
       if (!(await this.#isPrefix(former, ends))) throw this.#divergedError()
-      // A backup that starts at a later offset than the cluster is replaced. It may have been copied from a node that kept only the newer
+      // Replace a backup that starts later than the cluster's partition. It may have been copied from a node that kept only the newer
       // records.
       this.#former = former.first > ends.first ? EMPTY : former
       await this.#resume(ends)
@@ -179,7 +179,7 @@ export class StagedPartition {
   /** Whether every record that compaction removed was superseded by a record within the cut. */
   async #isCompactedWithin(from: number, ends: Ends): Promise<boolean> {
     if (!this.#isCompacted) {
-      // Opening a named producer also leaves an offset without a record. Records are really missing only if the topic is now compacted.
+      // An offset without a record may also come from opening a named producer. Records are missing only if the topic is now compacted.
       const topics = await this.#options.cluster.topics()
       return topics.find(({ name }) => name === this.#partitionRef.topic)?.cleanup !== 'compact'
     }
@@ -193,7 +193,7 @@ export class StagedPartition {
     return (await this.#options.cluster.ends(this.#partitionRef)).next === ends.next
   }
 
-  /** Returns 0 if the leader runs an earlier version. The copy must then reach each tombstone within `deleteGraceMs`, like any reader. */
+  /** Fetches the leader's `purged`, or 0 from an earlier version. In that case the copy must reach each tombstone within `deleteGraceMs`. */
   #askPurged(): Promise<number> {
     return this.#options.cluster
       .askLeader(this.#partitionRef, (leader, key) => leader.purged(key))
@@ -215,7 +215,7 @@ export class StagedPartition {
     )
   }
 
-  /** Restarts the staged log at a trim point, with the producer sequences as of that offset. Returns false if a further trim has passed it. */
+  /** Restarts the staged log at a trim point, with the producer sequences as of that offset. Returns false if the leader has trimmed further. */
   async #maybeBeginAt(next: number): Promise<boolean> {
     // The cursor log's producers do not outlive their cluster, so their sequences are not needed.
     if (this.#partitionRef.topic === CURSOR_TOPIC) this.#begin({ ...EMPTY, next }, true)
@@ -280,7 +280,7 @@ export class StagedPartition {
   }
 }
 
-/** The leader refuses a read below its first offset. The caller then asks where the partition begins. */
+/** Ignores the error for a read below the leader's first offset. The caller then asks where the partition begins. */
 function unlessTrimmed(error: unknown): null {
   if (systemErrorCode(error) !== 'OFFSET_OUT_OF_RANGE') throw error
   return null

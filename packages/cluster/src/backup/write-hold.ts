@@ -7,13 +7,13 @@ import type { Machine } from '../machine.js'
 export const HOLD_MS_MAX = 4000
 
 /**
- * A cut's consistency does not depend on the hold: see `cutCluster`. Delayed calls resume in arrival order.
+ * Holds writes, and resumes them in arrival order. A cut's consistency does not depend on the hold: see `cutCluster`.
  *
  * Invariant: `#waiting` is empty unless `#holds` has an entry.
  */
 export class WriteHold {
   readonly #machine: Pick<Machine, 'after'>
-  /** Keyed by an id that the backup chooses. */
+  /** The active holds, keyed by an id that the backup chooses. */
   readonly #holds = new Map<number, Timer>()
   #limit: Timer | undefined
   #waiting: (() => void)[] = []

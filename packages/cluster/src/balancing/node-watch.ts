@@ -7,7 +7,7 @@ import type { PlannedNode } from './planner.js'
 export const UP_MS = 5000
 /** A node that is down for longer is assumed not to be restarting, and the others are balanced without it. */
 export const DOWN_MS = 60_000
-/** A node is flapping after this many failures in quick succession. It is then assigned nothing until it has stayed up for `DOWN_MS`. */
+/** A node counts as flapping after this many failures in quick succession. It then gets no new load until it has stayed up for `DOWN_MS`. */
 export const FLAPPING_FAILURES = 3
 
 interface Watched extends PlannedNode {
@@ -66,7 +66,7 @@ export class NodeWatch {
     if (node?.isUp) Object.assign(node, { failures: FLAPPING_FAILURES, sinceMs: nowMs, isAvailable: false })
   }
 
-  /** The nodes that balancing waits for. */
+  /** The nodes that have recently come up or gone down. Balancing waits for them. */
   unsettled(nowMs: number): number[] {
     const isUnsettled = ({ isUp, isDraining, sinceMs }: Watched): boolean =>
       !isDraining && nowMs < sinceMs + (isUp ? this.#upMs : this.#downMs)

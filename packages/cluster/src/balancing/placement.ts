@@ -2,7 +2,7 @@
 
 import { zoneMates } from '../metadata/zones.js'
 
-/** The nodes with a partition's replicas (`copies`), and its leader (`holder`). */
+/** The nodes that hold a partition's replicas (`copies`), and the partition's leader (`holder`). */
 export interface Placement {
   copies: readonly number[]
   holder: number
@@ -40,7 +40,7 @@ export const hasSameReplicas = (one: Placement, other: Placement): boolean =>
 export const newReplicas = (from: Placement, to: Placement): number[] =>
   to.copies.filter((node) => !from.copies.includes(node))
 
-/** The first item with the lowest costs, compared lexicographically. */
+/** Returns the item with the lowest costs, compared lexicographically. Ties go to the first item. */
 export function cheapest<Item>(items: readonly Item[], costsOf: (item: Item) => number[]): Item | undefined {
   let best: { item: Item; costs: number[] } | undefined
   for (const item of items) {

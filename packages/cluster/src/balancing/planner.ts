@@ -16,7 +16,7 @@ export interface PlannedPartition extends Placement {
   topic: string
   /** The partition counts toward its nodes' load, but cannot be moved now. */
   isFixed: boolean
-  /** Internal partitions do not count as load, and move only for a drain or for zones, because each new lease interrupts the consumer groups. */
+  /** Internal partitions do not count as load. They move only to drain a node or spread over zones, because a new lease interrupts consumers. */
   isInternal: boolean
 }
 
@@ -117,7 +117,7 @@ function planLeases(nodes: Nodes, available: readonly number[], drafts: readonly
     !partition.isFixed && (!copies.includes(holder) || nodes.get(holder)!.isDraining)
   const leaderless = drafts.filter(needsLeader)
   const led = drafts.filter((draft) => !needsLeader(draft))
-  // A partition whose replicas change gets a new lease anyway, so its leader is the cheapest to move.
+  // Prefer to move the leaders of partitions whose replicas change, because those partitions get a new lease anyway.
   for (const draft of led) if (!hasSameReplicas(draft, draft.partition)) count(draft)
   for (const draft of led) if (hasSameReplicas(draft, draft.partition)) count(draft)
   for (const draft of leaderless) {

@@ -10,12 +10,12 @@ import { type BalanceStatus, MOVES_LISTED_MAX } from './status.js'
 export const REPLICAS_AT_ONCE_MAX = 4
 /** Limit on concurrent lease moves to one node. Moves start once per beat, so this also limits their rate. */
 export const LEASES_AT_ONCE_MAX = 16
-/** A lease move that takes longer is postponed: the target replica lags, or was trimmed manually. */
+/** How long a lease move may take before it is postponed. A move stalls if the target replica lags, or was trimmed manually. */
 export const STALLED_MS = 20_000
 const RETRY_MS = 300_000
-/** A node is temporarily excluded if none of its new replicas has progressed for this long: its disk is full, or the leaders cannot reach it. */
+/** How long a node's new replicas may all stall before it is temporarily excluded. Its disk may be full, or leaders may be unable to reach it. */
 export const STUCK_MS = 60_000
-/** Minimum interval between rebalances that are caused by the rotation of full leases. */
+/** The minimum interval between rebalances triggered by lease rotation, which happens when a lease is full. */
 export const ROTATION_MS = 60_000
 
 export interface ScheduleOptions {
@@ -23,7 +23,7 @@ export interface ScheduleOptions {
   isAlive: (node: number) => boolean
   isInternal: (topic: string) => boolean
   leaseEntriesMax: number
-  /** Outlives the schedule, because the planning node may itself be flapping. */
+  /** Tracks the nodes' stability. It outlives the schedule, because the planning node may itself be flapping. */
   watch: NodeWatch
 }
 
@@ -169,7 +169,7 @@ export class Schedule {
     }
   }
 
-  /** Call only for a lease that no move requested. */
+  /** Whether the newest lease resulted from a failover. Call this only for a lease that no move requested. */
   #hasFailedOver(chain: readonly Lease[]): boolean {
     if (chain.length < 2) return false
     const [before, lease] = chain.slice(-2)
@@ -218,7 +218,7 @@ export class Schedule {
     return leader?.canBalance === true && !this.#isChanging(partition, lease)
   }
 
-  /** Whether the replicas are about to change the lease on their own, through a failover or to reach the configured replica count. */
+  /** Whether the replicas are about to change the lease on their own, either to fail over or to reach the configured replica count. */
   #isChanging(partition: string, { copies, holder, generation }: Lease): boolean {
     const { nodes } = this.#watch
     const leader = nodes.get(holder)
@@ -234,7 +234,7 @@ export class Schedule {
     this.#planAtMs = Number.POSITIVE_INFINITY
   }
 
-  /** The pinned partitions, if balance cannot be reached without moving them. */
+  /** Returns the pinned partitions if the cluster cannot be balanced without moving them, and an empty list otherwise. */
   #heldUp(): string[] {
     if (this.#pinned.size === 0 || this.#movesLeft > 0) return []
     return this.#moves(new Map()).length > 0 ? [...this.#pinned.keys()] : []
@@ -242,7 +242,7 @@ export class Schedule {
 
   #moves(pinned: ReadonlyMap<string, number>): PlannedMove[] {
     const { catalog, isInternal } = this.#options
-    // Sorted so that all nodes compute the same plan: a snapshot changes the order of the chains.
+    // Sort the partitions so that all nodes compute the same plan. Restoring a snapshot changes the order of the chains.
     const partitions = [...catalog.chains.keys()].sort().map((key): PlannedPartition => {
       const lease = catalog.chains.get(key)!.at(-1)!
       const { topic } = partitionOf(key)
@@ -253,7 +253,7 @@ export class Schedule {
     return planMoves(this.#watch.nodes, partitions)
   }
 
-  /** Call `update` first. */
+  /** Returns the balancing status. Call `update` first. */
   status(planner: number, nowMs: number): BalanceStatus {
     const { catalog, isInternal } = this.#options
     const [now, planned] = [new Loads(), new Loads()]

@@ -8,7 +8,7 @@ export interface Item {
   onMove(to: number): void
 }
 
-/** Arrays are indexed like `Spread.#nodes`. */
+/** One topic's items. The arrays are indexed like `Spread.#nodes`. */
 interface Topic {
   /** The number of partitions, which bounds the topic's items on any one node. */
   size: number
@@ -21,14 +21,14 @@ interface Choice {
   item: Item
 }
 
-/** Each step lowers the sum of squared totals, or else that of the per-topic counts. So `even` terminates, and is idempotent. */
+/** Each step lowers the sum of squares of the totals, or else of the per-topic counts. `even` therefore terminates, and is idempotent. */
 export class Spread {
   readonly #nodes: readonly number[]
   readonly #indexes: number[]
   readonly #sizes: ReadonlyMap<string, number>
   readonly #totals: number[]
   readonly #byName = new Map<string, Topic>()
-  /** Largest first. */
+  /** The topics, largest first. */
   #topics: Topic[] = []
 
   /** Items move only among `nodes`. `sizes` holds each topic's partition count. */
@@ -39,7 +39,7 @@ export class Spread {
     this.#totals = nodes.map(() => 0)
   }
 
-  /** Counts an item on a node. Without `item` it cannot move. Among equal items, the first one added moves first. */
+  /** Counts an item on a node. The item is immovable if `item` is omitted. Among equal items, the first one added moves first. */
   add(name: string, node: number, item?: Item): void {
     const at = this.#nodes.indexOf(node)
     if (at === -1) return
@@ -58,7 +58,7 @@ export class Spread {
     return [this.#totals[at], this.#byName.get(name)?.counts[at] ?? 0]
   }
 
-  /** Set `areIndependent` if no move affects where other items may go. Items can then be shifted along a chain of nodes. */
+  /** Balances the items. Set `areIndependent` if no move affects where other items may go; items can then be shifted along a chain of nodes. */
   even(areIndependent: boolean): void {
     this.#topics = [...this.#byName.values()].sort((one, other) => other.size - one.size)
     while (this.#evenTotals() || (areIndependent && this.#passAlong()) || this.#evenTopics());
@@ -151,7 +151,7 @@ export class Spread {
     return false
   }
 
-  /** If a move would unbalance the totals, an item of another topic moves in the opposite direction. */
+  /** Balances each topic. If a move would unbalance the totals, an item of another topic moves in the opposite direction. */
   #evenTopics(): boolean {
     let hasMoved = false
     for (const topic of this.#topics) {

@@ -9,11 +9,11 @@ export interface BalanceStatus {
   isBalanced: boolean
   /** The id of the planning node. */
   planner: number
-  /** The counts exclude internal topics. */
+  /** Each node's load, excluding internal topics. */
   nodes: NodeBalance[]
-  /** Running moves first. `partition` is `topic/number`. */
+  /** The moves, with running moves first. `partition` has the form `topic/number`. */
   moves: (PlannedMove & { isRunning: boolean })[]
-  /** Includes running moves, and moves that are not listed. */
+  /** The number of remaining moves, including running moves and moves that are not listed. */
   movesLeft: number
   /** Moves completed since the cluster was last balanced, or since this node became the planner. */
   movesDone: number
@@ -28,7 +28,7 @@ export interface NodeBalance {
   isDown?: true
   replicas: number
   leases: number
-  /** The count once all moves are done. */
+  /** The node's replica count once all moves are done. */
   replicasPlanned: number
   leasesPlanned: number
 }

@@ -20,7 +20,7 @@ import { isTransient, type NodeConnections, notConnected } from './node-connecti
 
 /** Limit on the size of a call, unless a single batch is larger. Larger calls would delay the start of the leader's write. */
 const CALL_BYTES_MAX = 1024 * 1024
-/** Larger parts get a call of their own, because a node copies each part of an `appendMany`. */
+/** The largest part that may share a call. Larger parts are sent alone, because a node copies each part of an `appendMany`. */
 const SHARING_BYTES_MAX = 32 * 1024
 /** After this long without progress, the client checks for a new partition leader, because the old one may hang without reporting an error. */
 const OVERDUE_MS = 1000
@@ -37,20 +37,20 @@ interface Part {
   bytes: number
   readonly firsts: boolean[]
   readonly waiting: Waiting[]
-  /** Set when the part is sent. */
+  /** The node that the part was sent to. */
   node: number
   connection: OpenCalls | undefined
   progressMs: number
 }
 
-/** A partition's parts that have no result yet. Invariant: `held` is empty if `open` is. */
+/** A partition's parts that have no result yet. Invariant: if `open` is empty, so is `held`. */
 interface Queue {
   readonly key: string
   readonly partition: PartitionRef
   gathering: Part | undefined
   /** Parts in flight, oldest first. */
   readonly open: Part[]
-  /** Parts that wait for those in flight, because they could overtake them on the partition's new route. */
+  /** Parts held back until `open` is empty. On the partition's new route, they could otherwise overtake the parts in flight. */
   readonly held: Part[]
 }
 
@@ -61,7 +61,7 @@ export class AppendBatcher {
   readonly #queues = new Map<string, Queue>()
   /** The queues that have a part to send in the next microtask. */
   #gathering: Queue[] = []
-  /** Connections to nodes without `appendMany`. A node that was upgraded or rolled back has a new connection. */
+  /** Connections to nodes that do not support `appendMany`. Upgrading or rolling back a node creates a new connection. */
   readonly #withoutMany = new WeakSet<OpenCalls>()
   #overdueCheck: Timer | undefined
 
@@ -83,7 +83,7 @@ export class AppendBatcher {
     }
     const full = queue.gathering
     if (full === undefined && this.#gathering.push(queue) === 1) void Promise.resolve().then(this.#sendGathered)
-    // A node authorizes a part as a whole, and cursor commits from different lanes need different rights.
+    // Never merge cursor commits: a node authorizes a part as a whole, and commits from different lanes need different rights.
     const mayJoin = full !== undefined && partition.topic !== CURSOR_TOPIC
     const part = mayJoin && full.bytes + batch.length <= CALL_BYTES_MAX ? full : newPart(queue)
     queue.gathering = part
@@ -220,10 +220,10 @@ export class AppendBatcher {
     })
   }
 
-  /** Looks up the leader first, because the rejection triggers a resend. Rejects with `UNKNOWN_TOPIC` if the topic was deleted. */
+  /** Refreshes the leader before it rejects, because the rejection triggers a resend. Rejects with `UNKNOWN_TOPIC` if the topic was deleted. */
   async #rejectAfterLookup(partition: PartitionRef, error: unknown): Promise<never> {
     if (!isTransient(error)) throw error
-    // If this attempt may have stored the batch, leave a denial to the next attempt: reporting it now would imply that nothing was stored.
+    // If this attempt may have stored the batch, let the next one report any denial. A denial now would imply that nothing was stored.
     const isInDoubt = systemErrorCode(error) !== 'NOT_CONNECTED'
     throw await this.#leaders.refresh(partition).then(
       () => error,
@@ -231,7 +231,7 @@ export class AppendBatcher {
     )
   }
 
-  /** Returns false if the part has a result already. */
+  /** Marks the part as finished. Returns false if it already has a result. */
   #close(part: Part): boolean {
     const { queue } = part
     const at = queue.open.indexOf(part)

@@ -42,7 +42,7 @@ async function copyTiered({ tiered, partial }: TieredData, run: BackupRun): Prom
     import('../node/tier/open-bucket.js'),
   ])
   let bucket: ReturnType<typeof openBucket> | undefined
-  // Closing aborts requests that are waiting out an outage.
+  // Close on a stop request, to abort any requests that are waiting for an outage to end.
   const stopPoll = setInterval(() => run.isStopped() && void bucket?.close(), STOP_POLL_MS)
   try {
     return await backupTieredNode({
@@ -76,7 +76,7 @@ async function copy(
     undefined,
     credentials,
   )
-  // Closing aborts calls that are waiting out an outage.
+  // Close on a stop request, to abort any calls that are waiting for an outage to end.
   const stopPoll = setInterval(() => run.isStopped() && void cluster.close(), STOP_POLL_MS)
   try {
     return await backupCluster({ ...run, machine: { ...thisMachine, fs: run.fs }, cluster })

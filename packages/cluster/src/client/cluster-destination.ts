@@ -53,10 +53,10 @@ import { LeaderCache, type PartitionRef } from './leader-cache.js'
 import { isTransient, NodeConnections } from './node-connections.js'
 import { OpenReads } from './open-reads.js'
 
-/** The first retry comes quickly, because usually the lease has just moved to another node. */
+/** The delay before the first retry. It is short, because usually the lease has just moved to another node. */
 const RETRY_MS_MIN = 5
 const RETRY_MS_MAX = 160
-/** After a node of an earlier release has refused `follow`, the client uses `ends` for this long. */
+/** How long the client falls back to `ends` after a node that runs an earlier release has refused `follow`. */
 const WITHOUT_FOLLOW_MS = 60_000
 
 /** The leader of this partition is the group coordinator. */
@@ -64,7 +64,7 @@ const CURSORS = { topic: CURSOR_TOPIC, partition: 0 }
 
 type Call<Result> = (node: Remote<NodeCalls>, key: string) => Promise<Result>
 
-/** What a thread needs to make a `ClusterDestination`. */
+/** The data that a thread needs to create a `ClusterDestination`. */
 export interface DestinationData {
   /** The client addresses of some of the nodes. */
   seeds: readonly Address[]
@@ -132,12 +132,12 @@ export class ClusterDestination implements Destination {
     return this.#connections.mismatch !== undefined
   }
 
-  /** Undefined until a node has answered. */
+  /** The cluster's id; undefined until a node has answered. */
   get clusterId(): string | undefined {
     return this.#identity.id || undefined
   }
 
-  /** What another thread needs to reach this cluster, even if the seed nodes are gone. */
+  /** The data that another thread needs to reach this cluster, even if the seed nodes are gone. */
   get data(): DestinationData {
     const known = (this.#connections.known ?? []).map(({ host, port }) => ({ host, port }))
     return {
@@ -170,7 +170,7 @@ export class ClusterDestination implements Destination {
   topics(wanted?: string): Promise<TopicConfig[]> {
     return this.#callAny({ what: 'listing the topics' }, async (node) => {
       const configs = await node.topicConfigs()
-      // The list omits topics that the client has no right to. Only a call about the topic itself reveals the denial.
+      // The list omits topics that the client may not access. Ask about the topic itself to find out whether access is denied.
       if (typeof wanted === 'string' && !configs.some(({ name }) => name === wanted))
         await node
           .whereIs(wanted)
@@ -269,7 +269,7 @@ export class ClusterDestination implements Destination {
     const what = `${partition.topic} ${partition.createdMs} ${partition.partition} ${bytesMax}`
     const ask = (turn: number, from: number) => this.#askFollower(partition, turn, readOf(from, bytesMax))
     const fromFollower = await this.#followerReads.read({ what, offset, end, ask })
-    // Verified here, so that the check overlaps with the prefetch of the next chunk.
+    // Verify the batches here, so that the check runs while the next chunk is being prefetched.
     if (fromFollower !== undefined && areIntact(fromFollower)) return fromFollower.bytes
     const fromLeader: Call<Uint8Array> = async (leader, key) => {
       const batches = await readOf(offset, bytesMax)(leader, key)
@@ -279,7 +279,7 @@ export class ClusterDestination implements Destination {
     return this.#callLeader(partition, fromLeader, { what: `a read of ${partition.topic}`, isRead: true }, true)
   }
 
-  /** Undefined if no follower is connected, or if the call fails. */
+  /** Calls one of the partition's followers. Resolves to undefined if none is connected, or if the call fails. */
   async #askFollower<Result>(partition: PartitionRef, turn: number, call: Call<Result>): Promise<Result | undefined> {
     const known = this.#leaders.get(partition)
     const followers = known?.followers.filter((node) => this.#connections.isConnected(node, true)) ?? []
@@ -333,7 +333,7 @@ export class ClusterDestination implements Destination {
     this.#heartbeats.forget(id)
     await this.#callLeader(CURSORS, (coordinator) => coordinator.leave(id), {
       what: 'leaving a group',
-      // After this long, the session timeout removes the member anyway.
+      // Waiting longer is pointless, because the session timeout removes the member anyway.
       timeoutMs: Math.min(SILENT_MS, this.timeoutMs),
     })
   }
@@ -342,7 +342,7 @@ export class ClusterDestination implements Destination {
     try {
       return await this.#callLeader(CURSORS, (coordinator) => coordinator.groups(topic))
     } catch (error) {
-      // No consumer was ever created.
+      // The cursor log does not exist until the first consumer is created.
       if (systemErrorCode(error) === 'UNKNOWN_TOPIC') return []
       throw error
     }
@@ -378,7 +378,7 @@ export class ClusterDestination implements Destination {
     let sentMs: number | undefined
     return this.#callAny({ what, isChange: true, remedy }, async (node) => {
       sentMs ??= this.#machine.dateMs()
-      // The scheduler may not recognize a later retry as a duplicate.
+      // Stop retrying after `REPEAT_MS_MAX`, because the scheduler might not recognize a later retry as a duplicate.
       if (this.#machine.dateMs() - sentMs <= REPEAT_MS_MAX) return node.schedule(request)
       throw new WalrusError(
         'UNKNOWN_OUTCOME',
@@ -521,7 +521,7 @@ async function openExistingTopic(node: Remote<NodeCalls>, name: string, request:
     if (systemErrorCode(error) !== 'UNKNOWN_MESSAGE') throw error
     const config = (await node.topicConfigs()).find((topic) => topic.name === name)
     if (config !== undefined && isDeepEqual(changedTopicConfig(config, request), config)) return config
-    // Rejects with `UNKNOWN_TOPIC` or a denial, if that is the reason.
+    // If the topic is unknown or access is denied, this call rejects with that more specific error.
     await node.whereIs(name)
     throw error
   }

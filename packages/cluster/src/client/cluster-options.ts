@@ -17,7 +17,7 @@ export interface ConnectOptions {
   token?: string | undefined
   /** The path of a file that contains the token. It is read for each new connection, so the token can be replaced while the client runs. */
   tokenFile?: string | undefined
-  /** The cluster's secret, which has all rights. Prefer a token. `Cluster.connect` never takes the secret from the environment. */
+  /** The cluster's secret, which grants all rights. Prefer a token. `Cluster.connect` never reads the secret from the environment. */
   secret?: string | undefined
   /** The path of a file that contains the cluster's secret. It is read for each new connection. */
   secretFile?: string | undefined
@@ -53,7 +53,7 @@ export interface JoinOptions extends ConnectOptions {
   kafkaAutoCreate?: boolean | undefined
   /** The number of partitions of a new topic if the Kafka client specifies none. Default: 1. */
   kafkaPartitions?: number | undefined
-  /** Deletes a group of Kafka's clients, with its offsets, after this long without members and commits. Default: never. */
+  /** How long a Kafka consumer group may have no members and no commits before it is deleted with its offsets. Default: never. */
   kafkaOffsetsRetentionMs?: number | undefined
   /** Raft addresses of existing members, as `HOST:PORT`. Without any, a node with an empty directory starts a new cluster. */
   join?: readonly string[] | undefined
@@ -65,9 +65,9 @@ export interface JoinOptions extends ConnectOptions {
   checkMs?: number | undefined
   /** The maximum number of threads that serve partitions. Extra threads start only under load. Default: the number of cores, at most 8. */
   threads?: number | undefined
-  /** The first of the `threads - 1` ports on which further threads listen for other nodes. Default: 0, which picks free ones. */
+  /** The first of `threads - 1` ports on which the extra threads listen for other nodes. Default: 0, which picks free ports. */
   raftThreadPort?: number | undefined
-  /** The first of the `threads - 1` ports on which further threads listen for clients. Default: 0, which picks free ones. */
+  /** The first of `threads - 1` ports on which the extra threads listen for clients. Default: 0, which picks free ports. */
   clientThreadPort?: number | undefined
   /** The node's failure domain, such as a rack or an availability zone. A partition's replicas are placed in different zones. */
   zone?: string | undefined
@@ -75,7 +75,7 @@ export interface JoinOptions extends ConnectOptions {
   secret?: string | undefined
   /** The path of a file that contains the cluster's secret. The node notices when the file changes. */
   secretFile?: string | undefined
-  /** Also accepts connections without TLS, until `walrus cluster secure` is run. For securing a running cluster. */
+  /** Also accepts connections without TLS until `walrus cluster secure` is run. Use this option to secure a cluster that is already running. */
   allowPlain?: boolean | undefined
   /** Additional host names for the node's certificate, besides the advertised hosts and loopback. */
   tlsName?: readonly string[] | undefined

@@ -12,7 +12,7 @@ export type { DestinationData }
 const makeDestination: MakeDestination = (data) => {
   const { seeds, timeoutMs, identity: memory, credentials: given, plainAllowed } = data as DestinationData
   const identity = new ClusterIdentity(memory)
-  // Consumers and readers with `follow` wait out any outage, so they would never see an error.
+  // Emit a warning, because consumers and readers with `follow` wait out any outage and would never see an error.
   identity.onOtherCluster = (reason) => process.emitWarning(reason, { code: 'WALRUS_OTHER_CLUSTER' })
   const credentials = {
     ...given,

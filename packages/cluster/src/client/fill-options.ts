@@ -10,7 +10,7 @@ import { credentialsOf, type Environment, secretOf, tokenOf } from '../security/
 import { checkClientTls } from '../security/own-certificates.js'
 import type { ConnectOptions, JoinOptions, NodeLogLine, TlsOptions } from './cluster-options.js'
 
-/** Long enough for a failover or a node restart. */
+/** The default timeout, which is long enough for a failover or a node restart. */
 const TIMEOUT_MS = 30_000
 /** The longest delay that a timer supports. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1

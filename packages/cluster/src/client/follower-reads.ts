@@ -4,18 +4,18 @@ import type { Timer } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import type { Batches } from '../replication/storage/replica-log.js'
 
-/** A reader that lags by this many records reads from the followers, which learn the high watermark a moment later. */
+/** How many records a reader must lag before it reads from followers. Followers learn the high watermark slightly later than the leader. */
 const BEHIND_RECORDS = 256
-/** A reader switches replicas only after this many reads, because the next replica has to seek to its position. */
+/** How many reads a reader makes before it switches replicas. Switching is costly, because the next replica has to seek to the position. */
 const READS_IN_TURN = 8
 /** Limit on tracked readers. Each is forgotten `EXPECTED_MS` after its last read. */
 const READERS_MAX = 16
 const EXPECTED_MS = 1000
 
 interface Reader {
-  /** The read count, plus a starting value that selects the first replica. */
+  /** The number of reads so far, plus an initial value that selects the first replica. */
   reads: number
-  /** The prefetch of its next chunk, if any. */
+  /** The prefetch of the reader's next chunk, if any. */
   ahead?: Promise<Batches | undefined> | undefined
   timer: Timer
 }
@@ -29,7 +29,7 @@ export interface FollowerRead {
   ask: (turn: number, offset: number) => Promise<Batches | undefined>
 }
 
-/** A reader is recognized by a read that starts where an earlier one ended. From its second read on, its next chunk is prefetched. */
+/** Recognizes a reader when a read starts where an earlier read ended. From the reader's second read on, its next chunk is prefetched. */
 export class FollowerReads {
   readonly #machine: Machine
   readonly #readers = new Map<string, Reader>()

@@ -1,5 +1,5 @@
-// Keeps a client's consumers in their groups. Each has one long poll open at the group coordinator, which is its heartbeat and whose answer
-// reports a rebalance. Heartbeats continue while the consumers' own threads are busy.
+// Keeps a client's consumers in their groups. Each consumer keeps one long poll open at the group coordinator. The poll is its heartbeat,
+// and the reply reports any rebalance. Heartbeats continue while the consumers' own threads are busy.
 
 import type { Attendance, DistantMember } from '@walrus-log/actors'
 import { systemErrorCode } from '@walrus-log/core'
@@ -64,7 +64,7 @@ export class Heartbeats {
 
 const isPaused = (shares: readonly { isPaused?: true }[]): boolean => shares.some((share) => share.isPaused)
 
-/** An older node may drop a member while its long poll is open. The next heartbeat rejoins the group. */
+/** Ignores the error from an older node that dropped the member during its long poll. The next heartbeat rejoins the group. */
 function unlessDropped(error: unknown): null {
   if (systemErrorCode(error) !== 'CONSUMER_FENCED') throw error
   return null

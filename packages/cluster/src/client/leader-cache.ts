@@ -45,7 +45,7 @@ export class LeaderCache {
     this.#connections = connections
   }
 
-  /** Fastest if the caller passes the same object each time. */
+  /** Returns the cached leader. The lookup is fastest if the caller passes the same `ref` object each time. */
   get(ref: PartitionRef): PartitionLeader | undefined {
     return this.#topicOf(ref).partitions[ref.partition]
   }

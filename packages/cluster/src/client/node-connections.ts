@@ -10,7 +10,7 @@ import { OPENING } from '../net/wire/binary-protocol.js'
 import type { Address } from '../net/wire/messages.js'
 import type { Credentials } from '../security/access.js'
 
-/** Longer than a node's own timeout, so a call without progress for this long will never be answered. */
+/** How long a call may make no progress. This exceeds a node's own timeout, so no answer can be expected afterwards. */
 const ASK_MS = 12_000
 /** How often the nodes are pinged while calls are in flight. `GONE_MS` is the ping timeout, the same as between nodes. */
 const PING_MS = 1500
@@ -31,15 +31,15 @@ export const isTransient = (error: unknown): boolean => TRANSIENT.test(systemErr
  */
 export class NodeConnections {
   readonly #machine: NodeMachine
-  /** Not copied, because a simulation keeps them up to date as DNS would. */
+  /** The seed addresses. The array is not copied, because a simulation updates it as DNS would. */
   readonly #given: readonly Address[]
-  /** Further addresses that an earlier thread of this client knew. */
+  /** Additional addresses, discovered by an earlier thread of this client. */
   readonly #remembered: readonly Address[]
   readonly #links: Links
   readonly #identity: ClusterIdentity
   #nodes: readonly KnownNode[] = []
   #discovering: Promise<void> | undefined
-  /** Dials that check whether a node still refuses this client. */
+  /** Connection attempts in progress that check whether a node still refuses this client. */
   readonly #readmitting = new Map<number, Promise<void>>()
   /** Consecutive failures to connect to a seed. */
   #failures = 0
@@ -68,7 +68,7 @@ export class NodeConnections {
     return [...this.#given, ...this.#remembered]
   }
 
-  /** Undefined until a node has answered. */
+  /** The nodes of the cluster; undefined until a node has answered. */
   get known(): readonly KnownNode[] | undefined {
     return this.#nodes.length > 0 ? this.#nodes : undefined
   }
@@ -106,7 +106,7 @@ export class NodeConnections {
     }
   }
 
-  /** The connection for a partition's records: to its data thread once that handshake is complete, otherwise to the node's client port. */
+  /** Returns the connection for a partition's records. It leads to the data thread once that handshake is complete, and to the client port before. */
   forRecords(node: number, partition: string): OpenCalls | undefined {
     this.#schedulePing()
     return this.#links.forRecords(node, partition)
@@ -160,7 +160,7 @@ export class NodeConnections {
     return this.#discovering
   }
 
-  /** Returns a denial if most known nodes refuse this client. If none is known, any seed's denial counts once all seeds were tried. */
+  /** Returns a denial if most known nodes refuse this client. If no node is known, returns any seed's denial once all seeds have been tried. */
   #denialOfAll(): WalrusError | undefined {
     const denialsAt = (addresses: readonly Address[]) => addresses.flatMap((at) => this.#links.denialAt(at) ?? [])
     if (this.#nodes.length === 0) return this.#failures < this.#seeds.length ? undefined : denialsAt(this.#seeds)[0]
@@ -168,7 +168,7 @@ export class NodeConnections {
     return 2 * denials.length > this.#nodes.length ? denials[0] : undefined
   }
 
-  /** Whether the last dial of that node ended in a denial. */
+  /** Whether the node denied the last connection attempt. */
   isRefusedBy(node: number): boolean {
     if (this.isConnected(node)) return false
     const address = this.#nodes.find(({ id }) => id === node)
@@ -209,7 +209,7 @@ export class NodeConnections {
     this.#links.setAddresses(new Map(nodes.map(({ id, host, port }) => [id, { host, port }])))
   }
 
-  /** Refreshes the list of nodes if any of these is unknown. */
+  /** Refreshes the list of nodes if any of the given nodes is unknown. */
   async ensureKnown(nodes: readonly number[]): Promise<void> {
     if (!nodes.every((node) => this.#nodes.some(({ id }) => id === node)))
       this.#learn(await this.askAny((any) => any.nodes()))

@@ -33,7 +33,7 @@ export default defineActor<OwnNode, { settings: NodeSettings; listener: ActorRef
           (isAllowed) => void listener.tell.allowsPlain(isAllowed),
         )
         const node = await starting
-        // The node has logged the reason. The application continues with the other nodes.
+        // The node has already logged why it was excluded. The application continues to use the other nodes.
         node.excluded.catch(close).catch(() => {})
         return node.addresses
       },

@@ -3,7 +3,7 @@ import type { Machine } from '../machine.js'
 import { notAnswered } from '../net/calls/open-calls.js'
 import type { LeaderCache, PartitionLeader, PartitionRef } from './leader-cache.js'
 
-/** After this long without an answer, and then at this interval, the client asks whether the partition has a new leader. */
+/** How long a read waits for an answer before the client checks for a new partition leader. The check repeats at this interval. */
 const OVERDUE_MS = 1000
 
 interface OpenRead {
@@ -25,7 +25,7 @@ export class OpenReads {
     this.#leaders = leaders
   }
 
-  /** Settles like `answer`, unless the lease moves away from `node` first. It then calls `onMoved`, and rejects with `ASK_TIMEOUT`. */
+  /** Settles like `answer`. If the lease moves away from `node` first, calls `onMoved` and rejects with `ASK_TIMEOUT` instead. */
   watch<Result>(
     place: PartitionRef,
     node: number,

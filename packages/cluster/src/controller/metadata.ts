@@ -9,7 +9,7 @@ import type { Entry, Proposed, Snapshot } from '../raft/raft.js'
 
 /** This node's interface to the Raft group. Calls may be forwarded to the leader. */
 export interface Group {
-  /** Rejects, or resolves to a refusal, if there is currently no leader. */
+  /** Proposes an entry. Rejects, or resolves to a refusal, if there is currently no leader. */
   propose(data: Uint8Array): Promise<Proposed>
   /** The log index that must be applied before a read is linearizable. */
   readIndex(): Promise<number>
@@ -28,7 +28,7 @@ const RETRY_MS = 1000
 const RETRY_MS_MAX = 16_000
 /** Interval between checks for a leader. */
 const PAUSE_MS = 100
-/** Entries between snapshots, a few hundred KB in total. */
+/** The number of entries between snapshots. Together they take up a few hundred KB. */
 const ENTRIES_MAX = 1000
 
 const packr = new Packr({ useRecords: false, moreTypes: false })
@@ -71,7 +71,7 @@ export class Metadata {
     this.#generation = options.generation
     this.#group = options.group
     this.#onChange = options.onChange
-    // Every change and read in flight adds a listener.
+    // Lift the listener limit, because every change and read in flight adds a listener.
     setMaxListeners(0, this.#closed.signal)
   }
 
@@ -93,9 +93,9 @@ export class Metadata {
   }
 
   /**
-   * Resolves once the change is committed and applied to `registers`, to whether it took effect. It may also resolve to false if this node
-   * lagged and learned of its own change from a snapshot, so check the registers before retrying. Without a majority it keeps retrying
-   * until `signal` aborts, which leaves the outcome unknown.
+   * Resolves once the change is committed and applied to `registers`. The result is true if the change took effect. It may also be false if
+   * this node lagged and learned of its own change from a snapshot, so check the registers before retrying. Without a majority, the call
+   * keeps retrying until `signal` aborts, which leaves the outcome unknown.
    *
    * A change that expects a prunable register fails after any later pruning. Otherwise a delayed change could mistake a dropped register
    * for one that was never set.

@@ -22,9 +22,9 @@ export interface PeerOptions extends Omit<RaftOptions, 'stored'> {
   directory: string
   segmentBytes: number
   user: RaftUser
-  /** A write has been synced: call `turn`. */
+  /** Called when a write has been synced. The owner must then call `turn`. */
   onSynced: () => void
-  /** The disk has failed: close the peer, and start a new one. */
+  /** Called when the disk has failed. The owner must then close the peer and start a new one. */
   onFailed: (error: unknown) => void
 }
 

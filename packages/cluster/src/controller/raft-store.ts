@@ -12,9 +12,9 @@ export interface RaftStoreOptions {
   machine: Pick<Machine, 'fs' | 'dateMs'>
   directory: string
   segmentBytes: number
-  /** All writes up to this number are durable. */
+  /** Called when all writes up to `number` are durable. */
   onSynced: (number: number) => void
-  /** The state of the disk is unknown: close the store, and reopen it. */
+  /** Called when the state of the disk is unknown. The owner must then close the store and reopen it. */
   onFailed: (error: unknown) => void
 }
 
@@ -68,7 +68,7 @@ export class RaftStore {
     try {
       log.append(region, length, 1)
     } catch (error) {
-      // The peer stops shortly. Until then, no sync may report this record as written.
+      // The peer is about to stop. Until it does, no sync may report this record as written.
       this.#hasFailed = true
       throw error
     }

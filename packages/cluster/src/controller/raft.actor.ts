@@ -30,20 +30,20 @@ export interface RaftPeerOptions {
   user: ActorRef<RaftUser>
 }
 
-/** Metadata entries are small, but a whole snapshot must fit in one record. */
+/** The segment size. Metadata entries are small, but a whole snapshot must fit in one record. */
 const SEGMENT_BYTES = 16 * 1024 * 1024
-/** Ticks are infrequent, because each tick and heartbeat wakes threads even in an idle cluster. */
+/** The interval between ticks. It is long, because each tick and heartbeat wakes threads even in an idle cluster. */
 const TICK_MS = 500
-/** A silent peer is detected after 2 to 4.5 s. */
+/** The election timeout, in ticks. A silent peer is detected after 2 to 4.5 s. */
 const ELECTION_TICKS = 5
 const HEARTBEAT_TICKS = 2
-/** After the leader's process exits, ticks are this short for about a second. The normal timeout then applies again, for slow disks and networks. */
+/** The tick interval for about a second after the leader's process exits. The normal interval then resumes, to allow for slow disks and networks. */
 const HURRIED_TICK_MS = 30
 const HURRIED_TICKS = 35
-/** Entries kept before a snapshot. A peer that lags by no more than this does not need the snapshot. */
+/** How many entries are kept from before a snapshot. A peer that lags by no more than this does not need the snapshot. */
 const ENTRIES_KEPT = 1000
 
-/** `onMade` lets a simulation check invariants. */
+/** Defines the peer's actor. `onMade` lets a simulation check invariants. */
 export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTES, onMade?: (raft: Raft) => void) =>
   defineActor<RaftPeer, RaftPeerOptions>(({ args, timers, fail, signal }: ActorContext<RaftPeer, RaftPeerOptions>) => {
     const { id, directory, founding, user } = args

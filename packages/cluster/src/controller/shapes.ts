@@ -90,7 +90,7 @@ export function requireProposal(data: unknown): void {
   try {
     value = packr.unpack(bytes.parse(data))
   } catch {
-    // Reported below.
+    // The validation below reports the error.
   }
   const { error } = decided.safeParse(value)
   if (error) {

@@ -30,7 +30,7 @@ const POLL_MS = 10
 /** The coordinator checks the log's length each time it has written this many commits. */
 const COMMITS_PER_CHECK = 1000
 
-/** Identifies the node request that caused a `GET` commit, and the offset of its first entry. Stored in the record's key. */
+/** Identifies the request from a node that caused a `GET` commit, and the offset of the request's first entry. Stored in the record's key. */
 export interface Receipt {
   node: number
   generation: number
@@ -70,7 +70,7 @@ export class CoordinatorCursors implements Cursors {
   #sequence = 0
   #readTo = 0
   #shortenAt = 0
-  /** Bytes of cursors read since the log was last shortened, excluding the cursors that were copied forward then. */
+  /** The bytes of cursors read since the log was last shortened, excluding the cursors that the shortening copied forward. */
   #readBytes = 0
   /** Serializes `catchUp` and `shorten`. */
   readonly #inOrder = inOrder()
@@ -153,10 +153,10 @@ export class CoordinatorCursors implements Cursors {
   async write(cursors: readonly Omit<CursorEntry, 'version'>[], isAtomic = false): Promise<void> {
     const values = cursors.map((cursor) => encodeCursor(cursor))
     if (!isAtomic) return this.#append(cursorBatches(values))
-    // A reset or deletion counts as a commit, so that the rewind after a rescue cannot overwrite it with a stale value.
+    // Treat a reset or deletion as a commit, so that the rewind after a rescue cannot overwrite it with a stale value.
     if (!this.#takesCommits) throw notCoordinator()
     this.#lastCommit = this.#append([values])
-    // Check the log's length here, because Kafka's clients, unlike native ones, do not report that it has grown too long.
+    // Check the log's length here. Native clients report when the log has grown too long, but Kafka clients do not.
     if (this.#isLong) this.shorten().catch(ignore)
     await this.#lastCommit
   }
@@ -176,7 +176,7 @@ export class CoordinatorCursors implements Cursors {
     return this.#lastCommit
   }
 
-  /** `keys` are the record keys of the first values; the rest have none. */
+  /** Appends the batches. `keys` holds the record keys of the first values; the remaining values have no key. */
   async #append(batches: readonly Uint8Array[][], keys: Uint8Array[] = []): Promise<void> {
     for (const some of batches) {
       if (this.isOver) throw notCoordinator()
@@ -197,13 +197,13 @@ export class CoordinatorCursors implements Cursors {
     if (this.isOver) throw notCoordinator()
   }
 
-  /** If the log is too long, copies the live cursors to its end and trims the originals. Resolves to the offset at which it is next too long. */
+  /** If the log is too long, copies the live cursors to its end and trims the originals. Resolves to the offset at which to shorten it again. */
   shorten(): Promise<number> {
     return this.#inOrder(async () => {
       await this.#catchUp()
       const before = this.#readTo
       if (!this.#isLong) return this.#shortenAt
-      // Fetched after reading, so that the topic of every cursor read is either known or deleted.
+      // Fetch the topics after reading the log, so that the topic of every cursor is either known or deleted.
       const isDead = await this.#deadKeys()
       this.table.forget(isDead)
       for (const [name, { cursor }] of this.#receipts) if (isDead(cursor)) this.#receipts.delete(name)

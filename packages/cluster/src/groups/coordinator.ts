@@ -32,7 +32,7 @@ export interface GroupCoordinatorOptions {
   cursors: Cursors
   /** Resolves once the previous coordinator's members have had time to reconnect. */
   claimed: Promise<void>
-  /** The result is at least as recent as the call. */
+  /** Returns a partition's bounds. The result is at least as recent as the call. */
   endsOf: (topic: string, partition: number) => Promise<Ends>
   /** Whether the groups of a topic created at `createdMs` may have lost their cursors. */
   mayHaveLostCursors?: (createdMs: number) => boolean
@@ -60,7 +60,7 @@ interface Member {
   /** Sequence numbers of the member's first and last heartbeat, counted across all members. */
   firstCall: number
   lastCall: number
-  /** Every other member of the group has left, or has sent a heartbeat since this member's first heartbeat. */
+  /** Whether every other member of the group has left, or has sent a heartbeat since this member's first heartbeat. */
   hasLivePeers: boolean
   /** Ends the member's open long poll. */
   wake: () => void
@@ -88,12 +88,12 @@ export class GroupCoordinator {
   }
 
   /**
-   * Resolves when the member's assignment changes, or after `ATTEND_MS`; to null if the member has not joined yet. It never waits longer,
-   * because the member's next call is its heartbeat.
+   * Resolves when the member's assignment changes, or after `ATTEND_MS` at the latest, because the member's next call is its heartbeat. The
+   * result is null if the member has not joined yet.
    */
   async attend(state: DistantMember, partitions: number, caller = NODE_CALLER): Promise<Attendance | null> {
     const member = this.#members.get(state.id) ?? this.#admit(state, partitions, caller)
-    // A member without credentials continues as `anonymous` once its cluster is secured.
+    // A member that joined without credentials continues as `anonymous` after the cluster is secured.
     if (member.caller.kind !== 'plain' || member.groupKey !== groupKeyText(state)) requireOwn(member, caller)
     member.caller = caller
     if (state.partitions === undefined && partitions > member.partitions) member.failure ??= tooOldToGrow(state.topic)
@@ -312,7 +312,7 @@ function requireOwn({ caller: owner }: Member, caller: Caller): void {
   throw new WalrusError('FORBIDDEN', `this member did not join with token ${caller.name}; start a new consumer`)
 }
 
-/** An old client could be granted a new partition that it cannot read. */
+/** The error for an old client after its topic has grown. Such a client could be granted a new partition that it cannot read. */
 const tooOldToGrow = (topic: string): WalrusError =>
   new WalrusError(
     'TOPIC_MISMATCH',

@@ -5,7 +5,7 @@ import type { CoordinatorCursors } from './coordinator-cursors.js'
 
 export { GET_GROUP } from '../security/rights.js'
 
-/** A reply ends with the entry that reaches this size. */
+/** The size limit of a reply. The entry that reaches the limit is the last one included. */
 const ANSWER_BYTES = 1024 * 1024
 
 export interface GetMemberOptions {
@@ -41,7 +41,7 @@ export class GetMember {
   readonly key: CursorKey
   readonly #options: GetMemberOptions
   readonly #inOrder = inOrder()
-  /** Keyed by node id. */
+  /** Each node's newest request, keyed by node id. */
   readonly #requests = new Map<number, NodeRequest>()
   #share: Share | undefined
   #committed: Promise<void> = Promise.resolve()

@@ -2,7 +2,7 @@
 
 import type { Share } from '@walrus-log/core'
 
-/** A member without a heartbeat for this long is considered dead. A new coordinator waits this long for its predecessor's members. */
+/** How long a member may send no heartbeat before it is considered dead. A new coordinator also waits this long for existing members. */
 export const SILENT_MS = 5000
 
 /** Whether `shares` is the assignment that the member already knows. Both lists are sorted by partition. */

@@ -16,10 +16,10 @@ import type { Registers } from './registers.js'
 // The keys and value types of the metadata registers.
 
 export interface NodeEntry {
-  /** The address for other nodes. */
+  /** The host at which other nodes reach this node. */
   host: string
   port: number
-  /** The address for clients. */
+  /** The host at which clients reach this node. */
   clientHost: string
   clientPort: number
   disk: string
@@ -43,23 +43,23 @@ export interface NodeEntry {
   canRaiseEpochs?: boolean
   /** The address for Kafka's clients; omitted if the node has no Kafka port. */
   kafka?: { host: string; port: number }
-  /** One id per line of the node's secret; omitted if it has no secret. */
+  /** The ids of the node's keys, one for each line of its secret; omitted if the node has no secret. */
   keyIds?: readonly string[]
   /** The node was started with a secret, and without `--allow-plain`. */
   isTlsOnly?: boolean
   /** The id of the object store that the node was started with. */
   store?: string
-  /** Since when the node has run only versions that support pruning; 0 means always. Earlier versions omit this. */
+  /** The time since which the node has run only versions that support pruning; 0 means always. Earlier versions omit this. */
   canPruneSinceMs?: number
   /** See `Hello`. Earlier versions omit `start` and `stamp`. */
   start?: string
   stamp?: number
 }
 
-/** Written with each pruning. */
+/** The register that each pruning writes. */
 export interface PrunedEntry {
   count: number
-  /** Whether the pruning went beyond deleted topics. If so, an earlier release can no longer read the metadata. */
+  /** Whether anything other than deleted topics has been pruned. If so, an earlier release can no longer read the metadata. */
   isFinal: boolean
   /** Summarizes all pruned `deleted/` registers, with their highest count and latest time. */
   forgotten?: DeletedEntry | undefined
@@ -68,7 +68,7 @@ export interface PrunedEntry {
 /** The cluster's object store. Written once, when all members are configured with it. */
 export interface StoreEntry {
   id: string
-  /** Used only in messages. Nodes may reach the same objects through different URLs. */
+  /** The store's URL, used only in messages. Nodes may reach the same objects through different URLs. */
   url: string
 }
 
@@ -84,7 +84,7 @@ export interface StoredEntry {
 
 const NOTHING_STORED: StoredEntry = { root: [], next: 0, local: 0 }
 
-/** Written by `walrus cluster secure`, and by its `--undo`. */
+/** The cluster's security mode, as set by `walrus cluster secure` with or without `--undo`. */
 export interface SecurityEntry {
   isSecure: boolean
 }
@@ -100,12 +100,12 @@ export interface BalancingEntry {
 
 export interface TopicEntry {
   partitions: number
-  /** The number of replicas, given enough nodes. */
+  /** The number of replicas, provided that there are enough nodes. */
   copies: number
   createdMs: number
   /** The settings that a client specified; undefined if the text protocol created the topic. */
   settings?: TopicSettings
-  /** For a topic adopted from a single-host log: the number of its partitions' first lease, which covers all of that log's epochs. */
+  /** The number of each partition's first lease, if the topic was adopted from a single-host log. That lease covers all of the log's epochs. */
   leaseFirst?: number
 }
 
@@ -134,15 +134,15 @@ export interface LeaseEntry {
   first: number
   /** The nodes with replicas, including the partition leader. */
   copies: readonly number[]
-  /** Earlier leases were pruned because their records are trimmed, so their exact ends are no longer known. */
+  /** Set if earlier leases were pruned because their records were trimmed. The exact ends of those leases are no longer known. */
   isAfterPruned?: boolean
-  /** Set together with `isAfterPruned`: the register's version when the lease was taken. Adding the flag changes the current version. */
+  /** The register's version when the lease was taken. It is saved when `isAfterPruned` is set, because setting that flag changes the version. */
   takenVersion?: number
 }
 
 /** The right to write a range of a partition's offsets. It ends where the next lease begins. */
 export interface Lease extends LeaseEntry {
-  /** Counts from 1 or the topic's `leaseFirst`. Pruning leaves gaps in a chain. Elsewhere, a numeric field named `lease` holds this number. */
+  /** The lease number, starting at 1 or the topic's `leaseFirst`. Pruning leaves gaps. Numeric fields named `lease` elsewhere hold this number. */
   number: number
 }
 
@@ -155,7 +155,7 @@ export const STORE_KEY = 'settings/store'
 export const storedKey = (partition: string): string => `stored/${partition}`
 export const nodeKey = (node: number): string => `node/${node}`
 export const topicKey = (topic: string): string => `topic/${topic}`
-/** Written when a topic is created, so that two names that differ only in case cannot be created at the same time. */
+/** The register that reserves a topic's name, so that two names that differ only in case cannot be created at the same time. */
 export const nameKey = (topic: string): string => `name/${topic.toLowerCase()}`
 export const deletedKey = (topic: string): string => `deleted/${topic}`
 /** Holds the offset below which the partition's records are trimmed. Only a rescue lowers it: see `isCopiedForward`. */
@@ -163,7 +163,7 @@ export const trimmedKey = (partition: string): string => `trimmed/${partition}`
 /** Holds the partition's `History`, which changes only together with a new lease. */
 export const historyKey = (partition: string): string => `history/${partition}`
 export const topicId = (topic: string, deletions: number): string => (deletions === 0 ? topic : `${topic}~${deletions}`)
-/** `topic` is an id: see `Catalog.idOf`. */
+/** Builds a partition key. `topic` is an id, not a name: see `Catalog.idOf`. */
 export const partitionKey = (topic: string, partition: number): string => `${topic}/${partition}`
 export const leaseKey = (partition: string, number: number): string => `lease/${partition}/${number}`
 
@@ -181,7 +181,7 @@ export class Catalog {
   /** Topics that an earlier version registered under the name of a node's file. They have no partitions, and can only be deleted. */
   readonly unusable = new Map<string, TopicEntry>()
   readonly deleted = new Map<string, DeletedEntry>()
-  /** Keyed by partition key. Deleted partitions are omitted. */
+  /** Each partition's chain of leases, by partition key. Deleted partitions are omitted. */
   readonly chains = new Map<string, Lease[]>()
   /** Counts the calls of `update`. */
   version = 0
@@ -227,7 +227,7 @@ export class Catalog {
     return topicId(topic, this.deletionsOf(topic)?.count ?? 0)
   }
 
-  /** An unused name gets `PrunedEntry.forgotten`, because its own entry may have been pruned. Internal topics always count as used. */
+  /** Returns a name's deletions. An unused name falls back to `PrunedEntry.forgotten`, in case it was pruned. Internal topics count as used. */
   deletionsOf(topic: string): DeletedEntry | undefined {
     const isInUse =
       this.topics.has(topic) || this.unusable.has(topic) || topic === CURSOR_TOPIC || topic === SCHEDULE_TOPIC
@@ -310,7 +310,7 @@ export class Catalog {
     return leased
   }
 
-  /** Returns whether there is a newer lease. The chain and its unchanged leases keep their identity. */
+  /** Updates a chain in place, preserving its unchanged lease objects. Returns whether there is a newer lease. */
   #updateChain(partition: string, numbers: ReadonlySet<number>): boolean {
     const chain = this.chains.get(partition) ?? []
     this.chains.set(partition, chain)
