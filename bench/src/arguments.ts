@@ -4,7 +4,7 @@ export interface Arguments {
   only: string[]
   rounds: number
   scale: number
-  /** Seconds. */
+  /** How long to wait for a quiet machine, in seconds. */
   patience: number
   dir: string | undefined
   json: boolean
@@ -36,13 +36,13 @@ Measures the log and the actors against baselines in interleaved rounds, and pri
 
 const QUICK = { rounds: 3, scale: 0.3 }
 const FULL = { rounds: 5, scale: 1 }
-/** Long enough that thread startup is a small part of the profile. */
+/** The settings for profiling. They make the run long enough that thread startup is a small part of the profile. */
 const PROFILE = { rounds: 1, scale: 2 }
 
 export function parseArguments(words: readonly string[], caseNames: readonly string[]): Arguments {
   const { values, positionals } = parse(words)
   const preset = values.profile !== undefined ? PROFILE : values.quick ? QUICK : FULL
-  // `--only a b` leaves `b` as a positional.
+  // In `--only a b`, the parser treats `b` as a positional argument.
   const only = [...(values.only ?? []), ...positionals].flatMap((name) => name.split(','))
   if (positionals.length > 0 && values.only === undefined)
     throw new UsageError(`unexpected argument '${positionals[0]}'; select cases with --only`)

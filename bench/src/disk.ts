@@ -17,7 +17,7 @@ import { fileURLToPath } from 'node:url'
 const IN_MEMORY = new Set(['tmpfs', 'ramfs'])
 const CHUNK_BYTES = 1024 * 1024
 
-/** Creates this run's directory in `parent`. The default is the system's temporary directory or, if that is in memory, the repository's cache. */
+/** Creates this run's directory in `parent`. Defaults to the system's temp directory, or to the repository's cache if temp is in memory. */
 export function makeRunDirectory(parent: string | undefined): string {
   const where = parent ?? (IN_MEMORY.has(fileSystemName(tmpdir())) ? repositoryCache() : tmpdir())
   mkdirSync(where, { recursive: true })
@@ -66,7 +66,7 @@ export function warmMemory(directory: string, bytes: number): void {
   rmSync(file)
 }
 
-/** All files under `directory` that have one of `endings`, with their sizes, sorted by name. */
+/** Lists the files under `directory` whose names end in one of `endings`, with their sizes, sorted by name. */
 export function filesBelow(directory: string, endings: readonly string[]): { path: string; bytes: number }[] {
   return readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((name) => endings.some((ending) => name.endsWith(ending)))

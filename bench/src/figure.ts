@@ -13,7 +13,7 @@ export interface Figure {
   against: string | null
   /** value / baseline. */
   ratio: number | null
-  /** Minimum and maximum over the rounds, of either the value or the ratio, as selected by `on`. */
+  /** The minimum and maximum over the rounds. `on` determines whether they refer to the value or to the ratio. */
   spread: [number, number] | null
   target: number | null
   /** Whether the target is a lower or an upper bound; null without a target. */
@@ -38,7 +38,7 @@ export interface FigureParts {
   against: string | null
   /** One per round, in `unit`. */
   values: readonly number[]
-  /** One per round, from the same rounds. */
+  /** One baseline for each round in `values`. */
   baselines?: readonly number[]
   target?: Target
   on?: 'ratio' | 'value'

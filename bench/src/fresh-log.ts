@@ -9,7 +9,7 @@ export async function withFreshLog<Result>(
   options: OpenOptions,
   use: (walrus: Walrus) => Promise<Result>,
 ): Promise<Result> {
-  // A single writer, so that a warm-up on another topic warms the thread that is measured.
+  // Use a single writer thread, so that a warm-up on another topic warms up the same thread that is measured.
   const walrus = await Walrus.open(directory, { ...options, writerThreadsMax: 1 })
   try {
     return await use(walrus)

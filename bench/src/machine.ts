@@ -56,8 +56,8 @@ export function formatDisturbance({ others, stolen }: Disturbance): string {
 }
 
 /**
- * A measurement is disturbed if more than this fraction of CPU time went elsewhere. The limit allows for the kernel's writeback threads,
- * which count as `others` although they work for the benchmark.
+ * A measurement counts as disturbed if more than this fraction of the CPU time went to other work. The limit allows for the kernel's
+ * writeback threads, which count as `others` although they work for the benchmark.
  */
 const DISTURBED_SHARE = 0.15
 const POLL_MS = 250

@@ -88,7 +88,7 @@ export function threadTimes(processId: number): Map<string, number> {
   return times
 }
 
-/** Long, so that a busy machine slows a run down without failing it. */
+/** The timeout is long, so that a busy machine slows a run down without failing it. */
 const TIMEOUT_MS = 300_000
 
 /** Starts three nodes in a new directory, calls `use` with a connected client, and cleans up. */

@@ -14,7 +14,7 @@ export interface Starts {
 /** The name of the empty process in the results. It is timed until it exits. */
 export const EMPTY = 'an empty process'
 
-/** Uses the published package with its defaults. Like every program here, it writes under `process.argv[2]`. */
+/** This program uses the published package with its defaults. Like every program here, it writes under `process.argv[2]`. */
 export const WALRUS_PROGRAM = `
 import { Walrus } from '${new URL('../../dist/index.js', import.meta.url).href.replaceAll("'", '%27')}'
 const walrus = await Walrus.open(process.argv[2])
@@ -66,7 +66,7 @@ interface Run {
 }
 
 async function runProgram(file: string, data: string): Promise<Run> {
-  // Drop the variables that slow down every process, which would flatter the ratios, and those that change the log's defaults.
+  // Drop environment variables that change the log's defaults, and those that slow down every process and so flatter the ratios.
   const env = Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(NODE_EXTRA_CA_CERTS$|NODE_OPTIONS$|WALRUS_)/.test(name)),
   )

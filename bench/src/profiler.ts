@@ -28,7 +28,7 @@ export interface ThreadProfile {
 const START_ID = 2
 const STOP_ID = 3
 const SAMPLING_MICROSECONDS = 200
-/** Timeout for a thread that may already have exited. */
+/** How long to wait for a thread's profile. The thread may already have exited. */
 const STOP_MS_MAX = 2_000
 
 /**

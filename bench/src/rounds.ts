@@ -7,13 +7,13 @@ import { type Settings, scaled } from './settings.js'
 /** One side of a comparison. */
 export interface Member {
   name: string
-  /** Bytes of memory to warm before each run, equal to what the run writes. 0 if it writes almost nothing. */
+  /** How many bytes of memory to warm before each run: as many as the run writes, or 0 if it writes almost nothing. */
   warmBytes: number
   /** Measures once. `directory` is a new path for its files, and is deleted afterwards. */
   run: (directory: string) => Promise<number>
 }
 
-/** Limit on warmed memory. In a run that writes more than this, page faults affect only the beginning. */
+/** The most memory to warm. If a run writes more than this, page faults affect only the beginning of the run. */
 const WARM_BYTES_MAX = 1.75 * 1024 ** 3
 /** Extra memory for a run's threads, lanes and warm-up. */
 const WARM_EXTRA_BYTES = 128 * 1024 * 1024
@@ -51,7 +51,7 @@ export async function runRounds(settings: Settings, caseName: string, members: r
   return samples
 }
 
-/** Like `runRounds`, for members that share a log or a cluster. Each first runs once unmeasured, to create its files and warm up the JIT. */
+/** Like `runRounds`, for members that share a log or a cluster. Each member gets an untimed run first, to create files and warm the JIT. */
 export async function runWarmRounds(
   settings: Settings,
   caseName: string,

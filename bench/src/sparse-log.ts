@@ -3,7 +3,7 @@ import { Walrus } from '@walrus-log/actors'
 import { encodeBatch, type FileSystem, NodeFileSystem, type OpenFile, PartitionLog } from '@walrus-log/core'
 import { ForwardingFile } from './forwarding-file.js'
 
-/** One record per segment. Its zeros become holes in the file. */
+/** A value this large fills a segment. Its zeros become holes in the file. */
 const VALUE_BYTES = 63 * 1024 * 1024
 export const SPARSE_SEGMENT_BYTES = 64 * 1024 * 1024
 /** Only this many bytes are written at each end of a buffer. The rest is zeros. */

@@ -1,4 +1,4 @@
-/** Enough values to avoid resending the same cache lines, but few enough to stay in the core's cache. */
+/** The number of values: enough that the same cache lines are not resent constantly, but few enough to stay in the core's cache. */
 const VALUES = 64
 
 /** The values that a case sends: record n carries value n modulo their count. They are identical on all threads. */
@@ -14,7 +14,7 @@ export function makeValues(recordBytes: number): Uint8Array[] {
   })
 }
 
-/** Concatenates those values into a buffer of `bytes`. */
+/** Concatenates the values from `makeValues` into a buffer of size `bytes`. */
 export function makeChunk(recordBytes: number, bytes: number): Uint8Array {
   const values = makeValues(recordBytes)
   const chunk = new Uint8Array(bytes)

@@ -47,7 +47,7 @@ describe('npm run bench', () => {
     expect(await readdir(directory)).toEqual([])
   })
 
-  it('compares startup time and memory with an empty process', async () => {
+  it("compares the log's startup time and memory with those of an empty process", async () => {
     const { stdout } = await bench('--json', '--rounds', '1', '--scale', '0.001', '--only', 'start')
     const { figures } = JSON.parse(stdout)
     expect(figures).toMatchObject([

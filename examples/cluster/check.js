@@ -1,4 +1,4 @@
-// Reads the topic from one node's own files, without asking any node.
+// Reads the topic directly from one node's files, without contacting the cluster.
 import { Walrus } from 'walrus-log'
 
 /**

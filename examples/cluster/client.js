@@ -19,7 +19,7 @@ export class Client {
   constructor(socket) {
     this.#socket = socket
     socket.on('data', (chunk) => this.#read(chunk))
-    socket.on('error', () => {}) // 'close' follows
+    socket.on('error', () => {}) // a 'close' event follows
     socket.on('close', () => {
       for (const answer of this.#waiting.splice(0)) answer()
     })

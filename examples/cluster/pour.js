@@ -1,4 +1,4 @@
-// A client that appends its flights in order, and retries at another node after a failure.
+// A client that appends its flights in order, and retries on another node after a failure.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from './client.js'
 

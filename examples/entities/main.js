@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
-/** Sales per shop before the kill, and again per surviving shop after it. */
+/** How many sales each shop makes before the kill. Each surviving shop makes as many again afterwards. */
 const SALES = Number(process.argv[2] ?? 2_000)
 
 class Shop {

@@ -1,4 +1,4 @@
-// One of three identical processes. Each runs a cluster node, a third of the customers, and a shop that sells to all customers.
+// One of three identical processes. Each runs a cluster node, hosts a third of the customers, and has a shop that sells to all of them.
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Cluster } from 'walrus-log'
@@ -8,7 +8,7 @@ const TILLS = 20
 
 const [id = '1', dataDir = './data', member] = process.argv.slice(2)
 const shop = `shop ${id}`
-// Exit with main.js, to avoid leaving an orphan.
+// Exit when main.js exits, so that this process is not left as an orphan.
 process.once('disconnect', () => process.exit(1))
 
 const walrus = await Cluster.join({
@@ -44,7 +44,7 @@ await Promise.all(Array.from({ length: TILLS }, sell))
 await meet({ isClosed: true })
 await meet({ pids: await whereAll(), purchases: await Promise.all(keys.map((key) => ask(key).purchases())) })
 
-/** Needs no ids or retries: if a process dies, the messages to its customers are resent automatically. */
+/** Selling needs no ids or retries. If a process dies, the messages to its customers are resent automatically. */
 async function sell() {
   while (isOpen) {
     const customer = Math.floor(Math.random() * CUSTOMERS)

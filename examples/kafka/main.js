@@ -13,7 +13,7 @@ const PAYMENTS_EACH = 50
 const directory = mkdtempSync(join(tmpdir(), 'walrus-kafka-'))
 const walrus = await Walrus.open(directory)
 try {
-  // With this codec the listener refuses any value that is not JSON, so none can reach a customer.
+  // With this codec the listener refuses any value that is not JSON, so an invalid value never reaches a customer.
   await walrus.topic('payments', { codec: 'json' })
   /** @type {import('walrus-log').Entities<import('./customer.actor.js').Customer>} */
   const customers = await walrus.entities(new URL('./customer.actor.js', import.meta.url), { topic: 'customers' })

@@ -46,7 +46,7 @@ test('an order gets a receipt with its total', async () => {
   assert.deepEqual(await receiptFor({ count: 3, cents: 250 }), { total: 750 })
 })
 
-test('a restarted service continues after its last order', async () => {
+test('a restarted service continues after the last order that it handled', async () => {
   await receiptFor({ count: 1, cents: 100 })
   assert.deepEqual(await receiptFor({ count: 2, cents: 100 }), { total: 200 })
 })

@@ -11,7 +11,7 @@ interface Place {
   games: number
 }
 
-test('the page receives the top players, and updates as their scores change', async () => {
+test('the page receives the top players, and is updated when their scores change', async () => {
   const child = spawn(process.execPath, [join(copied(import.meta.url), 'main.js')], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })

@@ -8,7 +8,7 @@ import { Walrus } from 'walrus-log'
 const { values: options } = parseArgs({
   options: {
     port: { type: 'string', default: '0' }, // 0 picks a free port
-    seconds: { type: 'string' }, // run time; the default is until Ctrl-C
+    seconds: { type: 'string' }, // how long to run; by default, until Ctrl-C
   },
 })
 const PLAYERS = [

@@ -1,4 +1,4 @@
-// Shows running actors, and the log that they write, in a terminal.
+// A terminal view of running actors and of the log that they write to.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -10,7 +10,7 @@ const run = (url: string, env: NodeJS.ProcessEnv) =>
     env: { ...process.env, ...env },
   })
 
-test('a service that is killed and loses its directory continues from the bucket', async () => {
+test('a service continues from the bucket after it is killed and its directory is lost', async () => {
   const { options, env } = await testStore()
   const { stdout } = await run(options.url, env)
   expect(stdout).toMatch(/Host 3 has an empty directory, and continues with order 2\d\./)

@@ -1,4 +1,4 @@
-// A shop outgrows its host: its log becomes the first node of a cluster, two more join, and the first one dies.
+// A shop outgrows its host. Its log becomes the first node of a cluster, two more nodes join, and then the first node dies.
 import { deepStrictEqual } from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -21,7 +21,7 @@ console.log(`On one host: ${before.billed.length} orders are billed.`)
 console.log(await walrus('cluster', 'adopt', '--dir', data))
 const first = await serve(1, data)
 
-// The one line of the program that changes.
+// This is the only line of the program that changes.
 const cluster = await Cluster.connect([first.client])
 const shop = await Shop.open(cluster)
 console.log(`On node 1: the till goes on with order ${shop.taken}.`)

@@ -18,7 +18,7 @@ try {
   /** @type {import('walrus-log').Topic<{ sensor: number, number: number, celsius: number }>} */
   const readings = await walrus.topic('readings', { partitions: threads, codec: 'msgpack' })
 
-  /** The next expected number of each sensor. A partition returns its records in the order in which they were sent. */
+  /** The next number expected from each sensor. A partition returns its records in the order in which they were sent. */
   /** @type {Map<number, number>} */
   const next = new Map()
   const follow = async () => {

@@ -1,4 +1,4 @@
-// AES-256-GCM. A ciphertext is the base64 of nonce, encrypted bytes and tag, so that every codec can store it.
+// AES-256-GCM. A ciphertext consists of the nonce, the encrypted bytes and the tag. It is in base64, so that every codec can store it.
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto'
 
 export const KEY_BYTES = 32

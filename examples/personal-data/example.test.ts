@@ -31,7 +31,7 @@ test('the example sends no mail to the erased customer, and cannot read her data
   expect(output).not.toContain('ada@')
 })
 
-test('no file, object or backup contains plain text or the erased key, and a restore shows only the other customer', async () => {
+test('no file, object or backup contains plain text or the erased key, and only the other customer is readable after a restore', async () => {
   const { directory, store, ada, grace, adaKey, graceKey, contents } = await sellAndErase(copied(import.meta.url))
   for (const text of [...Object.values(ADA), ...Object.values(GRACE)]) expect(find(text, contents)).toEqual([])
   expect(find(adaKey, contents)).toEqual([])
@@ -49,7 +49,7 @@ test('no file, object or backup contains plain text or the erased key, and a res
   }
 })
 
-test('without encryption, the same search finds the erased customer in every kind of storage', async () => {
+test('a search finds the erased customer in every kind of storage if encryption is off', async () => {
   const example = copied(import.meta.url)
   writeFileSync(join(example, 'cipher.js'), NO_CIPHER)
   const found = find(ADA.email, (await sellAndErase(example)).contents)
@@ -69,7 +69,7 @@ test.each(['utf8', 'hex', 'base64', 'base64url'] as const)('the search finds %s 
   }
 })
 
-test('mails, scheduled records and reminders of an erased customer are dropped without a retry or a new key', async () => {
+test("an erased customer's mails, scheduled records and reminders are dropped without retrying or creating a new key", async () => {
   const keys = temporaryDirectory()
   await withTestKit(async (kit) => {
     const shop = await openShop(kit.walrus, keys)
@@ -91,7 +91,7 @@ test('mails, scheduled records and reminders of an erased customer are dropped w
   })
 })
 
-test("a lost key, a changed ciphertext and another customer's ciphertext are errors, not erasures", () => {
+test("a lost key, a modified ciphertext or another customer's ciphertext causes an error instead of looking like an erasure", () => {
   const directory = temporaryDirectory()
   const keys = new KeyStore(directory)
   const [ada, grace] = [keys.create(), keys.create()]
@@ -131,7 +131,7 @@ async function sellAndErase(example: string) {
   const store = await testStore()
 
   const first = await open(data, store)
-  // Each mail gets its own segment, so that Ada's first one is compressed.
+  // Each mail gets its own segment, so that Ada's first mail is compressed.
   await first.topic('mails', { codec: 'json', compression: 'zstd', segmentEntries: 1 })
   const firstShop = await openShop(first, keys)
   const [ada, grace] = await registerBoth(firstShop)
@@ -153,7 +153,7 @@ async function sellAndErase(example: string) {
   expect(sent).toEqual([{ template: 'welcome', to: GRACE.email }])
   await walrus.close()
 
-  // A segment can span objects, so the bucket is also searched as the files that it restores.
+  // A segment can span several objects, so also search the files that are restored from the bucket.
   const reader = await Walrus.open(store.options.url, { store: store.options, readOnly: true })
   await reader.backup(join(directory, 'from-bucket')).finally(() => reader.close())
   const files = readdirSync(directory).flatMap((folder) => filesIn(directory, folder))
@@ -190,7 +190,7 @@ const SEGMENT_HEADER_BYTES = 64
 const HEADER = { bytes: 64, blockCountAt: 8, fileBytesAt: 24 }
 const BLOCK = { bytes: 16, rawBytesAt: 0, storedBytesAt: 4, isCompressedAt: 12 }
 
-/** The batches of each zstd segment in a file or object. Throws if a block is truncated or corrupt. */
+/** Decompresses the batches of each zstd segment in a file or object. Throws if a block is truncated or corrupt. */
 function decompressed([name, bytes]: Content): Content[] {
   const contents: Content[] = []
   for (let at = bytes.indexOf(COMPRESSED); at !== -1; at = bytes.indexOf(COMPRESSED, at)) {
@@ -210,7 +210,7 @@ function decompressed([name, bytes]: Content): Content[] {
   return contents
 }
 
-/** The names of the files and objects that contain the secret in their bytes or name, whether raw, in hex or in base64. */
+/** Returns the names of the files and objects whose content or name contains the secret, whether raw, in hex or in base64. */
 function find(secret: string | Buffer, contents: Content[]): string[] {
   const raw = Buffer.from(secret)
   // Base64 encodes groups of three bytes, and the secret can begin anywhere in a group.

@@ -63,7 +63,7 @@ export async function openShop(walrus, keysDirectory) {
       return mails.consumer('mailer', { follow: false }).each(
         async ({ key, value }) => {
           const to = keys.decrypt(Buffer.from(key ?? []).toString(), value.to)
-          if (to === undefined) return // erased: a retry could never succeed
+          if (to === undefined) return // the customer was erased, so a retry could never succeed
           try {
             await send({ template: value.template, to })
           } catch (error) {

@@ -13,7 +13,7 @@ test.skipIf(!hasPython)("Python and Node read each other's records", async () =>
   const copy = copied(import.meta.url)
   await using node = await Cluster.join({ dataDir: join(copy, 'data'), raftPort: 0, clientPort: 0 })
   const greetings = await node.topic('greetings', { codec: 'utf8' })
-  // Registering the producerId uses offset 0.
+  // Offset 0 is taken by the record that registers the producerId.
   await greetings.producer({ producerId: 'greeter' }).appendBatch(['grüß', 'dich'], { headers: { from: 'node' } })
   const main = [join(copy, 'main.py'), node.addresses.client, 'greetings', 'hello', 'world']
   const { stdout } = await promisify(execFile)('python3', main)
@@ -65,7 +65,7 @@ test.skipIf(!hasPython)('the Python client keeps using the cluster that answered
   expect(await other.topics()).toEqual([])
 })
 
-test.skipIf(!hasPython)('Python connects to a secured cluster, and does not retry a refusal', async () => {
+test.skipIf(!hasPython)('Python connects to a secured cluster, and does not retry if it is refused', async () => {
   const copy = copied(import.meta.url)
   const secretFile = join(copy, 'secret')
   for (const name of ['secret', 'other']) {

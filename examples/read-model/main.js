@@ -1,4 +1,4 @@
-// Kills a service, loses its host, and compares its read model with the log.
+// Kills a service, simulates the loss of its host, and compares its read model with the log.
 import { deepStrictEqual, ok } from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { once } from 'node:events'

@@ -11,7 +11,7 @@ export function openDatabase(file) {
 }
 
 /**
- * Applies the records that the database lacks.
+ * Applies the records that are not in the database yet.
  *
  * @param {ReturnType<typeof openDatabase>} db
  * @param {import('walrus-log').Topic<{ id: string, amount: number }>} orders

@@ -4,7 +4,7 @@ import { Walrus } from 'walrus-log'
 import { catchUp, openDatabase } from './read-model.js'
 
 const [directory, file, url] = process.argv.slice(2)
-// The long `everyMs` makes a lost host lose many orders. The default is a second.
+// `everyMs` is long, so that many orders are lost together with the host. The default is one second.
 const walrus = await Walrus.open(directory, { store: url ? { url, everyMs: 60_000, leaseMs: 1000 } : undefined })
 /** @type {import('walrus-log').Topic<{ id: string, amount: number }>} */
 const orders = await walrus.topic('orders', { codec: 'json', partitions: 2 })

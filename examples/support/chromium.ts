@@ -10,7 +10,7 @@ const ARGUMENTS = [
   '--disable-sync',
 ]
 
-/** `WALRUS_CHROMIUM`, or the first of the usual names that is on the PATH. */
+/** Returns `WALRUS_CHROMIUM` if it is set, or else the first browser with a known name on the PATH. */
 function findChromium(): string | undefined {
   const folders = (process.env['PATH'] ?? '').split(path.delimiter)
   const files = ['chromium', 'chromium-browser', 'google-chrome'].flatMap((name) =>

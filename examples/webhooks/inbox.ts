@@ -12,7 +12,7 @@ export interface Inbox {
   accept(message: Message): void
 }
 
-/** One entity per message id. Its only event is the message, so a client can safely resend after a lost response. */
+/** There is one entity per message id. It stores the message only once, so a client can safely resend after a lost response. */
 export const inbox = defineJournaledActor<Inbox, boolean, Message>({
   initial: false,
   apply: () => true,

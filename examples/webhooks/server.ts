@@ -18,7 +18,7 @@ const message = {
   },
 }
 
-/** `signal` ends the pages' event streams, which would otherwise block the server's shutdown. */
+/** `signal` ends the event streams of open pages, which would otherwise block the server's shutdown. */
 export async function createServer(topics: Topics, signal: AbortSignal): Promise<FastifyInstance> {
   const page = await readFile(new URL('./page.html', import.meta.url), 'utf8')
   // Reject invalid input instead of coercing it.

@@ -7,7 +7,7 @@ const NODE = new URL('./node.actor.js', import.meta.url)
 
 type NodeModule = typeof import('./node.actor.js')
 
-/** Runs a workload on actors, with `tell` and only the public API. */
+/** Runs a workload on actors, using only the public API. Messages are sent with `tell`. */
 export const actorWay: Way = async (name) => {
   const { nodes, threads, placement, starters, dones } = WORKLOADS[name]
   let left = 0

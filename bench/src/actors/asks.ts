@@ -9,11 +9,11 @@ import type { WayName } from './way.js'
 const ECHO = new URL('./echo.actor.js', import.meta.url)
 /** Asks per slice. The transports take turns, one slice each. */
 const SLICE_ASKS = 200
-/** Enough for the JIT to compile the hot code on every thread. */
+/** The number of warm-up asks. It is enough for the JIT to compile the hot code on every thread. */
 const WARM_UP_ASKS = 10_000
 const WARM_UP_SLICES = 15
 const IN_FLIGHT = 32
-/** Approximate length of a pipelined slice. It is long because threads that slept take a while to get a core each. */
+/** Approximate duration of a pipelined slice. It is long because threads that were asleep take a while to spread over the cores. */
 const BUSY_SLICE_MS = 250
 const PAUSE_MS = 1
 
@@ -70,7 +70,7 @@ export async function interleavedAsks({ slices }: { slices: number }): Promise<R
       await pipelined(ask, WARM_UP_ASKS)
       const [microseconds] = await pipelined(ask, WARM_UP_ASKS)
       busyCounts.set(way, Math.ceil((BUSY_SLICE_MS * 1000) / microseconds))
-      // Warm up the code for sleeping and waking too, which pipelined asks do not reach.
+      // Also warm up the code for sleeping and waking, which pipelined asks never run.
       for (let slice = 0; slice < WARM_UP_SLICES; slice++) await single(ask, 0)
     }
     const times = {} as Record<AskSituation, Times>

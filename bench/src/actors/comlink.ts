@@ -2,7 +2,7 @@ import { createRequire } from 'node:module'
 import type { MessagePort, Worker } from 'node:worker_threads'
 import type * as Comlink from 'comlink'
 
-// Comlink's ES modules are not marked as such for Node, and the types of its CommonJS modules have no default export.
+// Comlink's ES modules are not marked as ESM for Node, and the types of its CommonJS build have no default export.
 const require = createRequire(import.meta.url)
 const nodeEndpoint: (port: MessagePort | Worker) => Comlink.Endpoint = require('comlink/dist/umd/node-adapter')
 

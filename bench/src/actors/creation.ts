@@ -56,7 +56,7 @@ function byActors(system: ActorSystem, count: number): Promise<void> {
   })
 }
 
-/** A channel is the closest equivalent of an actor with its own address. */
+/** Uses a channel per actor, because that is the closest equivalent of an actor with its own address. */
 function byPorts(count: number): Promise<void> {
   return new Promise((resolve) => {
     let left = count

@@ -13,7 +13,7 @@ export interface EchoEnds {
   end(): Promise<unknown>
 }
 
-/** Starts an echo thread, which keeps the calling thread alive until `end`. */
+/** Starts an echo thread. It keeps the calling thread alive until `end` is called. */
 export async function startEchoThread(): Promise<EchoEnds> {
   const { port1, port2 } = new MessageChannel()
   const worker = new Worker(ENTRY, { workerData: { comlink: port2 }, transferList: [port2] })

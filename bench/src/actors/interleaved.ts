@@ -19,15 +19,15 @@ export interface Interleaved {
   slices: number
   /** Approximate length of each transport's slice. A slice of a few milliseconds would mostly measure wake-ups. */
   sliceMs: number
-  /** Operations per warm-up run, and the minimum per slice. After division by `SLOW`, each starting node must still get at least one. */
+  /** Operations per warm-up run, and the minimum per slice. Even when divided by `SLOW`, it must leave one for each starting node. */
   operations: number
   /** JIT warm-up time per transport, for up to `THREADS_PER_WARM_UP` threads. */
   warmUpMs: number
 }
 
-/** The number of threads that `warmUpMs` is enough for. */
+/** `warmUpMs` is long enough to warm up this many threads. */
 const THREADS_PER_WARM_UP = 3
-/** Slow transports run fewer operations, by this factor. */
+/** Slow transports divide the number of operations by this factor. */
 const SLOW = 8
 
 const operationsOf = (way: WayName, operations: number): number =>

@@ -2,7 +2,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { type MeshThread, nodesOf, type Start } from './mesh.js'
 import { type Node, type Post, WORKLOADS } from './workloads.js'
 
-/** This thread's nodes send `[node, method, value]` with `postMessage`. If each node has its own thread, `work` sends only the value. */
+/** This thread's nodes post `[node, method, value]` messages. If each node has its own thread, a `work` message is just the value. */
 const { name, thread, out, in: incoming } = workerData as MeshThread
 const { nodes, threads } = WORKLOADS[name]
 

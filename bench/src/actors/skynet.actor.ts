@@ -8,7 +8,7 @@ export interface SkynetArgs {
   first: number
   size: number
   to: ActorRef<Sum>
-  /** Spreads this actor's children over the shared threads. Further descendants stay on their parent's thread. */
+  /** Whether to spread this actor's children over the shared threads. Deeper descendants stay on their parent's thread. */
   isSpread?: boolean
 }
 
@@ -18,7 +18,7 @@ const BRANCHES = Array.from({ length: 10 }, (_, branch) => branch)
 const URL_OF_THIS = new URL(import.meta.url)
 const SPREAD = { placement: 'shared', spread: true } as const
 
-/** A tree of actors with `size` leaves. A leaf reports its number and an inner node the sum of its children; then each stops. */
+/** A tree of actors with `size` leaves. Each actor reports a number and stops: a leaf reports its own, and a parent its children's sum. */
 const skynet: ActorDefinition<Sum, SkynetArgs> = defineActor<Sum, SkynetArgs>(({ args, self, spawn, stop }) => {
   const { first, size, to, isSpread } = args
   let left = BRANCHES.length

@@ -9,7 +9,7 @@ export const SKYNET_LEAVES = 1_000_000
 export interface SkynetTimes {
   'one-thread': number
   'shared-threads': number
-  /** The same tree as async functions on one thread, without addresses, mailboxes or supervision. */
+  /** The time for the same tree built from async functions on one thread, without addresses, mailboxes or supervision. */
   functions: number
 }
 

@@ -17,7 +17,7 @@ export interface StartTimes {
   shared: { actors: number; port: number; comlink: number }
 }
 
-/** Times sequential starts, alternating between the implementations. Teardown is not timed. */
+/** Times one start after another, alternating between the implementations. Teardown is not timed. */
 export async function startTimes({ threads, things }: { threads: number; things: number }): Promise<StartTimes> {
   return { pinned: await pinnedStarts(threads), shared: await sharedStarts(things) }
 }

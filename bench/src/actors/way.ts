@@ -6,7 +6,7 @@ export type WayName = (typeof WAY_NAMES)[number]
 
 /** A workload whose threads and nodes have been started on one transport. */
 export interface Running {
-  /** Runs `count` operations, divided among the starters. */
+  /** Runs `count` operations, divided among the starting nodes. */
   run(count: number): Promise<void>
   close(): Promise<void>
 }

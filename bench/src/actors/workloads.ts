@@ -7,14 +7,14 @@
 export interface Node {
   start(count: number): unknown
   work(value: unknown): unknown
-  /** Follows a sender's last `work`. `sent` is the number of messages that it sent to this node. */
+  /** Sent after a sender's last `work` message. `sent` is the number of messages that the sender sent to this node. */
   last(sent: number): unknown
   ping(from: number): unknown
   pong(): unknown
   hop(left: number): unknown
 }
 
-/** A node's interface to its transport. A send returns false if the mailbox is full; unbounded transports never do. */
+/** A node's interface to its transport. A send returns false if the mailbox is full, which never happens on an unbounded transport. */
 export interface Post {
   to(node: number): Node
   ready(node: number): Promise<void>
@@ -27,7 +27,7 @@ export interface Workload {
   threads: number
   /** Node `n` runs on thread `n % threads`. A pinned node has its thread to itself. */
   placement: 'pinned' | 'shared'
-  /** The number of nodes that receive `start` and divide the operations. */
+  /** The number of nodes that receive `start`. The operations are divided among them. */
   starters: number
   /** The number of `done` calls that end a run. */
   dones: number
@@ -40,7 +40,7 @@ export interface Workload {
 
 const bytes64 = new Uint8Array(64).fill(7)
 const RING_NODES = 100
-/** The actor counts of the Savina suite. */
+/** The same actor counts as in the Savina suite. */
 const FORK_JOIN_ACTORS = 60
 const BIG_ACTORS = 120
 
@@ -147,7 +147,7 @@ const pingPong: Workload = {
 
 const thetaOf = (number: number): number => number + 0.5
 
-/** The computation of the Savina suite. */
+/** The same computation as in the Savina suite. */
 export function compute(theta: number): number {
   const sine = Math.sin(theta)
   return sine * sine

@@ -162,7 +162,7 @@ export const actorsMemory: Case = {
 
 const IDLE_ACTORS = 1_000
 const IDLE_MS = 10_000
-/** A thousandth of one core, for the thread watchdog's polling and Node's own background work. */
+/** The CPU limit while idle: 0.1 % of one core. It allows for the thread watchdog's polling and Node's own background work. */
 const IDLE_CPU_MS_MAX = 10
 
 async function runIdle(settings: Settings): Promise<Figure[]> {

@@ -16,7 +16,7 @@ const SLICE_MS = 100
 const WARM_UP_MS = 800
 
 interface Measured {
-  /** Relative to `postMessage`. */
+  /** The target for the ratio to `postMessage`. */
   target?: Target
   note: string
   measure(settings: Settings): Promise<Rates>
@@ -65,7 +65,7 @@ function figuresOf(
   )
 }
 
-/** `operations` is the minimum per slice at full scale. */
+/** `operations` is the minimum number of operations per slice in a full-scale run. */
 function workload(name: WorkloadName, operations: number, note: string, target?: Target): Measured {
   return {
     target,

@@ -12,7 +12,7 @@ const CLIENTS = [1, 16, 100]
 const LOOP_MS = 3_000
 /** The baseline does not depend on the number of clients, so it is measured once per round. */
 const BARE_APPENDS = 400
-/** Length of the run in which the leader is killed. Must be long enough for a failover. */
+/** Duration of the run in which the leader is killed. It must be long enough for a failover. */
 const PAUSE_MS = 8_000
 const KILL_MS = 3_000
 const TOPIC = 'trips'

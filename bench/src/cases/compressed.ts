@@ -15,7 +15,7 @@ import type { Case } from './case.js'
 const KINDS = ['none', 'lz4', 'zstd'] as const
 type Kind = (typeof KINDS)[number]
 
-/** Small, so that the two uncompressed segments (the open one and the newest sealed one) are a small part of the log. */
+/** Segments are small, so that the two that stay uncompressed (the open one and the newest sealed one) are a small part of the log. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
 const CHUNK_BYTES = 1024 * 1024
 const RECORDS_PER_BATCH = 500
@@ -62,7 +62,7 @@ async function runCompressed(settings: Settings): Promise<Figure[]> {
   })
 }
 
-/** The flights of `vega-datasets` as JSON lines, repeated. The repetitions are more than a compression block apart. */
+/** The flights from `vega-datasets` as JSON lines, repeated. Two copies of a line are never in the same compression block. */
 function flights(settings: Settings): Uint8Array[] {
   const entry = createRequire(import.meta.url).resolve('vega-datasets')
   const file = join(dirname(dirname(entry)), 'data/flights-200k.json')
@@ -82,7 +82,7 @@ async function fill(walrus: Walrus, directory: string, kind: Kind, values: Uint8
   }
   await producer.close()
   const files = filesBelow(join(directory, 'default', kind), ['.log']).map(({ path }) => path)
-  // All but the newest sealed segment and the open one.
+  // Every segment is compressed except the open one and the newest sealed one.
   const toCompress = kind === 'none' ? 0 : files.length - 2
   for (;;) {
     const sizes = sizesOf(files)

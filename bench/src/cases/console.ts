@@ -56,7 +56,7 @@ const VIEWS = [
   ['key', '#/find?key=c7@example.org', 'progress[max], .timeline li'],
 ]
 
-/** Polls on every frame, and resolves one frame later. Playwright's own wait backs off to two polls per second. */
+/** Checks for the selector on every frame, and resolves one frame after it matches. Playwright's own wait slows to two polls per second. */
 const untilShown = (selector: string): string => `new Promise((resolve, reject) => {
   const look = () => requestAnimationFrame(document.querySelector(${JSON.stringify(selector)}) ? resolve : look)
   look()
@@ -92,7 +92,7 @@ const SEARCHES: [string, RecordFilter][] = [
 ]
 
 async function searches(settings: Settings, directory: string, count: number): Promise<Figure[]> {
-  // A log keeps scan threads for only one module, so the scan and the search each open their own instance.
+  // A log keeps scan threads for only one module, so the scan and the search each open the log separately.
   await using scanning = await Walrus.open(directory, { readOnly: true })
   await using searching = await Walrus.open(directory, { readOnly: true })
   const rateOf = async (run: () => Promise<unknown>): Promise<number> => {

@@ -12,7 +12,7 @@ import type { Case } from './case.js'
 const RECORD_BYTES = 100
 /** Size of a cursor in the log, including its batch and record headers. */
 const CURSOR_BYTES = 176
-/** Same as in the `latency` case. */
+/** The same block size as in the `latency` case. */
 const BLOCK_RECORDS = 40
 const BLOCKS = 20
 

@@ -12,11 +12,11 @@ import { type Member, runRounds } from '../rounds.js'
 import { type Settings, scaled } from '../settings.js'
 import type { Case } from './case.js'
 
-/** Each round uses a new thread, whose JIT is busy for about the first 200,000 commands. Half this count is used as warm-up. */
+/** Commands per round. Half as many are sent as warm-up, because the JIT of each round's new thread is busy for about the first 200,000. */
 const COMMANDS = 600_000
 const AWAKE = 10_000
 const WAKE_UPS = 50_000
-/** These keys outnumber `awakeMax`, and each ask goes to the key that has slept longest, so every ask wakes an entity. */
+/** More keys than `awakeMax`. Each ask goes to the key that has slept longest, so every ask wakes an entity. */
 const SLEEPING = 25_000
 const AWAKE_MAX = 5_000
 
@@ -105,7 +105,7 @@ export const entities: Case = {
 }
 
 const KEYS = 1_000_000
-/** 100 million with `--scale 50`. */
+/** `--scale 50` raises this to 100 million. */
 const EVENTS = 2_000_000
 const PAYMENTS = 60_000
 /** Events accumulate from round to round. This many rounds are enough for the checkpoint to advance. */
@@ -133,7 +133,7 @@ async function runRestart(settings: Settings): Promise<Figure[]> {
   await makeHistory(full, keys, each)
   await makeHistory(empty, 1, 1)
   const count = Math.min(settings.rounds, ROUNDS_MAX)
-  /** Measures reopening after a process has made payments. If `closes` is set, that process closed the log before it was killed. */
+  /** Measures how long reopening takes after a process has made payments. With `closes`, that process closes the log before it is killed. */
   const rounds = async (closes: boolean): Promise<Restart[][]> => {
     const results: Restart[][] = []
     const request = { directory: full, keys, payments, closes }

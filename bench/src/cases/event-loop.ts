@@ -11,7 +11,7 @@ import { type Produce, produce } from '../workers/produce.js'
 import type { Case } from './case.js'
 
 const RECORD_BYTES = 727
-/** The histogram's finest resolution: it measures the delay of a 1 ms timer. */
+/** The histogram's finest resolution. At this setting it measures the delay of a 1 ms timer. */
 const RESOLUTION_MS = 1
 const WINDOW_MS = 2_000
 const WARM_UP_RECORDS = 300_000
@@ -56,7 +56,7 @@ function mainMember(settings: Settings, name: string, durability: Durability, co
   }
 }
 
-/** Produces from a worker. The worker is started and warmed up first, so the main thread's part in that is not measured. */
+/** Produces from a worker. The worker is started and warmed up first, so that the main thread's work to start it is not measured. */
 function workerMember(
   settings: Settings,
   name: string,
@@ -101,7 +101,7 @@ function lockstepMember(settings: Settings, name: string, seconds: number): Memb
   )
 }
 
-/** Spinning threads without a log, to show how much the OS scheduler alone delays the main thread. */
+/** Runs spinning threads without a log, to show how much the OS scheduler alone delays the main thread. */
 function spinMember(settings: Settings, name: string, threads: number, milliseconds: number): Member {
   return {
     name,
@@ -126,7 +126,7 @@ async function runEventLoop(settings: Settings): Promise<Figure[]> {
     { name: IDLE, warmBytes: 0, run: () => p99During(() => sleep(windowMs)) },
     mainMember(settings, OS, 'os', count),
     mainMember(settings, DISK, 'disk', count),
-    // With three or more cores, a producer and its writer at full speed leave one for the main thread.
+    // With three or more cores, a producer and its writer can run at full speed and still leave a core for the main thread.
     cores > 2 ? fullMember(settings, FEW, count) : lockstepMember(settings, FEW, windowMs / 1000),
     fullMember(settings, FULL, count),
     spinMember(settings, SPIN_FEW, Math.min(cores - 1, 2), windowMs),

@@ -6,7 +6,7 @@ import { type Settings, scaled } from '../settings.js'
 import { inThread } from '../thread.js'
 import type { Case } from './case.js'
 
-/** Record sizes, each with its limit on mean heap bytes per record. */
+/** The record sizes to measure. Each has a limit on the mean heap bytes allocated per record. */
 const SIZES = [
   { recordBytes: 16, most: 1 },
   { recordBytes: 100, most: 1 },
@@ -48,7 +48,7 @@ async function runHeap(settings: Settings): Promise<Figure[]> {
   return figures
 }
 
-/** Adds one sample each for the producer and the writer: the median of its windows. */
+/** Adds one sample for the producer and one for the writer. Each sample is the median over that thread's windows. */
 async function measureOnce(
   settings: Settings,
   round: number,

@@ -7,7 +7,7 @@ import { type Produce, produce } from '../workers/produce.js'
 
 // The members of the ingest cases. All report payload bytes per second, so any two can be compared.
 
-/** The JIT's threads are busy for the first few hundred MB, and on a small machine they take a core from the log. */
+/** Bytes written as warm-up. The JIT's threads are busy for the first few hundred MB, and on a small machine they take a core from the log. */
 const WARM_UP_BYTES = 256 * 1024 * 1024
 
 export interface Ingest {
@@ -46,7 +46,7 @@ export function ingestMember(settings: Settings, name: string, ingest: Ingest): 
   }
 }
 
-/** Baseline: the same bytes in large writes. */
+/** A baseline that writes the same bytes in large chunks. */
 export function bareWritesMember(
   settings: Settings,
   name: string,
@@ -58,7 +58,7 @@ export function bareWritesMember(
   return { name, warmBytes: options.bytes, run }
 }
 
-/** Baseline: one write per record. */
+/** A baseline that writes each record separately. */
 export function recordWritesMember(
   settings: Settings,
   name: string,

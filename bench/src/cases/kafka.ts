@@ -61,7 +61,7 @@ async function endOf(broker: Broker, name: string): Promise<number> {
   return (await ask(broker, 'ListOffsets', request)).topics[0].partitions[0].offset
 }
 
-/** Also waits for the partition's leader, so that no producer starts with a retry. */
+/** Creates the topic and waits until its partition has a leader, so that no producer has to retry its first request. */
 async function createTopic(broker: Broker, name: string, isSynced: boolean): Promise<void> {
   const configs = isSynced ? [broker.syncSetting] : []
   const topics = [{ name, numPartitions: 1, replicationFactor: 1, configs }]
@@ -89,7 +89,7 @@ async function runOnce(settings: Settings, tools: PerformanceTools, broker: Brok
 }
 
 async function measureRates(settings: Settings, tools: PerformanceTools, brokers: Brokers): Promise<Figure[]> {
-  /** Keyed by the producer's rate, so that the runs that `runRounds` kept can be looked up. */
+  /** `runRounds` returns only the rates of the runs that it kept, so the runs are looked up by the producer's rate. */
   const runs = new Map<number, Run>()
   const members = WORKLOADS.flatMap((workload) =>
     SIDES.map((side) => ({

@@ -11,7 +11,7 @@ const PARTITIONS = 8
 const RECORD_BYTES = 1024
 const WINDOW_MS = 1_000
 const SHARE_MAX = 0.35
-/** Time allowed for the nodes to spread their partitions over their threads, at full scale. */
+/** How long the nodes may take to spread their partitions over their threads, in a full-scale run. */
 const SPREAD_SECONDS_MAX = 15
 const WARM_UP_MS = 4_000
 
@@ -19,7 +19,7 @@ interface Load {
   perSecond: number
   /** CPU time per record, summed over all nodes. */
   cpuMicroseconds: number
-  /** The busiest thread's share of its node's CPU time; the maximum over all nodes. */
+  /** The fraction of a node's CPU time that its busiest thread used. This is the maximum over all nodes. */
   share: number
 }
 

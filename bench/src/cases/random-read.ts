@@ -12,9 +12,9 @@ import type { Case } from './case.js'
 
 const RECORD_BYTES = 727
 const RECORDS = 400_000
-/** Both topics hold the same records: one in sealed segments (except the last), the other in a single open segment. */
+/** Both topics hold the same records. One has many segments, all sealed except the last. The other has a single open segment. */
 const TOPICS = { sealed: { segmentBytes: 64 * 1024 * 1024 }, open: { segmentBytes: 1024 * 1024 * 1024 } }
-/** The baseline reads the size of a full batch, because the log reads and verifies a whole batch to return one record. */
+/** The baseline reads as many bytes as a full batch has, because the log reads and verifies a whole batch to return one record. */
 const BARE_BYTES = 64 * 1024
 const TIMESTAMP_FROM = Date.UTC(2020, 0, 1)
 const BLOCKS = 10

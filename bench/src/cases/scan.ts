@@ -12,7 +12,7 @@ import type { Case } from './case.js'
 const TOPIC = 'measured'
 const RECORD_BYTES = 727
 const CHUNK_BYTES = 1024 * 1024
-/** Small enough that each call of the map function gets one segment, whether or not the segment is sealed. */
+/** Segments are small enough that each call of the map function gets one segment, whether or not it is sealed. */
 const SEGMENT_BYTES = 32 * 1024 * 1024
 const MAP = new URL('../workers/scan-map.js', import.meta.url)
 

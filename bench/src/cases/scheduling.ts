@@ -12,7 +12,7 @@ import type { Case } from './case.js'
 
 const PENDING = 1_000_000
 const VALUE_BYTES = 100
-/** Records that fall due at random times, a thousand per second. */
+/** The number of records that fall due at random times, at a rate of a thousand per second. */
 const TIMED = 2000
 /** Enough time to schedule all records before the first is due. */
 const LEAD_MS = 500
@@ -34,7 +34,7 @@ async function restart(directory: string, count = 0): Promise<Restart> {
   }
 }
 
-/** Schedules records whose values are their due times. Resolves to their delays at a tailing reader, in ascending order. */
+/** Schedules records whose values are their due times. Resolves to how late each one reached a tailing reader, in ascending order. */
 async function lateness(walrus: Walrus, name: string, dueTimes: number[]): Promise<number[]> {
   const topic = await walrus.topic<number>(name, { codec: 'json' })
   const scheduled = Promise.all(dueTimes.map((at) => topic.schedule(at, { at })))

@@ -13,7 +13,7 @@ import type { Case } from './case.js'
 const NAME = 'security'
 const WAITING_BYTES = 200
 const PIPELINE_BYTES = 1024
-/** Records that the reader reads repeatedly, from the page cache. */
+/** The number of stored records. The reader reads them repeatedly from the page cache. */
 const STORED_RECORDS = 100_000
 const WARM_UP_MS = 2_000
 
@@ -72,7 +72,7 @@ async function loadOf(ms: number, work: (isInTime: () => boolean) => Promise<num
   return { count, perSecond: (1000 * count) / (performance.now() - startMs) }
 }
 
-/** Returns a function that reports the CPU microseconds used by the nodes and this process since this call. Requires /proc. */
+/** Starts a CPU clock. The returned function reports the microseconds that the nodes and this process have used since. Requires /proc. */
 function startCpuClock({ processIds }: ServedCluster): () => number {
   const times = (): Map<string, number> => new Map([process.pid, ...processIds].flatMap((id) => [...threadTimes(id)]))
   const before = times()
@@ -89,7 +89,7 @@ async function measure(settings: Settings, sides: Record<'plain' | 'secured', Si
   }
   const hasCpu = process.platform === 'linux'
   const runs: Record<string, (ms: number) => Promise<number>> = {}
-  /** Keyed by the run's rate, so that the runs that `runRounds` kept can be looked up. */
+  /** `runRounds` returns only the rates of the runs that it kept, so the CPU times are looked up by rate. */
   const cpuOf = new Map<number, number>()
   for (const name of names) {
     for (const side of ['plain', 'secured'] as const) {
@@ -130,7 +130,7 @@ export const security: Case = {
     const path = (name: string): string => join(settings.directory, `${NAME}-${name}`)
     const secret = ['--secret-file', path('secret')]
     await command('secret', 'create', path('secret'))
-    // Unlike the secret, a token has its permissions checked on every call.
+    // A token's permissions are checked on every call. The secret needs no such check.
     const rights = ['--produce', 'bench-*', '--consume', 'bench-*']
     const credentials = async ([address]: string[]) => ({
       token: await command('token', 'create', 'bench', ...rights, ...secret, '--cluster', address),

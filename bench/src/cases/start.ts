@@ -3,7 +3,7 @@ import { EMPTY, measureStarts, WALRUS_PROGRAM } from '../process-start.js'
 import { type Settings, scaled } from '../settings.js'
 import type { Case } from './case.js'
 
-/** Starts are short, so each round measures several. */
+/** A start takes little time, so each round measures several. */
 const STARTS_PER_ROUND = 5
 
 const inMebibytes = (bytes: number): number => bytes / 2 ** 20

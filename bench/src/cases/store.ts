@@ -17,9 +17,9 @@ import type { Case } from './case.js'
 
 const NAME = 'store'
 const TRANSFER = fileURLToPath(new URL('../store/transfer.process.js', import.meta.url))
-/** 1 GB, well above the process's memory target. */
+/** These records add up to 1 GB, well above the process's memory target. */
 const RECORDS = 1_000_000
-/** Each round leaves twice the log's size on the server. */
+/** The rounds are limited because each one leaves data twice the size of the log on the server. */
 const TRANSFER_ROUNDS_MAX = 3
 const APPEND_BYTES = 200
 /** Roughly the latency of a small PUT to Amazon S3. */

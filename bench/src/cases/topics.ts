@@ -7,7 +7,7 @@ import type { Case } from './case.js'
 
 const RECORD_BYTES = 727
 const RECORDS = 1_200_000
-/** Spread over all topics before timing starts, so that each has its first segment. */
+/** Records sent before timing starts. They are spread over all topics, so that each topic has its first segment. */
 const WARM_UP_RECORDS = 200_000
 const TOPICS = [1, 10, 100, 1000]
 

@@ -2,8 +2,8 @@ import { partitionOfKey, Walrus } from '@walrus-log/actors'
 import { callsPerSecond, keyOf, openCustomers, PATIENT, TOPIC } from './customers.js'
 
 /**
- * Creates a log with `keys` sleeping customers, each of which has made `each` payments of one cent. The last payment goes through the
- * entity, so that the stored states are laid out as in real use.
+ * Creates a log with `keys` sleeping customers that have made `each` payments of one cent apiece. The last payment goes through the entity,
+ * so that the stored states are laid out as in real use.
  */
 export async function makeHistory(directory: string, keys: number, each: number, reminds = false): Promise<void> {
   await using walrus = await Walrus.open(directory)
@@ -12,7 +12,7 @@ export async function makeHistory(directory: string, keys: number, each: number,
   await callsPerSecond(keys, (number) => customers.get(keyOf(number)).ask.with(PATIENT).pay(1))
 }
 
-/** Writes the format of docs/internals/format.md with plain producers, which is many times faster than going through entities. */
+/** Writes the events with plain producers, in the format of docs/internals/format.md. This is many times faster than using entities. */
 async function writePayments(walrus: Walrus, keys: number, each: number): Promise<void> {
   await openCustomers(walrus, { threads: 0 })
   const [events, states] = [await walrus.topic(TOPIC), await walrus.topic(`${TOPIC}.states`)]

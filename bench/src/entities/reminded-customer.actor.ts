@@ -3,7 +3,7 @@ import type { Customer } from './customer.actor.js'
 
 const MONTH_MS = 30 * 24 * 3_600_000
 
-/** A customer whose every payment sets a reminder for one to two months later. */
+/** A customer entity. Each payment sets a reminder that is due one to two months later. */
 export default defineJournaledActor<Customer, { cents: number }, { cents: number }>({
   initial: { cents: 0 },
   apply: (state, event) => ({ cents: state.cents + event.cents }),

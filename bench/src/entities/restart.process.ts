@@ -6,7 +6,7 @@ import { callsPerSecond, keyOf, openCustomers, PATIENT } from './customers.js'
 export interface RestartRequest {
   directory: string
   keys: number
-  /** Payments made after opening, spread over all keys, so that the kill leaves events after the checkpoint. */
+  /** Payments to make after opening. They are spread over all keys, so that there are events after the checkpoint when the process is killed. */
   payments: number
   /** Whether to close the log after the payments. */
   closes: boolean
@@ -15,9 +15,9 @@ export interface RestartRequest {
 }
 
 export interface Restart {
-  /** From `Walrus.open` until customers in all partitions have replied. */
+  /** The time from `Walrus.open` until customers in all partitions have replied. */
   seconds: number
-  /** CPU time of all threads during that time. */
+  /** The CPU time that all threads used during `seconds`. */
   cpuSeconds: number
   /** The process's RSS afterwards. */
   residentBytes: number
@@ -25,7 +25,7 @@ export interface Restart {
   cents: number
 }
 
-/** Enough keys to reach every partition. */
+/** How many keys are asked. It is enough to reach every partition. */
 const ASKED = 64
 /** A prime, so that stepping by it visits every key. */
 const STRIDE = 7_919

@@ -61,7 +61,7 @@ export async function startListener(directory: string): Promise<Broker> {
   throw new Error('the listener did not start')
 }
 
-/** Sends one request on a new connection, in the latest version that we support. */
+/** Sends one request on a new connection, using the latest API version that we support. */
 export async function ask<Name extends ApiName>(
   { port }: Broker,
   name: Name,

@@ -6,7 +6,7 @@ export interface Arguments {
   only: string[]
   workloads: string[]
   rounds: number
-  /** If undefined, the value from the resumed results or the default applies. */
+  /** If undefined, the value is taken from the resumed results, or else from the default. */
   seconds: number | undefined
   bytesMax: number | undefined
   /** Infinity if there is no limit. */

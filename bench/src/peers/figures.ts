@@ -21,7 +21,7 @@ export const tailName = (load: number, share: number): string => `p${share * 100
 const rateName = (load: number): string => `records/s at ${load}`
 const percent = (share: number): string => `${Number((share * 100).toFixed(2))} %`
 
-/** The table columns. Ratios and bar charts use the first one. Lower is better unless `isMoreBetter` is set. */
+/** The table columns. Ratios and bar charts use the first column. Lower values are better unless `isMoreBetter` is set. */
 export const COLUMNS: Record<Exclude<Kind, 'rate'>, readonly FigureColumn[]> = {
   tail: [...TAIL_LOADS].reverse().flatMap((load) => [
     ...[0.99, 0.5, 0.999].map((share) => ({
@@ -74,7 +74,7 @@ function figuresOfTail({ load, recordsPerSecond, buckets }: Tail): Figures {
   return figures
 }
 
-/** Medians of the first and last tenth of the run, to reveal leaks. */
+/** Computes the medians of the first and the last tenth of the run. Comparing them reveals leaks. */
 function figuresOfCourse(course: readonly Moment[]): Figures {
   if (course.length === 0) return {}
   const tenth = Math.ceil(course.length / 10)

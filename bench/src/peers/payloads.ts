@@ -7,7 +7,7 @@
  * differ, so a lost, duplicated or reordered record causes a mismatch.
  */
 
-/** A prime that is small enough for the values to stay in the core's cache, as freshly produced values would. */
+/** The number of values. It is prime, and small enough that the values stay in the core's cache, as freshly produced values would. */
 export const VALUES = 251
 export const PRODUCER_STEP = 17
 

@@ -16,13 +16,13 @@ export interface InstalledPeer {
   version: string
   /** Why the peer cannot meet this workload's requirements, or undefined if it can. */
   unable?(workload: Workload): string | undefined
-  /** Why the peer skips a kind of workload. Skipping `tail` also skips `steady`. `topics` means several topics per producer. */
+  /** Why the peer skips a kind of workload. Skipping `tail` also skips `steady`. `topics` covers workloads with several topics per producer. */
   cannot?: Partial<Record<Kind | 'topics', string>>
   /** The workload's durability and depth, in terms of the peer's own options. */
   settings(workload: Workload): string
   /** Folder with the peer's Node packages. */
   packages?: string
-  /** Overrides the default warm-up time, for a JIT that needs longer. */
+  /** Overrides the default warm-up time, for a peer whose JIT needs longer. */
   warmUpSeconds?: number
   /** The driver's command. The assignment's path is appended to it. */
   driver: Command | ((workload: Workload) => Command)

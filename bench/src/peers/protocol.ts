@@ -24,9 +24,9 @@ import type { Durability, Kind } from './workload.js'
 
 export interface Assignment {
   kind: Kind
-  /** For `tail` and `steady`: fractions of the maximum sustained rate, each run for `seconds`. */
+  /** For `tail` and `steady`: the loads, as fractions of the maximum sustained rate. Each load runs for `seconds`. */
   loads: readonly number[]
-  /** Time spent measuring that maximum. */
+  /** How long to measure the maximum sustained rate. */
   mostSeconds: number
   /** Retention limit per topic; 0 keeps everything. */
   retainBytes: number
@@ -39,8 +39,8 @@ export interface Assignment {
   /** One per producer. */
   topics: readonly string[]
   /**
-   * Topics per producer, written round-robin. If above one, `topic-0` becomes `topic-0-0`, `topic-0-1` and so on, or the peer's equivalent.
-   * Each topic gets its first record before `ready`: see `Written.earlier`.
+   * The number of topics that each producer writes to, round-robin. If it is above one, `topic-0` becomes `topic-0-0`, `topic-0-1` and so
+   * on, or the peer's equivalent. Each topic gets its first record before `ready`: see `Written.earlier`.
    */
   topicsEach: number
   /** The number of concurrent readers in the replay. */
@@ -69,11 +69,11 @@ export interface Written {
   earlier?: number
   /** Payload bytes. */
   bytes: number
-  /** From the first send to the last acknowledgement. */
+  /** The time from the first send to the last acknowledgement. */
   seconds: number
   /** Cumulative count of records submitted by all producers, sampled every `sampleMs` from the first send. */
   samples: number[]
-  /** Peak RSS of a child process of the driver that has already exited. */
+  /** The peak RSS of the driver's child process, if that process has already exited. */
   endedBytesMax?: number
   /** For `tail` and `steady`: one per load. */
   tails?: Tail[]
@@ -83,7 +83,7 @@ export interface Written {
 
 export interface Tail {
   load: number
-  /** The actual send rate. A load of 1 would be the maximum sustained rate. */
+  /** The actual send rate. At a load of 1, this would be the maximum sustained rate. */
   recordsPerSecond: number
   /** Histogram of the time from when a record was due until it was received (see `latencies.ts`). */
   buckets: number[]
@@ -93,7 +93,7 @@ export interface Replayed {
   event: 'replayed'
   /** Summed over all readers. */
   records: number
-  /** From the first read to the last comparison. */
+  /** The time from the first read to the last comparison. */
   seconds: number
 }
 

@@ -9,7 +9,7 @@ export const RESULTS_VERSION = 3
 export interface Results {
   version: typeof RESULTS_VERSION
   machine: Machine
-  /** The machine of each workload that was not measured on `machine`. */
+  /** For each workload that was not measured on `machine`, the machine on which it ran. */
   machines?: Record<string, Machine>
   settings: {
     /** Requested rounds per workload. A workload has fewer if time ran out. */
@@ -21,7 +21,7 @@ export interface Results {
     workloads: Workload[]
   }
   peers: PeerResults[]
-  /** Measured in a separate run. */
+  /** The startup results, which are measured in a separate run. */
   start?: StartResults | undefined
 }
 

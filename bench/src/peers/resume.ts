@@ -49,7 +49,7 @@ export function resumeResults(fresh: Results, earlier: Results): Results {
 /** Keeps the page in the order of a full run, regardless of what was measured last. */
 const orderOf = ({ name }: Workload): number => WORKLOADS.findIndex((workload) => workload.name === name)
 
-/** The machine of each earlier workload that ran on different hardware. Throws if such a workload is being resumed. */
+/** Maps each workload that ran earlier on different hardware to its machine. Throws if such a workload is being resumed. */
 function machinesOf(fresh: Results, earlier: Results): Record<string, Machine> {
   const now = describeHardware(fresh.machine)
   const measured = earlier.settings.workloads

@@ -65,7 +65,7 @@ export async function runAll(
   return results
 }
 
-/** Selects the items listed in `names`. Without names, selects the items of the earlier results, or all items if there are no results. */
+/** Selects the items listed in `names`. If there are no names, selects the items that are in the earlier results, or else all items. */
 function chosenOf<Named extends { name: string }>(
   all: readonly Named[],
   names: readonly string[],

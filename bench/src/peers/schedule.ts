@@ -10,7 +10,7 @@ export class Schedule {
   readonly tickMs: number
 
   constructor(recordsPerSecond: number) {
-    // An integer burst size, so that rounding cannot make the sender and the reader disagree.
+    // The burst size is an integer, so that rounding cannot make the sender and the reader disagree.
     this.recordsPerTick = Math.max(1, Math.round((recordsPerSecond * TICK_MS) / 1000))
     this.tickMs = (this.recordsPerTick / recordsPerSecond) * 1000
   }

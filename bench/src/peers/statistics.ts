@@ -12,7 +12,7 @@ export interface Summary {
 }
 
 export interface Comparison extends Summary {
-  /** Median of peer / ours over the rounds that both completed. Noise during a round affects both alike. */
+  /** The median of the peer's value divided by ours, over the rounds that both completed. Noise during a round affects both alike. */
   ratio: number | null
   ratioSpread: [number, number] | null
 }
@@ -30,7 +30,7 @@ export function summarize(values: readonly number[]): Summary | undefined {
 
 type Rounds = readonly (Measurement | null)[]
 
-/** Summarizes one metric over the rounds, and compares it with ours. Returns undefined if no round has the metric. */
+/** Summarizes one of a peer's metrics over the rounds, and compares it with ours. Returns undefined if no round has the metric. */
 export function compare(
   rounds: Rounds,
   ours: Rounds,

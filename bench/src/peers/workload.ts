@@ -47,11 +47,11 @@ export interface Workload {
   roundsMax?: number
 }
 
-/** As in the original Walrus benchmark. */
+/** The same payload sizes as in the original Walrus benchmark. */
 export const SEED_PAYLOAD = { least: 500, most: 1024 }
-/** Deep enough to fill a pipeline's batches. Deeper queues only add waiting time. */
+/** The default depth. It is enough to fill a pipeline's batches, and a deeper queue would only add waiting time. */
 const DEPTH = 1000
-/** Above 1, because a depth of 1 means waiting for each record, which is a different workload. */
+/** The minimum depth. It is above 1 because a depth of 1 means waiting for each record, which is a different workload. */
 const DEPTH_LEAST = 4
 
 const seed = (name: string, title: string, producers: number, durability: Durability, depth = DEPTH): Workload => ({
@@ -74,12 +74,12 @@ export const SEED_WORKLOADS: readonly Workload[] = [
   seed('second-1', 'fsync each second, 1 producer', 1, 'second'),
 ]
 
-/** For workloads that are one point of a curve, or hardly vary. */
+/** The number of rounds for workloads that are just one point on a curve, or that hardly vary. */
 const ROUNDS_FEW = 3
 const PRODUCER_COUNTS = [1, 2, 4, 8, 16]
 const PAYLOAD_BYTES = [16, 100, 1024, 10_240, 102_400, 1_048_576]
 
-/** Checks whether the default depth limits any peer. */
+/** These workloads show whether the default depth holds back any peer. */
 export const DEEP_WORKLOADS: readonly Workload[] = [
   {
     ...seed(
@@ -159,7 +159,7 @@ export const KILL_WORKLOADS: readonly Workload[] = [
   },
 ]
 
-/** Typical of a busy service, and low enough for every package to sustain. */
+/** This rate is typical of a busy service, and low enough for every package to sustain. */
 const LOOP_RECORDS_PER_SECOND = 10_000
 
 const loop = (durability: Durability, title: string): Workload => ({
@@ -197,7 +197,7 @@ export const WORKLOADS: readonly Workload[] = [
   steadyWorkload(STEADY_MINUTES),
 ]
 
-/** The depth that keeps as many bytes in flight as the base workload, capped at twenty times the base depth. */
+/** Returns the depth that keeps as many bytes in flight as the base workload does, up to twenty times the base depth. */
 function depthOf(bytes: number): number {
   const seedBytes = DEPTH * ((SEED_PAYLOAD.least + SEED_PAYLOAD.most) / 2)
   return Math.max(DEPTH_LEAST, Math.min(Math.floor(seedBytes / bytes), DEPTH * 20))

@@ -10,7 +10,7 @@ export interface RestartRequest {
 }
 
 export interface Restart {
-  /** From `Walrus.open` until the scheduler has read its log. */
+  /** The time from `Walrus.open` until the scheduler has read its log. */
   seconds: number
   /** The process's RSS afterwards. */
   residentBytes: number

@@ -73,7 +73,7 @@ function checksumPieces(): Piece[] {
   return pieces
 }
 
-/** Compares a byte loop with `set`. The crossover determines the threshold in `Region.put`. */
+/** Compares a byte loop with `set`. The size at which `set` becomes faster determines the threshold in `Region.put`. */
 function copyPieces(): Piece[] {
   return [8, 16, 32, 64, 128].flatMap((bytes) => {
     const view = source.subarray(0, bytes)
@@ -101,7 +101,7 @@ function copyPieces(): Piece[] {
   })
 }
 
-/** Copies an unaligned value, as most slices of a larger buffer are, into a lane's memory. */
+/** Copies an unaligned value into a lane's memory. Most slices of a larger buffer are unaligned. */
 function putPieces(): Piece[] {
   const lane = Region.allocateHashed(REGION_BYTES)
   return [128, 760, 4096].flatMap((bytes) => {

@@ -2,7 +2,7 @@ import { Bench } from 'tinybench'
 import { formatPieces } from './format-pieces.js'
 import { threadPieces } from './lane-pieces.js'
 
-/** Iterations per sample. A single one is below the clock's resolution. */
+/** Iterations per sample. A single iteration is too short for the clock to measure. */
 const TURNS = 1000
 
 export interface SmallPieces {

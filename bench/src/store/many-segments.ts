@@ -38,7 +38,7 @@ export async function storeSegments(directory: string, place: Place, segments: n
   await walrus.stored()
 }
 
-/** Counts the requests from `Walrus.open` until the last record is read. Opens read-only, or as a new host if `directory` is given. */
+/** Counts the requests from `Walrus.open` until the last record is read. Opens the log read-only, or as a new host if `directory` is set. */
 export async function requestsToOpen(
   proxy: FaultProxy,
   place: Place,

@@ -1,4 +1,4 @@
-// The tests' SeaweedFS and proxy. They are plain JavaScript outside this package, so they are loaded by URL.
+// The SeaweedFS server and the proxy that the tests use. They are plain JavaScript outside this package, so they are loaded by URL.
 
 import { randomUUID } from 'node:crypto'
 import type { ObjectStore } from '@walrus-log/store'

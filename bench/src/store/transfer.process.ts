@@ -1,4 +1,4 @@
-// Runs one transfer, and prints its `Transferred`. Each transfer has its own process, to isolate its peak memory.
+// Runs one transfer, and prints the result (`Transferred`). Each transfer has its own process, so that its peak memory can be measured.
 
 import { open } from 'node:fs/promises'
 import { Walrus } from '@walrus-log/actors'

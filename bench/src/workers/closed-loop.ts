@@ -18,7 +18,7 @@ export interface LoopRate {
   longestMs: number
 }
 
-/** Measures for `ms`, after a warm-up of a fifth of that. */
+/** Warms up for a fifth of `ms`, and then measures for `ms`. */
 export async function closedLoop(
   { clients, ms }: Omit<LoopOptions, 'recordBytes'>,
   append: (client: number) => Promise<unknown>,

@@ -30,7 +30,7 @@ export function taker(records: AsyncIterator<unknown>, blockAppends: number): ()
   }
 }
 
-/** Runs the consumer and the baseline on this thread. `recordBytes` is the size of the baseline's write per cursor. */
+/** Runs the consumer and the baseline on this thread. The baseline writes `recordBytes` for each cursor. */
 export async function consumeLatenciesAgainstBare(
   input: LatencyBlocks & { handle: WalrusHandle },
 ): Promise<LatencySamples> {

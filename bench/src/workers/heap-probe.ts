@@ -9,7 +9,7 @@ import { bytesPerSample } from './heap.js'
 // is closed, pairs of bytes written and heap bytes allocated are saved to FILE.
 
 const SAMPLES_MAX = 4096
-/** Bytes written between samples. Large enough that sampling's own allocations are negligible. */
+/** Bytes written between samples. It is large enough that the allocations made by sampling are negligible. */
 const WINDOW_BYTES = 2 * 1024 * 1024
 
 const samplesFile = new URL(import.meta.url).searchParams.get('samples')

@@ -34,7 +34,7 @@ export interface LatencySamples {
   bare: number[]
 }
 
-/** Alternates blocks of the log and the baseline, so that both see the same disk conditions. */
+/** Runs blocks alternately on the log and on the baseline, so that both see the same disk conditions. */
 export async function alternate(
   input: LatencyBlocks,
   walrusBlock: () => Promise<number[]>,

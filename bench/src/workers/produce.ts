@@ -5,7 +5,7 @@ export interface Produce {
   topic: string
   recordBytes: number
   count: number
-  /** Whether to block the thread or to await when the lane is full. */
+  /** How to wait when the lane is full: by blocking the thread, or with `await`. */
   wait: 'block' | 'await'
 }
 
@@ -29,7 +29,7 @@ export async function produce(walrus: Walrus, { topic, recordBytes, count, wait 
 
 export interface ProduceInThread extends Produce {
   handle: WalrusHandle
-  /** Sent first, to a separate topic, to warm up the JIT of this thread and the writer. */
+  /** Records that are sent to a separate topic first, to warm up the JIT on this thread and on the writer's. */
   warmUp: Produce
 }
 

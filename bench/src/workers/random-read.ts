@@ -4,10 +4,10 @@ import { type Topic, Walrus, type WalrusHandle } from '@walrus-log/actors'
 export interface RandomReads {
   handle: WalrusHandle
   topic: string
-  /** Records in the topic. Each has the timestamp `timestampFrom` plus its offset, in milliseconds. */
+  /** The number of records in the topic. A record's timestamp, in milliseconds, is `timestampFrom` plus its offset. */
   count: number
   timestampFrom: number
-  /** The kinds of read alternate, with `blocks` blocks of `blockReads` reads each. */
+  /** The number of blocks for each kind of read. The kinds take turns, and a block has `blockReads` reads. */
   blocks: number
   blockReads: number
   /** Files that the baseline reads, `bareBytes` at a time. */
@@ -77,7 +77,7 @@ class BarePreads {
     this.#chunk = new Uint8Array(bareBytes)
   }
 
-  /** Reads at `fraction` (0 to 1) of the files' total size. */
+  /** Reads at the position that is `fraction` (0 to 1) of the way through the files. */
   read(fraction: number): void {
     const total = this.#files.reduce((sum, { bytes }) => sum + bytes, 0)
     let position = Math.floor(fraction * total)

@@ -2,7 +2,7 @@ import { type Topic, Walrus, type WalrusHandle } from '@walrus-log/actors'
 
 export interface Read {
   topic: string
-  /** Whether another thread reads and verifies ahead. If omitted, this thread's default applies. */
+  /** Whether another thread reads ahead and verifies the batches. If omitted, this thread's default applies. */
   readAhead?: boolean
 }
 

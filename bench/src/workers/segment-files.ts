@@ -4,7 +4,7 @@ import { makeChunk } from '../values.js'
 
 export interface SegmentFileWrites {
   directory: string
-  /** `sized` is a new file extended by `ftruncate`, as the log creates it. `recycled` has been fully written before. */
+  /** A `sized` file is new and extended with `ftruncate`, as the log's files are. A `recycled` file has been fully written before. */
   file: 'sized' | 'recycled'
   bytes: number
   chunkBytes: number

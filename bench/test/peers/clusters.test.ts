@@ -9,7 +9,7 @@ test('the cluster page matches its stored results', () => {
   expect(docs('benchmarks-clusters.md')).toBe(`${pageOf(measured)}\n`)
 })
 
-test('aims are judged by per-round ratios or by the longest pause, and the page reports missing results', () => {
+test('aims are judged by per-round ratios or by the longest pause, and missing results are reported', () => {
   const rounds = {
     bare: [1000, 2000, 100].map((rate) => ({ 1: rate, 16: rate })),
     'bare-node': [400, 800, 40].map((rate) => ({ 1: rate, 16: rate })),
@@ -27,7 +27,7 @@ test('aims are judged by per-round ratios or by the longest pause, and the page 
   expect(page).toMatch(/\*\*etcd .*\*\* is not measured: go build ended with 1/)
 })
 
-test('the 200-topic aim uses the faster peer of each round, and requires both peers', () => {
+test('the 200-topic aim is judged against the faster peer of each round, and only if both peers were measured', () => {
   const rates = (...all: number[]) => all.map((topics) => ({ topics }))
   const rounds = { walrus: rates(900, 1000, 800), kafka: rates(100, 500, 100), nats: rates(450, 100, 200) }
   const pageWith = (some: ClusterResults['rounds'], failures = {}) =>

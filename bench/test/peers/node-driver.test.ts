@@ -36,7 +36,7 @@ const assignmentOf = (parts: Partial<Assignment>): Assignment => ({
   readers: 1,
   durability: 'none',
   depth: 10,
-  // `recordsMax` ends the run long before this.
+  // The run reaches `recordsMax` long before this time limit.
   seconds: 60,
   warmUpSeconds: 0.01,
   recordsMax: 500,
@@ -89,7 +89,7 @@ describe('the Node driver', () => {
   })
 })
 
-/** Returns a function that reports the peak number of records in flight from this thread's producers. */
+/** Returns a function that reports the most records that this thread's producers have had in flight at once. */
 async function watchProducers(shared: WalrusHandle): Promise<() => number> {
   const other = await (await Walrus.attach(shared)).topic<Uint8Array>('other')
   const producers = Object.getPrototypeOf(other.producer()) as Producer<Uint8Array>
@@ -114,7 +114,7 @@ describe('the Walrus engine', () => {
     const { shared, close } = await walrus.prepare!(assignment)
     const store = await walrus.open({ assignment, topic: 'topic-0', shared })
     const mostInFlight = await watchProducers(shared as WalrusHandle)
-    // Nine and a half times the depth.
+    // 95 records are nine and a half times the depth.
     await store.produce(sourceOf(95))
     expect(mostInFlight()).toBe(assignment.depth)
     const expectation = new Expectation(VALUES, 0, 'topic-0')
@@ -209,7 +209,7 @@ describe('the sonic-boom engine', () => {
     expect(await callsFor({ durability: 'none' })).toEqual(['write'])
   })
 
-  it('syncs once for all records in flight', async () => {
+  it('covers all records in flight with a single sync', async () => {
     expect(await callsFor({ durability: 'each', depth: 10 })).toEqual(['write, sync', 'write, sync', 'write, sync'])
   })
 })
@@ -218,7 +218,7 @@ describe('syncEachSecond', () => {
   it('stops promptly with a final sync, even if the file was deleted', async () => {
     const path = join(home, 'some')
     writeFileSync(path, 'bytes')
-    // An interval so long that the test would time out if stopping waited for it.
+    // The interval is so long that the test would time out if stopping waited for it to elapse.
     const end = await syncEachSecond([path], 3_600_000)
     rmSync(path)
     await expect(end()).resolves.toBeUndefined()

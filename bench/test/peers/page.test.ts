@@ -61,7 +61,7 @@ describe('the benchmark page', () => {
     expect(page()).not.toContain('**Kafka is faster here**')
   })
 
-  it('lists unmeasured workloads, without a section for each', () => {
+  it('lists unmeasured workloads instead of giving each a section', () => {
     const results = someResults()
     results.settings.workloads.push({ ...results.settings.workloads[0], name: 'later', title: 'something else' })
     expect(tables(results)).toContain('## Not measured yet')
@@ -95,7 +95,7 @@ describe('the benchmark page', () => {
     expect(page(results)).toContain('Measured on another machine: 2026-01-02. A processor, 2 cores')
   })
 
-  it('has one row per aim, for the strongest peer', () => {
+  it('has one row per aim, which compares the log with the strongest peer', () => {
     const results = someResults()
     results.settings.workloads[0] = { ...results.settings.workloads[0], name: 'none-1' }
     for (const { workloads } of results.peers) for (const found of workloads) found.workload = 'none-1'
@@ -201,7 +201,7 @@ describe('the plots', () => {
     ])
   })
 
-  it('name the highlighted peers, and any peer that leads at some point', () => {
+  it('label the highlighted peers, and any peer that is the best at some point', () => {
     const results = someResults()
     const [one, two] = SCALING_WORKLOADS
     results.settings.workloads = [one, two]

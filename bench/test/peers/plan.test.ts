@@ -20,7 +20,7 @@ describe('the run plan', () => {
     expect(planOf([plain], 3, hasAim, () => 5)).toEqual([])
   })
 
-  it('includes only the whole rounds that fit into the time limit', () => {
+  it('includes only the rounds that can finish within the time limit', () => {
     const steps = planOf([plain, aimed], 2, hasAim, () => 0)
     expect(named(stepsWithin(steps, 250, secondsOf))).toEqual(['aimed 0', 'aimed 1', 'plain 0'])
     expect(stepsWithin(steps, 59, secondsOf)).toEqual([])

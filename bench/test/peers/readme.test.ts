@@ -27,7 +27,7 @@ describe("the README's benchmark excerpt", () => {
     expect(twice.endsWith(readme.slice(-1000))).toBe(true)
   })
 
-  it('leaves the README unchanged if it has no markers or nothing was measured', () => {
+  it('leaves the README unchanged if the markers are missing or nothing was measured', () => {
     expect(withReadmePart('# Something else\n', 'part')).toBe('# Something else\n')
     const results = someResults()
     results.peers = results.peers.slice(0, 1)

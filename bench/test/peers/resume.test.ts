@@ -59,7 +59,7 @@ describe('resumed results', () => {
     expect(kafka.workloads[0].unable).toBeUndefined()
   })
 
-  it('keep workloads from another machine, but refuse to add rounds to them', () => {
+  it('keep workloads that were measured on another machine, but accept no more rounds for them', () => {
     const fresh = freshResults()
     fresh.machine.system = 'Linux 7'
     fresh.settings.workloads = [{ ...fresh.settings.workloads[0], name: 'another' }]

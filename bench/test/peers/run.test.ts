@@ -26,7 +26,7 @@ describe('the argument parser of bench:peers', () => {
     expect(chosen).toMatchObject({ only: ['kafka', 'redis'], workloads: ['each-1'], seconds: 0.5, rounds: 7 })
   })
 
-  it('leaves settings unset that resumed results can supply', () => {
+  it('leaves a setting undefined if resumed results can supply it', () => {
     const chosen = parseArguments(['--resume', 'some.json', '--minutes', '60'], NAMES)
     expect(chosen).toMatchObject({ resume: 'some.json', minutes: 60, only: [], workloads: [], rounds: 7 })
     expect(chosen.seconds).toBeUndefined()
@@ -70,7 +70,7 @@ describe('peers', () => {
 })
 
 describe('process resource usage', () => {
-  it('is parsed from /proc, including children, even if the command name has parentheses', () => {
+  it('is parsed from /proc and includes child processes, even if the command name contains parentheses', () => {
     const stat = '12 (a (strange) name) S 1 12 12 0 -1 4194304 100 0 0 0 250 50 70 30 20 0 3 0 100 1000 10 1 1'
     const io = 'rchar: 5\nwchar: 700\nsyscr: 1\nsyscw: 1\nread_bytes: 0\nwrite_bytes: 4096\ncancelled_write_bytes: 1\n'
     const status = 'Name:\tx\nVmHWM:\t    2048 kB\nVmRSS:\t 1000 kB\n'
@@ -99,7 +99,7 @@ describe('the db_bench report parser', () => {
 })
 
 describe('the sync call counter', () => {
-  it('counts an interrupted and resumed call once', () => {
+  it('counts a call once if it was interrupted and resumed', () => {
     const text = [
       '10    fdatasync(5)                      = 0',
       '11    fsync(7 <unfinished ...>',

@@ -17,7 +17,7 @@ describe('the peer statistics', () => {
     expect(compare(theirs, ours, rate)).toMatchObject({ median: 600, ratio: 2, ratioSpread: [2, 4] })
   })
 
-  it('exclude a round from the ratio if either side lacks it', () => {
+  it('leave a round out of the ratio if either side has no result for it', () => {
     const ours = [measurement(100), null, measurement(100)]
     const theirs = [measurement(100), measurement(700), null]
     expect(compare(theirs, ours, rate)).toMatchObject({ rounds: 2, ratio: 1, ratioSpread: [1, 1] })

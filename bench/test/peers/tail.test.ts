@@ -57,7 +57,7 @@ describe('the tail workload', () => {
     expect(percentileMs(memory.buckets, 1)).toBeCloseTo(100, -1)
   })
 
-  it('reports memory and descriptors for the first and last tenth of a long run', () => {
+  it('reports memory and file descriptors for the first and the last tenth of a long run', () => {
     const course = Array.from({ length: 20 }, (_, index) => ({
       seconds: index,
       residentBytes: (index + 1) * 2 ** 20,

@@ -24,7 +24,7 @@ export const AIMS: readonly Aim[] = [
   { name: 'walrus-text', figure: '100', against: 'bare', least: 0.4 },
 ]
 
-/** The aim for the `topics` workload: the minimum ratio of our rate to that of the faster peer. */
+/** The aim for the `topics` workload: a minimum for our rate divided by the faster peer's rate. */
 export const TOPICS_AIM = { name: 'walrus', peers: ['kafka', 'nats'], least: 3 }
 
 /** Text for the page, based on profiles of the nodes. */

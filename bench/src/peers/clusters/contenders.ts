@@ -12,7 +12,7 @@ import { SetUpError, type SetUpTools } from '../set-up/tools.js'
 export const WORKLOADS = ['1', '16', '100', 'pipelined', 'kill', 'topics'] as const
 export type Workload = (typeof WORKLOADS)[number]
 
-/** The directory that three nodes share, and each node's client and peer port. */
+/** The directory that the three nodes share, and each node's client port and peer port. */
 export interface Places {
   directory: string
   clients: number[]
@@ -26,7 +26,7 @@ export interface Contender {
   /** Text for the page: how the system is configured, and when it syncs. */
   about: string
   workloads: readonly Workload[]
-  /** JIT warm-up time, spent on each of three topics per workload. */
+  /** JIT warm-up time per topic. Each workload is warmed up on three topics. */
   warmUpSeconds: number
   /** Entries in flight per pipelining client. Default: 1,000. */
   depth?: number
@@ -74,7 +74,7 @@ const bareBy =
   (file: string, ...words: string[]) =>
   (index: number, { clients }: Places): ServerPlan => ({
     command: command(file, ...words, index + 1, ...(index === 0 ? clients : [clients[index]])),
-    // Do not probe a follower's port: it assumes that the first connection comes from the leader.
+    // Do not probe a follower's port, because a follower assumes that its first connection comes from the leader.
     ...(index > 0 && { isReady: async () => true }),
   })
 

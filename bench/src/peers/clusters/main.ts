@@ -23,9 +23,9 @@ Compares three-node clusters on this machine, in interleaved rounds, and prints 
   --render FILE        regenerate the page from these results, without measuring`
 
 const OPTIONS = /^--(only|workload|rounds|seconds|dir|out|render|help)(=|$)/
-/** Roughly what three replicas write per second at the highest rate. */
+/** Roughly how many bytes three replicas write per second at the highest rate. */
 const WARM_BYTES_PER_SECOND = 512 * 2 ** 20
-/** Topics are assigned to the nodes round-robin, and each node must lead one to warm up its leader code. */
+/** One warm-up topic per node, since topics are assigned round-robin and each node must lead one to warm up its leader code. */
 const WARM_TOPICS = 3
 
 type Progress = (line: string) => void
@@ -50,7 +50,7 @@ export async function compareClusters(words: readonly string[], progress: Progre
 
 const readResults = (file: string): ClusterResults => JSON.parse(readFileSync(file, 'utf8'))
 
-/** Measures the single-topic and many-topic workloads in two runs, on separate clusters. A skipped run keeps its results from `file`. */
+/** Measures the single-topic and many-topic workloads in two runs, on separate clusters. If a run is skipped, its results come from `file`. */
 async function measureAll(chosen: Chosen, file: string | undefined, progress: Progress): Promise<ClusterResults> {
   const directory = makeRunDirectory(chosen.dir)
   process.on('exit', () => removeTree(directory))
@@ -71,7 +71,7 @@ async function measureOneTopic(run: Run): Promise<RunResults> {
     for (const workload of own.filter((each) => each !== 'kill'))
       for (let topic = 0; topic < WARM_TOPICS; topic++) await cluster.measure(workload, cluster.contender.warmUpSeconds)
   })
-  // A restarted node has a cold JIT, so all kills come last.
+  // A restarted node has a cold JIT, so the workloads that kill a node run last.
   for (const isKill of [false, true]) {
     await run.inRounds(isKill ? 'kill' : 'round', async (cluster, own, keep) => {
       for (const workload of own.filter((each) => (each === 'kill') === isKill)) {
@@ -86,7 +86,7 @@ async function measureOneTopic(run: Run): Promise<RunResults> {
 async function measureManyTopics(run: Run): Promise<RunResults> {
   await run.start(async (cluster) => {
     await cluster.createManyTopics()
-    // Each node leads some of the topics, so one write warms all three.
+    // Each node leads some of the topics, so a single run warms up all three nodes.
     await cluster.writeManyTopics(run.results.seconds * cluster.contender.warmUpSeconds)
   })
   await run.inRounds('many topics, round', async (cluster, _, keep) =>
@@ -124,7 +124,7 @@ class Run {
     }
   }
 
-  /** Runs `work` on each cluster. If it fails, the cluster is stopped and the reason is recorded for the page. */
+  /** Runs `work` on each cluster. If `work` fails, that cluster is stopped and the reason is recorded for the page. */
   async withEach(work: Work): Promise<void> {
     for (const [cluster, own] of this.#clusters) {
       const { name } = cluster.contender

@@ -7,7 +7,7 @@ import type { Figures } from './running-cluster.js'
 
 export interface RunResults {
   machine: Machine
-  /** How long each workload wrote. */
+  /** How long each workload spent writing. */
   seconds: number
   /** By contender. */
   rounds: Record<string, Figures[]>
@@ -36,7 +36,7 @@ const spreadOf = (values: number[]): string =>
 const missedBy = (factor: number): string => `**no**, by a factor of ${factor.toFixed(factor < 1.1 ? 2 : 1)}`
 const titleOf = (name: string): string => CONTENDERS.find((contender) => contender.name === name)!.title
 
-/** The figure from each round that has it. With `against`, it is divided by that contender's figure in the same round. */
+/** The figure's value in each round that measured it. With `against`, each value is divided by that contender's value in the same round. */
 function valuesOf({ rounds }: RunResults, name: string, figure: keyof Figures, against?: string): number[] {
   const below = (round: number) => (against === undefined ? 1 : rounds[against]?.[round]?.[figure])
   return (rounds[name] ?? []).map((figures, round) => figures[figure]! / below(round)!).filter(Number.isFinite)

@@ -29,7 +29,7 @@ function valueFor(client: number, number: number): Buffer {
 }
 
 const walrus = await Cluster.connect(process.argv.slice(2))
-/** The topics of the last write, and each client's entry count in them. */
+/** The topics that were written last, and how many entries each client has written to them. */
 let written: string[] = []
 let counts: number[] = []
 const sum = (some: readonly number[]): number => some.reduce((all, count) => all + count, 0)

@@ -20,7 +20,7 @@ const DEPTH = 1000
 const MANY_TOPICS = Array.from({ length: 200 }, (_, index) => `many-${index}`)
 const KILL_CLIENTS = 16
 const KILL_AFTER_SECONDS = 0.5
-/** Time for the other nodes to discover a started node, so that new topics get a replica on it. */
+/** How long the other nodes get to discover a newly started node, so that new topics place a replica on it. */
 const SETTLE_MS = 3000
 const SILENCE_SECONDS_MAX = 300
 

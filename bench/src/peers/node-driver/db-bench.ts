@@ -1,6 +1,6 @@
 /**
- * The driver for RocksDB's `db_bench`, which it runs once to write and once to read. Arguments: the program, the minimum and maximum value
- * size, and the path of the assignment. See `protocol.ts`.
+ * The driver for RocksDB's `db_bench`. It runs the program once to write and once to read. Arguments: the program, the minimum and maximum
+ * value size, and the path of the assignment. See `protocol.ts`.
  */
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'

@@ -22,16 +22,16 @@ export interface StorePlace {
 
 /** One topic, used by a single producer. */
 export interface Store {
-  /** Passed to readers on other threads, in place of the value from `prepare`. */
+  /** Passed to readers on other threads instead of the `shared` value that `prepare` returned. */
   readonly shared?: unknown
   /**
-   * Writes records until `source` is exhausted. Resolves once they have the assignment's durability; for `second`, once they are in the
-   * page cache.
+   * Writes records until `source` is exhausted. Resolves once they are as durable as the assignment requires. For `second`, they only have
+   * to be in the page cache.
    */
   produce(source: Source): Promise<void>
   /** Submits the values, and resolves when there is room for more. */
   send(values: Uint8Array[]): Promise<void>
-  /** Resolves once everything sent has the assignment's durability. */
+  /** Resolves once everything sent is as durable as the assignment requires. */
   settled(): Promise<void>
   /** Passes every record to `expectation`, in order. */
   replay(expectation: Expectation): Promise<void>

@@ -1,4 +1,4 @@
-// The tailing reader's thread. It counts the records, and records their latency from when they were due.
+// The tailing reader's thread. It counts the records, and measures each one's latency from the time when it was due.
 import { parentPort, workerData } from 'node:worker_threads'
 import type { Assignment } from '../protocol.js'
 import { nowMs } from './clock.js'

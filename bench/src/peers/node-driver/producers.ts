@@ -51,7 +51,7 @@ export async function runProducers(conversation: Conversation): Promise<void> {
     await conversation.ordered('replay')
     const sum = records.reduce((total, count) => total + count, 0)
     if (assignment.kind === 'readers') {
-      // The readers are producer threads that only reopen the topic, as after a kill.
+      // Each reader is a producer thread that only reopens the topic, as it would after a kill.
       const [topic] = assignment.topics
       for (let reader = 0; reader < assignment.readers; reader++)
         readers.push(start({ ...assignment, written: records }, topic, 0))
@@ -90,7 +90,7 @@ async function write(
   const samples: number[] = []
   let count = 0
   const sampler = setInterval(() => {
-    // A late timer also fills in the samples that it missed.
+    // If the timer fires late, fill in the samples that were missed.
     const due = Math.floor((performance.now() - startMs) / assignment.sampleMs)
     const sum = words.subarray(COUNTS_AT).reduce((total, records) => total + records, 0)
     // The 32-bit counters wrap during a long run, so accumulate the differences.

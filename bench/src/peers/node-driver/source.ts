@@ -62,7 +62,7 @@ export class Source {
     return values
   }
 
-  /** Counts whole cycles of values that the producer sent from its own buffer, without `take`. */
+  /** Counts records that the producer sent from its own buffer without calling `take`. They must be whole cycles of the values. */
   countRepeated(records: number, bytes: number): void {
     this.#count += records
     this.#bytes += bytes
@@ -90,7 +90,7 @@ export class Expectation {
     this.#topic = topic
   }
 
-  /** Switches to the start of the topic with index `topic`. `topics` is the number of topics that the producer wrote round-robin. */
+  /** Moves to the start of the topic with index `topic`. `topics` is the number of topics that the producer wrote to round-robin. */
   turnTo(topic: number, topics: number): void {
     this.#next = (this.#first + topic) % this.#values.length
     this.#step = topics % this.#values.length

@@ -1,7 +1,7 @@
 export type Theme = 'light' | 'dark'
 
 export interface Chart {
-  /** The base name of its files, without theme and extension. */
+  /** The base name of the chart's files, without the theme and the extension. */
   name: string
   title: string
   /** The image's alt text. */
@@ -13,7 +13,7 @@ export const COLOURS = {
   light: { peer: '#a3acb9', text: '#1f2328', grid: '#d8dee4', background: '#ffffff' },
   dark: { peer: '#586069', text: '#e6edf3', grid: '#30363d', background: '#0d1117' },
 }
-/** Only the log and four representative peers, each in its fastest mode, have a colour. The rest are grey, to keep plots legible. */
+/** Only the log and four representative peers (each in its fastest mode) have a colour. The rest are grey, to keep the plots legible. */
 const IN_COLOUR: Record<string, Record<Theme, string>> = {
   'Walrus for Node': { light: '#b42318', dark: '#ff7b72' },
   'Walrus (Rust), batch append, mmap': { light: '#1f6feb', dark: '#58a6ff' },
@@ -21,7 +21,7 @@ const IN_COLOUR: Record<string, Record<Theme, string>> = {
   'RocksDB, WriteBatch': { light: '#8250df', dark: '#bc8cff' },
   'Redis Streams': { light: '#bf8700', dark: '#e3b341' },
 }
-/** Colours for other peers that lead somewhere in a plot. */
+/** Colours for any other peers that are the best at some point in a plot. */
 const WINNERS: Record<Theme, readonly string[]> = {
   light: ['#0a7d8c', '#bf3989', '#1f2328', '#953800', '#4d2d00'],
   dark: ['#39c5cf', '#f778ba', '#e6edf3', '#ffa657', '#a5d6ff'],
@@ -69,7 +69,7 @@ interface Axis {
 /** A point on a peer's line. */
 type Point = { peer: string } & Record<string, string | number>
 
-/** One line per `peer`. The legend names the peers in `IN_COLOUR`, and any peer that leads at some point. */
+/** Draws one line per `peer`. The legend lists the peers in `IN_COLOUR`, and any peer that is the best at some point. */
 export function linesByPeer(
   theme: Theme,
   title: string,
@@ -94,7 +94,7 @@ export function linesByPeer(
   }
 }
 
-/** The peers that lead at one or more x values. */
+/** The peers that are the best at one or more x values. */
 function winnersOf(values: readonly Point[], x: string, y: string, isLessBetter: boolean): string[] {
   const best = new Map<string | number, Point>()
   for (const value of values) {

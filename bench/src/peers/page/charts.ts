@@ -85,7 +85,7 @@ function timeChart(results: Results, workload: Workload, theme: Theme): Chart | 
   }
 }
 
-/** The samples of the round closest to the median rate. */
+/** The samples of the round whose rate is closest to the median. */
 function samplesOf(peer: PeerResults, workload: string): { seconds: number; rate: number }[] {
   const rounds = (workloadOf(peer, workload)?.rounds ?? []).filter((round) => round !== null)
   if (rounds.length === 0) return []
@@ -110,7 +110,7 @@ function payloadChart(results: Results, theme: Theme): Chart | undefined {
   return lineChart(points, theme, { name: 'payloads', ...titles })
 }
 
-/** Includes only the peers that ran the many-topic workloads. */
+/** Plots the rate by topic count. Only the peers that ran the many-topic workloads are included. */
 function topicChart(results: Results, theme: Theme): Chart | undefined {
   const many = TOPIC_WORKLOADS.flatMap(({ name, topicsEach = 1 }) =>
     ratesByPeer(results, name).map(({ peer, rate }) => ({ peer, x: topicsEach, y: rate })),

@@ -11,7 +11,7 @@ export interface Goal {
   /** The goal must be met against each of these peers that was measured. */
   against: readonly string[]
   atLeast: number
-  /** For memory and latency, lower is better, so the ratio is inverted. */
+  /** The metric to compare. For memory and latency, lower is better, so the ratio is inverted. */
   of: 'recordsPerSecond' | 'replayPerSecond' | 'memory' | 'latency'
 }
 
@@ -65,15 +65,15 @@ export const hasAim = (workload: string): boolean => GOALS.some((goal) => goal.w
 export interface Verdict {
   goal: Goal
   peer: string
-  /** Median of the per-round ratios of ours to the peer's. `spread` has their minimum and maximum. */
+  /** The median of the per-round ratios between our figure and the peer's. `spread` holds their minimum and maximum. */
   ratio: number
   spread: [number, number]
   isReached: boolean
-  /** The rate of bare writes divided by the peer's: roughly the best ratio that a log can reach. Null if not measured, or not a rate. */
+  /** The bare-write rate divided by the peer's rate: roughly the best ratio that a log can reach. Null if unmeasured, or not a rate. */
   most: number | null
 }
 
-/** The peers that the log is compared with, which excludes bare writes. */
+/** The peers that the log is compared with. Bare writes are excluded. */
 export const rivalsOf = ({ peers }: Results): PeerResults[] => peers.slice(1).filter(({ name }) => name !== BARE_WRITES)
 
 /** One verdict per goal and measured peer. */

@@ -13,8 +13,8 @@ import { TABLES_FILE } from './tables-page.js'
 const MEBIBYTE = 2 ** 20
 
 /**
- * Builds the main page: aims, their plots, and the method. `charts` may have either theme, since only names and titles are used. `plots` is
- * their folder, relative to the page.
+ * Builds the main page: the aims, their plots, and the method. The theme of `charts` does not matter, since only their names and titles are
+ * used. `plots` is their folder, relative to the page.
  */
 export function pageOf(results: Results, charts: readonly Chart[], plots: string): string {
   return joined([
@@ -91,7 +91,7 @@ function reachedWords(isReached: boolean, isBeyondAll: boolean): string {
   return isBeyondAll ? 'no, nor can it be' : '**no**'
 }
 
-/** The section of a workload that has an aim. If it has several loads, only the highest is plotted. */
+/** Builds the section for a workload that has an aim. If the workload has several loads, only the highest is plotted. */
 function plotSection(results: Results, workload: Workload, charts: readonly Chart[], plots: string): string {
   return [
     `## ${capital(workload.title)}`,

@@ -1,6 +1,6 @@
 import { PAYLOAD_WORKLOADS, SCALING_WORKLOADS } from '../workload.js'
 
-/** This file has the page's explanations of why a peer is faster, by workload and peer. */
+/** This file holds the texts with which the page explains why a peer is faster. They are keyed by workload and peer. */
 const PLAIN_FILE =
   'It writes bytes without boundaries, checksums, offsets or an index: what it hands to the system is what it was given, and nobody reads it while it grows.'
 const LESS_AROUND_SYNC =

@@ -13,7 +13,7 @@ interface Vega {
   View: new (runtime: unknown, options: { renderer: 'none' }) => { toSVG(): Promise<string>; finalize(): void }
 }
 
-/** Returns a function that renders a specification to SVG. Vega is installed on demand like a peer, since only the page needs it. */
+/** Returns a function that renders a specification to SVG. Only the page needs Vega, so it is installed on demand, as the peers are. */
 export async function openRenderer(tools: SetUpTools): Promise<(specification: unknown) => Promise<string>> {
   const folder = await tools.prepared('charts', async (made) => {
     await tools.run('npm', ['ci', '--no-audit', '--no-fund', '--ignore-scripts'], { cwd: made })

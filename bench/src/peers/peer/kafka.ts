@@ -20,7 +20,7 @@ export const JVM = [
   '-XX:+ExplicitGCInvokesConcurrent',
   '-Djava.awt.headless=true',
 ]
-/** As in `kafka-producer-perf-test.sh`. The JVM's default, a quarter of the RAM, would inflate Kafka's memory figure. */
+/** The same heap size as in `kafka-producer-perf-test.sh`. The JVM's default, a quarter of the RAM, would inflate Kafka's memory figure. */
 const CLIENT_MEBIBYTES = 512
 const TUNED_BUFFER_MEBIBYTES = 64
 const FLUSH: Record<Durability, string> = {
@@ -28,7 +28,7 @@ const FLUSH: Record<Durability, string> = {
   each: 'flush.messages=1',
   second: 'flush.ms=1000',
 }
-/** JIT warm-up for both JVMs, whose rate still doubles during the first seconds. */
+/** JIT warm-up time for both JVMs. Their throughput still doubles during the first few seconds. */
 const WARM_UP_SECONDS = 8
 export const CLUSTER_ID = '5L6g3nShT-eMCtK--X86sw'
 
@@ -85,7 +85,7 @@ function kafkaPeer(
   }
 }
 
-/** The client's heap size. Adds room for each producer's buffer, and for the values, which are read and then unpacked. */
+/** The client's heap size. It includes room for each producer's buffer, and for the values both as read and as unpacked. */
 export function clientMebibytes(mode: Mode, { producers, payload, durability }: Workload): number {
   // A 1 MiB batch slightly exceeds one heap region, so it occupies two.
   const room = durability === 'each' ? 2 : 1
@@ -131,7 +131,7 @@ function brokerProperties(directory: string, port: number, controllerPort: numbe
     'offsets.topic.replication.factor': 1,
     'transaction.state.log.replication.factor': 1,
     'transaction.state.log.min.isr': 1,
-    // How often `flush.ms` is checked. The default is practically never.
+    // How often `flush.ms` is checked. By default it is practically never checked.
     'log.flush.scheduler.interval.ms': 100,
     // By default, retention is checked every five minutes, and deleted segments stay for another minute.
     'log.retention.check.interval.ms': 5000,

@@ -8,7 +8,7 @@ import { rocksdb } from './rocksdb.js'
 import { walrusNode } from './walrus-node.js'
 import { walrusRust } from './walrus-rust.js'
 
-/** In run order. The first is the reference for all comparisons. */
+/** The peers, in the order in which they run. The first is the reference for all comparisons. */
 export const PEERS: readonly Peer[] = [
   walrusNode,
   ...walrusRust,

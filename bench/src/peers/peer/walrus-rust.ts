@@ -23,7 +23,7 @@ const ABOUT: Record<Call, string> = {
     '`batch_append_for_topic` of all in flight from a thread a producer. It syncs every batch before it returns, whatever the schedule.',
 }
 
-/** The original crate, with each of its two append calls on each of its two storage backends. */
+/** Four variants of the original crate: each of its two append calls on each of its two storage backends. */
 export const walrusRust: readonly Peer[] = [
   walrusRustPeer('append', 'fd'),
   walrusRustPeer('append', 'mmap'),

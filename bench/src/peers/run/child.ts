@@ -7,7 +7,7 @@ const READY_MS_MAX = 60_000
 const POLL_MS = 10
 const REASON_CHARACTERS = 2000
 
-/** Killed when the harness exits. */
+/** These processes are killed when the harness exits. */
 const runningChildren = new Set<Child>()
 process.on('exit', () => {
   for (const child of runningChildren) child.killGroup()
@@ -26,7 +26,7 @@ export class Child {
       cwd,
       env: { ...process.env, ...command.environment },
       stdio: ['pipe', 'pipe', 'pipe'],
-      // Use a new process group, so that its descendants are killed too. Killing strace alone leaves its tracee running.
+      // Use a new process group, so that a kill also reaches the child's descendants. Killing only strace leaves its tracee running.
       detached: true,
     })
     this.process.stderr!.on('data', (chunk) => {

@@ -30,7 +30,7 @@ export async function setUpAll(
       results.push(found)
       contenders.push({ peer, installed, results: found })
     } catch (error) {
-      // No failure of one peer should abort the others.
+      // One peer's failure must not abort the others.
       const { message } = error as Error
       progress(`${name} is skipped: ${message}`)
       results.push({ name, title, about, version: null, missing: message, workloads: [] })
@@ -39,7 +39,7 @@ export async function setUpAll(
   return { contenders, results }
 }
 
-/** Why the peer skips this workload, or undefined if it runs it. */
+/** Why the peer skips this workload, or undefined if the peer can run it. */
 export function whyUnable({ cannot = {}, unable }: InstalledPeer, workload: Workload): string | undefined {
   const { kind, topicsEach = 1 } = workload
   return (

@@ -6,7 +6,7 @@ import type { Command } from '../peer.js'
 import type { Assignment, DriverMessage, DriverOrder } from '../protocol.js'
 import { Child } from './child.js'
 
-/** Longer than the slowest replay. The assignment's write time is added to it. */
+/** How long a driver may stay silent, in addition to its warm-up and write time. It is longer than the slowest replay. */
 const SILENCE_SECONDS_MAX = 300
 
 type Message<Event extends DriverMessage['event']> = Extract<DriverMessage, { event: Event }>
@@ -36,7 +36,7 @@ export class Driver {
     this.child.process.stdin!.write(`${order}\n`)
   }
 
-  /** Waits for `event`. Rejects after a timeout, so that a hung run fails without blocking the others. */
+  /** Waits for `event`. Rejects after a timeout, so that a hung run fails without blocking the other runs. */
   receive<Event extends DriverMessage['event']>(event: Event): Promise<Message<Event>> {
     return this.#inTime(this.#receive(event), `send '${event}'`)
   }
@@ -65,7 +65,7 @@ export class Driver {
     const tooLong = sleep(seconds * 1000, undefined, { signal: limit.signal }).then(() => {
       throw new Error(`${this.child.name} did not ${what} within ${seconds} s`)
     })
-    // The timer is aborted once the race has settled.
+    // Ignore the rejection from aborting the timer once the race has settled.
     tooLong.catch(() => {})
     // Ignore a rejection after the timeout.
     result.catch(() => {})

@@ -7,7 +7,7 @@ const OVERHEAD_SECONDS = 4
 /** Replay time as a fraction of write time. */
 const REPLAY_SHARE = 0.5
 
-/** Estimates the duration of one round from each peer's earlier rounds, or from the settings if it has none. */
+/** Estimates the duration of one round. Uses each peer's earlier rounds, or the settings for a peer that has none. */
 export function estimateSeconds(
   contenders: readonly Contender[],
   workload: Workload,

@@ -24,7 +24,7 @@ export interface Measurement {
   /** Cumulative count of submitted records, sampled every `sampleMs`. */
   samples: number[]
   replayPerSecond: number
-  /** From starting the processes to the end of the warm-up. */
+  /** The time from starting the processes to the end of the warm-up. */
   startSeconds: number
   /** The run's total duration, including setup and cleanup. */
   wholeSeconds: number
@@ -67,9 +67,9 @@ const SPACE_FACTOR = 3
 const SETTLE_MS = 300
 const FREE_BYTES_MIN = 2 ** 30
 const POLL_MS = 1000
-/** Effectively unlimited, but fits an integer in every driver's language. */
+/** A record limit that is never reached, but that fits into an integer in every driver's language. */
 const RECORDS_MAX = 2 ** 50
-/** Enough to plot a long run. */
+/** This many samples are enough to plot a long run. */
 const SAMPLES_MAX = 600
 
 /** Runs one peer once: start, warm up, write, replay and verify, stop. Leaves no files or processes behind. */
@@ -156,7 +156,7 @@ async function measureIn(
   }
 }
 
-/** Rejects if the disk is nearly full, so that a peer that deletes more slowly than it writes fails without harming the others. */
+/** Rejects if the disk is nearly full. A peer that deletes more slowly than it writes then fails without harming the other peers. */
 async function unlessDiskFills<Result>(directory: string, result: Promise<Result>): Promise<Result> {
   let timer: NodeJS.Timeout | undefined
   const full = new Promise<never>((_, reject) => {

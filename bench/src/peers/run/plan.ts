@@ -1,7 +1,7 @@
 /** Orders the rounds, and selects those that fit into a time limit. */
 import type { Workload } from '../workload.js'
 
-/** One round of one workload, for all peers in sequence. It starts only if there is time to finish it. */
+/** One round of one workload, in which the peers run one after another. It starts only if there is time to finish it. */
 export interface Step {
   workload: Workload
   /** Zero-based. */

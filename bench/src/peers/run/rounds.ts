@@ -11,17 +11,17 @@ import { SyncCounter } from './syncs.js'
 /** `payloadsOf` writes a workload's payload file and returns its path. */
 export type RoundSettings = MeasureSettings & { payloadsOf(workload: Workload): string }
 
-/** A single failure may be transient. */
+/** A peer is dropped only after this many failures, because a single failure may be transient. */
 const FAILURES_MAX = 2
 
 export interface Limits {
   /** Time limit in seconds from now. A round starts only if it is expected to finish within it. */
   secondsMax: number
-  /** Called after each round, when the results contain only complete rounds. */
+  /** Called after each round. At that point the results contain only complete rounds. */
   keep(): void
 }
 
-/** Alternates between A B C and C B A, so that no peer always follows the same one. */
+/** Alternates between the orders A B C and C B A, so that a peer does not always run after the same peer. */
 export function inOrderOf<Member>(round: number, members: readonly Member[]): Member[] {
   return round % 2 === 0 ? [...members] : [...members].reverse()
 }

@@ -21,7 +21,7 @@ export class SetUpError extends Error {}
 /** The folder with each peer's pinned manifests and driver sources. */
 const MANIFESTS = fileURLToPath(new URL('../../../peers/', import.meta.url))
 const REASON_LINES = 3
-/** Keeps setup from disturbing other work on the machine. */
+/** Setup runs at a low priority, so that it does not disturb other work on the machine. */
 const NICENESS = '19'
 
 export interface RunOptions {

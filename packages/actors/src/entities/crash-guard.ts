@@ -27,14 +27,14 @@ import type { CrashMarks } from './storage/states.js'
 const WATCH_MS = 60_000
 /** A message is refused after three crashes: one while other messages were running, and two while it ran alone. */
 const CRASHES_MAX = 3
-/** Limits the size of the marks, which are rewritten for each turn's messages. Further messages wait. */
+/** Limit on running messages; further ones wait. It bounds the size of the marks, which are rewritten for the messages of each turn. */
 const RUNNING_MAX = 1_000
-/** The longest wait of a suspect for running messages, of later messages for a suspect, and of a message held by `RUNNING_MAX`. */
+/** Limits three waits: a suspect waiting for running messages, a message waiting for a suspect, and a message held by `RUNNING_MAX`. */
 const HOLD_MS = 5_000
 /** Replaces `HOLD_MS` in a suspect's first run, because a thousand slow messages may have become suspects together. */
 const FIRST_HOLD_MS = 50
 
-/** A key whose load crashed is not loaded for reminders or checkpoints for this long, or until the partition is reopened. */
+/** If loading a key crashed, reminders and checkpoints do not load it again for this long, or until the partition is reopened. */
 const REFUSED_LOAD_MS = 3_600_000
 const LOAD_METHOD = 'restore or apply'
 
@@ -69,7 +69,7 @@ interface Thread {
 }
 
 const threads = new WeakMap<object, Thread>()
-/** Partitions whose last shard in this thread failed to remove its marks. Such marks do not indicate a crash. */
+/** Partitions whose previous shard in this thread could not remove its marks. Those marks do not indicate a crash. */
 const staleMarks = new WeakSet<EntityPartition>()
 
 /**
@@ -88,7 +88,7 @@ export class CrashGuard {
   #hasMarks = false
   readonly #queue = new Set<Held>()
   readonly #queuedOf = new Map<Guarded, Held[]>()
-  /** Messages that start after the next write. */
+  /** Messages that will start once the marks have next been written. */
   #starting: Held[] = []
   readonly #nested = new WeakSet<Message>()
   readonly #running = new Map<Message, number>()
@@ -99,7 +99,7 @@ export class CrashGuard {
   readonly #loads = new Set<() => void>()
   readonly #refusedLoads = new Map<string, { error: Error; untilMs: number }>()
   #watch: Alarm | undefined
-  /** Ends the current wait, in which either the head of `#queue` waits for its turn, or all messages wait for `#alone`. */
+  /** The deadline of the current wait. Either the head of `#queue` is waiting for its turn, or all messages are waiting for `#alone`. */
   #deadline: Alarm | undefined
   #hasWaited = false
   #isChanged = false
@@ -127,7 +127,7 @@ export class CrashGuard {
     this.#isRecording = !hasSurvived || crashes.size > 0
   }
 
-  /** Notes that an entity sent this message. It must not wait for running messages, because one of them may be waiting for it. */
+  /** Notes that an entity sent this message. Such a message must not wait for running messages, since one of them may be waiting for it. */
   noteNested(message: Message): void {
     if (this.#isRecording) this.#nested.add(message)
   }
@@ -185,7 +185,7 @@ export class CrashGuard {
     for (const guard of this.#thread.guards) guard.#proceedSoon()
   }
 
-  /** The shard is stopping while its thread is alive, so the running messages must not count as crashes. */
+  /** Called when the shard stops but its thread stays alive. The running messages must then not count as crashes. */
   close(): void {
     this.#stop()
     if (!this.#hasMarks) return
@@ -220,7 +220,7 @@ export class CrashGuard {
     this.#proceedSoon()
   }
 
-  /** Batches the messages of one turn, and those that arrive during a write. */
+  /** Defers `#proceed`, so that the messages of one turn are batched, as are those that arrive during a write. */
   #proceedSoon(): void {
     if (this.#isBusy) return
     this.#isBusy = true
@@ -303,7 +303,7 @@ export class CrashGuard {
       this.#starting.push(held)
       return
     }
-    // Let a retry of the message run alone once more. A load stays refused, because it would be retried immediately.
+    // If the message is retried, let it run alone once more. A load is refused again, since it would be retried immediately.
     if (message.method !== LOAD_METHOD) this.#crashes.set(token, CRASHES_MAX - 1)
     this.#isChanged = true
     const error = crashError(message.method)
@@ -311,7 +311,7 @@ export class CrashGuard {
     entity.refuse(message, error)
   }
 
-  /** Only the suspect that started last counts as alone. */
+  /** Clears `#alone` in the other guards, because only the suspect that started last counts as running alone. */
   #unmarkOthers(): Promise<void>[] {
     const others = [...this.#thread.guards].filter((guard) => guard !== this && guard.#alone !== undefined)
     return others.map((guard) => {
@@ -357,7 +357,7 @@ export class CrashGuard {
   }
 }
 
-/** A subscription's record and a message with an id keep their token when another process resends them. */
+/** The token of a subscription's record, or of a message with an id, stays the same when another process resends it. */
 function tokenOf(message: Message): number {
   const { key, source, position, id, call } = message
   const name = message instanceof Firing ? [message.name] : source === undefined ? id : [source, position!.offset]

@@ -2,7 +2,7 @@ import { WalrusError } from '@walrus-log/core'
 import { type Asker, PromiseAsker } from '../system/kernel/asks.js'
 import type { KernelParts } from '../system/kernel/parts.js'
 
-/** The component whose failure interrupted a message that is not known to be at fault. Reported as the error's `field`. */
+/** The component that failed and interrupted a message, which may not be at fault itself. It is reported as the error's `field`. */
 export type CutOffBy = 'partition' | 'thread'
 
 export function cutOffError(method: string, by: CutOffBy, cause: unknown): WalrusError {
@@ -18,12 +18,12 @@ export function cutOffBy(error: unknown): CutOffBy | undefined {
   return error.field === 'partition' || error.field === 'thread' ? error.field : undefined
 }
 
-/** Sends a record to its entity. `isResend` is true if this attempt has already sent it. */
+/** Sends a record to its entity. `isResend` is true if the record was already sent during this attempt. */
 type Send = (asker: Asker, isResend: boolean) => void
 
 /** A record is sent alone once it has been cut off by this many thread crashes. */
 const THREAD_ENDS_MAX = 2
-/** The longest time that a record sent alone may block the others. */
+/** How long a record that is sent alone may block the other records. */
 const ALONE_MS_MAX = 5_000
 
 /**

@@ -20,13 +20,13 @@ export const PROBE_METHOD = 'walrus:probe'
 
 /** The first probe is sent after one to two times this delay. The jitter lets one entity of a cycle detect it before the others. */
 const PROBE_AFTER_MS = 100
-/** The delay doubles while one command keeps running. */
+/** The delay doubles up to this limit while the same command keeps running. */
 const PROBE_AFTER_MS_MAX = 1_000
 const PROBE_TIMEOUT = { timeout: 2_000 }
 /** A longer cycle is broken only when its asks time out. */
 const CYCLE_LENGTH_MAX = 64
 
-/** A command's token, and the names of the entities that lead to it. */
+/** A command's token, and the names of the entities on the path to that command. */
 type Awaited = [token: string, path: string[]]
 
 /** The entity that an ask was sent to. */
@@ -71,7 +71,7 @@ export class Command {
     }
   }
 
-  /** Returns this command and those that it waits for. `seen` holds the tokens along the probe's path. Never rejects. */
+  /** Returns this command and the commands that it is waiting for. `seen` holds the tokens along the probe's path. Never rejects. */
   async awaited(seen: readonly string[]): Promise<Awaited[]> {
     if (seen.includes(this.token) || seen.length >= CYCLE_LENGTH_MAX) return []
     const probes = new Map<string, Promise<unknown>>()

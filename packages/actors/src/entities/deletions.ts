@@ -97,7 +97,7 @@ export class Deletions {
     deletion.alarm?.cancel()
     const isRun = message.method === RUN_METHOD
     let unloadable: unknown
-    // A deletion loads the state only to detect a duplicate. It tolerates failure, because an unloadable state is one reason to delete.
+    // The state is loaded only to detect a duplicate. A failure is tolerated, because an entity may be deleted for being unloadable.
     try {
       await shard.store.entries.loadGuarded(entry)
     } catch (error) {
@@ -159,7 +159,7 @@ export class Deletions {
       else answers.answer(message, answer)
       return undefined
     }
-    // The sender resends it to the next shard, which knows whether it was handled.
+    // The sender will resend the message to the next shard, which knows whether it was handled.
     if (error !== undefined) return undefined
     const headers = { epoch: store.epoch, call: message.call, ...(isError(answer) && { isRefusal: true as const }) }
     const value = encodeValue(isError(answer) ? encodeError(answer) : answer)

@@ -1,6 +1,6 @@
 import type { KernelParts } from '../system/kernel/parts.js'
 
-/** Whether a draining shard has unfinished messages from before the drain, only from after it began, or none. */
+/** The unfinished messages of a draining shard: some from before the drain (`earlier`), only newer ones (`later`), or none. */
 export type OpenWork = 'earlier' | 'later' | 'none'
 
 export interface Drainable {
@@ -8,9 +8,9 @@ export interface Drainable {
   drain(): OpenWork
 }
 
-/** Less than the 10 s after which a stop is forced. */
+/** The time limit for a drain. It is less than the 10 s after which a stop is forced. */
 const DRAIN_MS_MAX = 8_000
-/** Under load some message is always in flight, so the wait for messages that arrived during the drain is short. */
+/** How long to wait for messages that arrived during the drain. The wait is short, because under load there are always more of them. */
 const LATER_MS_MAX = 500
 const POLL_MS = 10
 

@@ -6,7 +6,7 @@ import { checkSupervision } from '../system/kernel/options.js'
 
 /** Options of `walrus.entities`. */
 export type EntitiesOptions<Args = unknown> = {
-  /** The topic that stores the events. Three more topics add `.states`, `.answers` and `.inbox` to its name. */
+  /** The topic that stores the events. Three more topics are named after it, with the suffixes `.states`, `.answers` and `.inbox`. */
   topic: string
   /** The number of partitions, each owned by one shard. It cannot be changed later. Default: 4. */
   partitions?: number | undefined
@@ -19,7 +19,7 @@ export type EntitiesOptions<Args = unknown> = {
   args?: Args | undefined
   /** An entity is passivated after this many milliseconds without a message. Default: 60,000. */
   idleMs?: number | undefined
-  /** Limit on active entities per partition. Above it, those that have been idle longest are passivated. Default: 5,000. */
+  /** Limit on active entities per partition. If it is exceeded, the entities that have been idle longest are passivated. Default: 5,000. */
   awakeMax?: number | undefined
   /** How many of the latest message ids an entity remembers, with their answers. Default: 1,000. */
   idsMax?: number | undefined
@@ -28,7 +28,7 @@ export type EntitiesOptions<Args = unknown> = {
    * 120,000, or 0 if `idsMax` is given.
    */
   idsMs?: number | undefined
-  /** Approximate limit on the events that are replayed when a partition is opened. Default: 100,000. */
+  /** Approximate limit on the number of events that are replayed when a partition is opened. Default: 100,000. */
   replayMax?: number | undefined
   /**
    * Approximate limit on the bytes of handled messages that a partition retains. The same limit applies to its answers; a sender that lags
@@ -63,7 +63,7 @@ export type EntitiesOptions<Args = unknown> = {
 /** Leaves room for the prefixes and suffixes of the derived topic and actor names. */
 const TOPIC_LENGTH_MAX = 170
 const THREADS_MAX = 256
-/** Longer than a caller's retries during a failover. A higher value would enlarge the state of busy entities. */
+/** The default of `idsMs`. It outlasts a caller's retries during a failover. A higher value would enlarge the state of busy entities. */
 const IDS_MS = 120_000
 
 const entitiesOptions = z.later(() => {

@@ -34,7 +34,7 @@ export function mailboxFull(method: string, bytesMax: number): WalrusError {
   )
 }
 
-/** Encodes an answer for storage, or returns the error. With `isKept`, the bytes stay in memory and so get their own buffer. */
+/** Encodes an answer for storage, or returns the error. If `isKept` is set, the bytes will stay in memory, so they get their own buffer. */
 export function encodedAnswer(
   method: string,
   answer: unknown,

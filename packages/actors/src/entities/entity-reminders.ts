@@ -105,14 +105,14 @@ export class EntityReminders implements ReminderStore {
     return this.#writing.has(name)
   }
 
-  /** Whether changes are in flight that no `persist` waits for. */
+  /** Whether any changes are being written that no `persist` call is waiting for. */
   get isWriting(): boolean {
     return this.#controlRecords > 0 || this.#lost !== undefined
   }
 
   set(cause: Cause | undefined, name: string, time: ReminderTime, method: string, args: unknown[]): void {
     const reminder = newReminder(name, time, method, encodeValue(args), thisClock.dateMs())
-    // Keep an identical periodic reminder. Otherwise `onStart` would keep postponing the reminder that activated the entity.
+    // If the same periodic reminder exists, keep it. Otherwise `onStart` would keep postponing the reminder that activated the entity.
     if (this.#owner.isStarting && isSamePeriodic(this.#decided(name), reminder)) return
     this.#checkRoom(reminder)
     this.#hold(cause, reminder)
@@ -148,7 +148,7 @@ export class EntityReminders implements ReminderStore {
 
   /** Called when a handler has finished. Returns the error with which the message fails, if any. */
   finish(handling: Handling, error: Error | undefined): Error | undefined {
-    // A handler whose answer cannot be sent has not failed.
+    // A handler does not count as failed just because its answer cannot be sent.
     const hasFailed = error !== undefined && (error as WalrusError).field !== 'answer'
     if (hasFailed) this.abort(handling)
     else if (this.#holdsFor(handling) || firingOf(handling)?.isSpent === false) {
@@ -177,7 +177,7 @@ export class EntityReminders implements ReminderStore {
       .then(() => then(kept, refusal ?? (this.#lost && cutOffError(message.method, 'partition', this.#lost))))
   }
 
-  /** Ends a firing. If it failed without storing a change, its backoff is stored, so that it survives a passivation or a crash. */
+  /** Ends a firing. If the handler failed without storing a change, stores a backoff, which then survives a passivation or a crash. */
   endFiring(firing: Firing, error: Error | undefined, done: () => void): void {
     const end = (): void => {
       this.#firing.delete(firing.name)
@@ -194,7 +194,7 @@ export class EntityReminders implements ReminderStore {
     void this.#store.eventsSettled().then(end)
   }
 
-  /** The changes to store with the next record of this cause. */
+  /** Returns the changes to store with the next record that `cause` writes. */
   changesOf(cause: Cause | undefined): ReminderChange[] {
     const own = this.#held.filter((held) => held.cause === cause).map(({ change }) => change)
     const firing = firingOf(cause)
@@ -234,7 +234,7 @@ export class EntityReminders implements ReminderStore {
   }
 
   #hold(cause: Cause | undefined, change: ReminderChange): void {
-    // No message will commit a change that has no cause (one made after an `await` in a timer, say), so commit it in a microtask.
+    // A change without a cause (made after an `await` in a timer, say) is not committed by any message, so commit it in a microtask.
     if (cause === undefined && !this.#holdsFor(cause)) void Promise.resolve().then(() => this.commit(undefined))
     this.#held.push({ cause, change })
   }
@@ -293,7 +293,7 @@ export class EntityReminders implements ReminderStore {
   }
 }
 
-/** The event headers that identify the message. Undefined for a message without an id, which is tracked only for its reminders. */
+/** The event headers that identify the message. Undefined if the message has no id; such a message is tracked only for its reminders. */
 export function causeHeaders(
   cause: Cause | undefined,
   decision: Pick<Decision, 'isAtOnce' | 'events'>,

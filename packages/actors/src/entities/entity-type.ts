@@ -42,19 +42,19 @@ export const shardName = (topic: string, partition: number): string => `entities
 /** The space in a record that is available for its key and value. */
 const BYTES_MAX = RECORD_BYTES_MAX - 4096
 
-/** Throws `RECORD_TOO_LARGE`. */
+/** Throws `RECORD_TOO_LARGE` if `bytes` do not fit into a record. */
 export function requireRoom(bytes: number): void {
   if (bytes > BYTES_MAX) throw recordTooLargeError(bytes)
 }
 
-/** Encodes a value in the journal format. Throws `INVALID_ARGUMENT`, or `RECORD_TOO_LARGE` if it does not fit with `bytesBeside`. */
+/** Encodes a value in the journal format. Throws `INVALID_ARGUMENT`, or `RECORD_TOO_LARGE` if the value plus `bytesBeside` is too large. */
 export function encodeValue(value: unknown, bytesBeside = 0): Uint8Array {
   const bytes = CODECS.msgpack.encode(withStoredMaps(value))
   requireRoom(bytes.length + bytesBeside)
   return bytes
 }
 
-/** Like `encodeValue`, for short-lived bytes: the result shares the packer's buffer, which saves a copy. */
+/** Like `encodeValue`, but the result shares the packer's buffer to save a copy. Use it only for short-lived bytes. */
 export function encodeInPool(value: unknown, bytesBeside: number): Uint8Array {
   const packed = CODECS.msgpack.prepare(withStoredMaps(value)) as Uint8Array
   requireRoom(packed.length + bytesBeside)
@@ -68,7 +68,7 @@ export const keyText = (bytes: Uint8Array): string => shortText(bytes, 0, bytes.
 
 export const WARNING_CODE = 'WALRUS_ENTITIES'
 
-/** Reports a problem that may have no caller to receive it. */
+/** Reports a problem as a warning, because there may be no caller to report it to. */
 export function warn(words: string, cause: unknown): void {
   emitWarning({ words: `${words}: ${String(cause)}`, code: WARNING_CODE })
 }

@@ -48,11 +48,11 @@ interface EncodedDecision {
 const PAUSE_MS = 100
 const PAUSE_MS_MAX = 10_000
 
-/** Room for about 150,000 small messages. The shard forwards every message immediately, so that a slow entity blocks no other. */
+/** Room for about 150,000 small messages. The shard forwards every message immediately, so that a slow entity does not block the others. */
 export const ENTITY_MAILBOX_BYTES = 16 * 1024 * 1024
 /**
- * Above this many running handlers, their messages also count against `ENTITY_MAILBOX_BYTES`. Further messages are refused instead of
- * queued, because the running handlers may be waiting for them.
+ * If more than this many handlers are running, their messages also count against `ENTITY_MAILBOX_BYTES`. Further messages are then refused
+ * instead of queued, because the running handlers may be waiting for them.
  */
 const HANDLERS_UNCOUNTED = 1_000
 
@@ -75,7 +75,7 @@ export class Entity implements JournalStore, Guarded {
   readonly #shard: ShardContext
   #cell: Cell | undefined
   #isLoading = false
-  /** Set while a deletion waits. The entity is passivated as soon as its messages have finished. */
+  /** Set while a deletion is waiting. The entity is then passivated as soon as its messages have finished. */
   #isRetiring = false
   /** Messages for the next incarnation. */
   #waiting: Message[] | undefined
@@ -83,7 +83,7 @@ export class Entity implements JournalStore, Guarded {
   /** How many of the `#open` messages arrived while the shard was draining. */
   #openLate = 0
   #openBytes = 0
-  /** Deduplicated messages whose answers are not durable yet. There is usually at most one, which avoids allocating the map. */
+  /** Deduplicated messages whose answers are not durable yet. The first is in `#once`, so the map is usually not allocated. */
   #once: Handling | undefined
   #moreOnce: Map<MessageId, Handling> | undefined
   /** Set once this incarnation may no longer append events. */
@@ -99,7 +99,7 @@ export class Entity implements JournalStore, Guarded {
     if (shard.kind.options.reentrant === false) this.#deadlocks = this.#newDeadlocks()
   }
 
-  /** Whether it has work in flight, or a timer. */
+  /** Whether the entity has work in flight or an active timer. */
   get isBusy(): boolean {
     const cell = this.#cell
     if (this.#open > 0 || this.#isLoading || this.#deferred !== undefined) return true
@@ -242,7 +242,7 @@ export class Entity implements JournalStore, Guarded {
     this.#failure = { error, retries, untilMs: this.#shard.kernel.services.nowMs() + pauseMs }
   }
 
-  /** Without a `cause`, the messages are handed back for the next shard. */
+  /** Refuses the waiting messages with `cause`. Without a `cause`, they are handed back for the next shard. */
   #refuseWaiting(cause: Error | undefined): void {
     const waiting = this.#waiting ?? []
     this.#waiting = undefined
@@ -325,7 +325,7 @@ export class Entity implements JournalStore, Guarded {
     if (error !== undefined) return this.#finish(handling, undefined, error)
     if (handling.unanswered?.isFound === false) return this.#finish(handling, undefined, alreadyDone(message.method))
     if (message.id === undefined) return this.#finish(handling, answer, undefined)
-    // Store the answer first, so that a duplicate gets the same one even after a crash.
+    // Store the answer first, so that a duplicate gets the same answer even after a crash.
     const { store } = this.#shard
     const bytes = encodedAnswer(message.method, answer, this.entry, true)
     if (isError(bytes)) return this.#finish(handling, undefined, bytes)
@@ -374,7 +374,7 @@ export class Entity implements JournalStore, Guarded {
   #replyByLog(message: Message, answer: unknown, failure: Error | undefined): void {
     const { method, call } = message
     const { store } = this.#shard
-    // The sender resends it to the next shard, which knows whether it was handled.
+    // The sender will resend the message to the next shard, which knows whether it was handled.
     if (this.#shard.failure !== undefined) return this.#close(message)
     const bytes = failure ?? encodedAnswer(method, answer, this.entry, false)
     const headers: AnswerHeaders = { epoch: store.epoch, call }
@@ -477,7 +477,7 @@ export class Entity implements JournalStore, Guarded {
     this.#shard.store.appendEvents(entry, values, headers, reminders?.attachChanges(decision, changes!) ?? decision)
   }
 
-  /** Returns undefined if the events cannot be stored, or if earlier events that they depend on could not. */
+  /** Returns undefined if these events, or earlier events that they depend on, cannot be stored. */
   #encodedEvents(events: readonly unknown[]): Uint8Array[] | undefined {
     if (this.#refusal !== undefined) return undefined
     const values = new Array<Uint8Array>(events.length)

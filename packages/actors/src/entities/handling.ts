@@ -36,7 +36,7 @@ export class Handling implements Asker, Cause {
     return this.message.trace
   }
 
-  /** True if the answer is sent immediately. Sending copies it, so the kernel need not. */
+  /** True if the answer is sent immediately. Sending makes a copy, so the kernel does not have to make one. */
   get takesOriginal(): boolean {
     return this.id === undefined && this.message.envelope !== undefined
   }
@@ -61,7 +61,7 @@ export function headersOf(
 /** An upper bound on the size of an event's headers, including a trace. */
 export const TRACED_EVENT_OVERHEAD_BYTES = 2048
 
-/** Adds the active trace to the headers of a command's events, unless that could make them too large to store. */
+/** Adds the active trace to the headers of a command's events, unless that could make the events too large to store. */
 export function withTrace(
   headers: EventHeaders | undefined,
   key: Uint8Array,
@@ -77,7 +77,7 @@ function positionHeaders(source: string, { offset, epoch, timeMs, latestMs }: So
   return epoch === undefined ? { source, offset } : { source, offset, epoch, timeMs: latestMs ?? timeMs }
 }
 
-/** A migrated event may have its properties in a different order than the event that the handler creates. */
+/** Also compares the decoded events, because a migrated event may order its properties differently than the handler does. */
 function isSame(one: Uint8Array, other: Uint8Array): boolean {
   return Buffer.compare(one, other) === 0 || isDeepEqual(unpack(one), unpack(other))
 }

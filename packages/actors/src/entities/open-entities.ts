@@ -29,7 +29,7 @@ const supervision = { restartsMax: Number.POSITIVE_INFINITY, pauseMsMax: 1_000 }
 export class EntityTypes {
   readonly #walrus: Walrus
   readonly #kernel: Kernel
-  /** By topic name and creation time. Shared by all calls, so that a thread's messages keep their order. */
+  /** Keyed by topic name and creation time. All calls share these routes, so that a thread's messages keep their order. */
   readonly #routes = new Map<string, Routes>()
   /** Runners in this thread, whose entities may send through these routes. */
   readonly #ownRunners = new Set<RunnerRef>()
@@ -83,7 +83,7 @@ export class EntityTypes {
     const starts = await Promise.allSettled(Array.from({ length: threads }, (_, index) => start(index)))
     try {
       for (const result of starts) if (result.status === 'rejected') throw result.reason
-      // Open twice, because a partition that one runner releases in the first pass is reassigned only afterwards.
+      // Open twice, because a partition that a runner releases during the first pass is reassigned only after that pass.
       await unlessAborted(signal, openAll(started))
       if (started.length > 1) await unlessAborted(signal, openAll(started))
     } catch (error) {

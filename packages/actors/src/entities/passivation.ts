@@ -26,13 +26,13 @@ export class Passivation {
   #oldest: Entity | undefined
   #newest: Entity | undefined
   #active = 0
-  /** Also counts entities that are being passivated. */
+  /** The number of entities, including those that are being passivated. */
   #entities = 0
-  /** The number of sweeps so far: the clock of `usedAt`. */
+  /** The number of sweeps so far. It serves as the clock for `usedAt`. */
   #sweeps = 0
-  /** The clock of `touchedAt`. */
+  /** A counter that serves as the clock for `touchedAt`. */
   #touches = 0
-  /** Whether each message moves its entity to the end of the list. Only `awakeMax` needs that, and it causes CPU cache misses. */
+  /** Whether each message moves its entity to the end of the list. This causes CPU cache misses, and is needed only for `awakeMax`. */
   #isSorted = false
   #alarm: Alarm | undefined
 

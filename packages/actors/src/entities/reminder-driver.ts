@@ -24,7 +24,7 @@ interface Target extends ShardContext {
   take(firing: Firing): void
 }
 
-/** Owned by the shard. Invariant: the alarm is set to the first item, unless `#isPaused`. */
+/** Owned by the shard. Invariant: unless `#isPaused`, the alarm is set to the time at which the first item is due. */
 export class ReminderDriver {
   readonly #shard: Target
   readonly #alarm = new DueAlarm(
@@ -87,7 +87,7 @@ export class ReminderDriver {
   #checkState(number: number): Promise<void> | undefined {
     const { store } = this.#shard
     const check = (key: string | undefined): Promise<void> | undefined => {
-      // If a newer state has replaced this one, it has its own item. Otherwise this item is retried later.
+      // If a newer state has replaced this one, the newer state has its own item. Otherwise this item is retried later.
       if (key === undefined) return undefined
       store.entries.due.setState(number, Number.POSITIVE_INFINITY)
       store.entries.due.lowerKey(key, thisClock.dateMs() + RETRY_MS)

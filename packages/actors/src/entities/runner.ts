@@ -15,9 +15,9 @@ import { shardActor } from './shard.js'
 import type { AssignedPartition, InboxCursor, Member } from './storage/entity-log.js'
 
 export interface RunnerProtocol {
-  /** Answers once its current partitions are open, or with the error that prevented one from opening. */
+  /** Answers once the runner's current partitions are open. If one cannot be opened, answers with the error. */
   open(): Error | undefined
-  /** The first step of a stop, which may also be requested earlier. Answers once its entities' running handlers have finished. */
+  /** Answers once the running handlers of the entities have finished. This is the first step of a stop, but may be requested earlier. */
   drain(): void
 }
 
@@ -48,9 +48,9 @@ export function defineRunner<Args>(
   )
 }
 
-/** A runner that is not asked to open its partitions, as after a thread restart, opens them after this delay. */
+/** If a runner is not asked to open its partitions (after a thread restart, for example), it opens them after this delay. */
 const OPEN_AFTER_MS = 1_000
-/** How long a shard whose partition is revoked waits for its entities' handlers. */
+/** How long a shard waits for its entities' handlers after its partition is revoked. */
 const STOP_MS = 10_000
 /** Delay before a retry. It doubles with each consecutive failure. */
 const PAUSE_MS = 50
@@ -102,7 +102,7 @@ class Runner {
   }
 
   async join(): Promise<void> {
-    // `open` reports a denial. Failing here would restart the runner forever, and no caller would get an answer.
+    // Leave it to `open` to report a denial. Failing here would restart the runner forever, and no caller would get an answer.
     await this.#membership().catch((error) => (isDenial(error) ? undefined : Promise.reject(error)))
     this.#context.timers.once('open', OPEN_AFTER_MS, () => void this.open())
   }
@@ -113,7 +113,7 @@ class Runner {
     return new Promise((resolve) => this.#waiting.push(resolve))
   }
 
-  /** Called when its shards have stopped, or are about to be killed. */
+  /** Called when the runner's shards have stopped, or are about to be killed. */
   async leave(): Promise<void> {
     this.#isOver = true
     await this.#adjusting
@@ -245,7 +245,7 @@ class Runner {
     }
   }
 
-  /** Returns the assigned partitions. On failure, as after an eviction, kills all shards and leaves the group in order to rejoin it. */
+  /** Returns the assigned partitions. If that fails (after an eviction, say), kills all shards and leaves the group in order to rejoin. */
   async #fetchAssignment(): Promise<readonly AssignedPartition[]> {
     try {
       const assignment = await (await this.#membership()).share()

@@ -98,7 +98,7 @@ class Shard implements MessageRouter, ShardContext, Drainable {
     })
     this.#passivation = new Passivation(kernel, kind.settings, () => this.store.entries.closeFiles())
     const setUp = setUpJournaled(kind.options, ({ name }) => this.store.entries.entryOf(name).holder as Entity)
-    // Waiting handlers must not block the messages that they are waiting for. The entity limits them by size instead.
+    // No limit, because waiting handlers must not block the messages that they wait for. The entity limits their total size instead.
     const overlapMax = Number.POSITIVE_INFINITY
     this.#definition = defineActor<object, unknown>(setUp, {
       reentrant: kind.options.reentrant ?? true,
@@ -242,7 +242,7 @@ class Shard implements MessageRouter, ShardContext, Drainable {
     this.take(message)
   }
 
-  /** Announces the epoch to senders. One queued announcement serves all messages read so far, because it is appended after them. */
+  /** Announces the epoch to senders. One queued announcement is enough for all messages read so far, as it is appended after them. */
   #announceEpoch(): void {
     if (this.#isAnnouncing) return
     this.#isAnnouncing = true

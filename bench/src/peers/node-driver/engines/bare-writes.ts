@@ -20,7 +20,7 @@ export const engine: Engine = {
       if (durability === 'each') fdatasyncSync(file)
     }
 
-    /** Writes one buffer repeatedly. It holds as many full cycles of the values as the depth and `WRITE_BYTES` allow. */
+    /** Writes one buffer repeatedly. The buffer repeats the full set of values as often as the depth and `WRITE_BYTES` allow. */
     function produceRepeated(source: Source): void {
       const values = source.takeMany(VALUES)
       const once = Buffer.concat(values)

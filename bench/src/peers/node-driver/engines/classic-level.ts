@@ -13,7 +13,7 @@ interface Level {
 }
 
 const SECOND_MS = 1000
-/** As in LevelDB's own sequential write benchmark. The default of 4 MiB only creates more files. */
+/** The same size as in LevelDB's own sequential write benchmark. The default of 4 MiB only creates more files. */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024
 const READ_RECORDS = 1000
 

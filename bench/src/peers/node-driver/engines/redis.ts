@@ -15,12 +15,12 @@ type ParserClass = new (options: {
   returnError(error: Error): void
 }) => Parser
 
-/** Each socket write is limited to `WRITE_RECORDS` commands, and to the depth divided by `WRITE_SHARE`, so the pipeline never drains. */
+/** A socket write has at most `WRITE_RECORDS` commands, and at most depth / `WRITE_SHARE`, so that the pipeline never runs empty. */
 const WRITE_RECORDS = 100
 const WRITE_SHARE = 10
 const READ_RECORDS = 1000
 
-/** XADD and XRANGE over one raw connection. There is no client library, so that only the server is measured. */
+/** Sends XADD and XRANGE over one raw connection. It uses no client library, so that only the server is measured. */
 export const engine: Engine = {
   async open({ assignment, topic }) {
     const connection = await Connection.open(assignment)

@@ -14,10 +14,10 @@ interface SonicBoom extends EventEmitter {
 }
 type SonicBoomClass = new (options: Record<string, unknown>) => SonicBoom
 
-/** The write size. sonic-boom recommends a few KiB for throughput, but more is faster. */
+/** The write size. sonic-boom recommends a few KiB for throughput, but larger writes are faster. */
 const WRITE_BYTES = 64 * 1024
 const WRITE_BYTES_MAX = 1024 * 1024
-/** The write size with fsync. It exceeds the bytes in flight, so that one write and one sync cover them all. */
+/** The write size when fsync is on. It is larger than all records in flight together, so that one write and one sync cover them all. */
 const SYNCED_BYTES_MAX = 32 * 1024 * 1024
 
 export const engine: Engine = {

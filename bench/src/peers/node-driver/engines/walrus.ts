@@ -6,7 +6,7 @@ import { topicsInTurn, type Durability as Wanted } from '../../workload.js'
 import type { Engine } from '../engine.js'
 import type { Source } from '../source.js'
 
-/** `none` maps to `os`, because the peers too count a record only once the operating system has it. */
+/** `none` maps to `os`, because the peers also count a record only after it has reached the operating system. */
 const DURABILITY: Record<Wanted, Durability> = { none: 'os', each: 'disk', second: { everyMs: 1000 } }
 
 /** The number of segments that fit into the retention limit. Retention deletes only whole segments. */
@@ -16,7 +16,7 @@ const SEGMENTS_KEPT = 16
 const TOPICS_MANY = 4000
 const LANE_BYTES_MANY = 2 ** 30
 
-/** Records have a few hundred bytes, and a lane accepts batches of up to 512 KiB. */
+/** Records per batch. A record is a few hundred bytes long, and a lane accepts batches of up to 512 KiB. */
 const BATCH_RECORDS = 500
 
 function retentionOf({ retainBytes }: Assignment): TopicOptions {

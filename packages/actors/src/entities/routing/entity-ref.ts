@@ -6,15 +6,9 @@ import type { AskOptions, Asks, Tells } from '../../system/kernel/ref.js'
 export type EntitySubscribeOptions = Omit<SubscribeOptions, 'batch' | 'inFlight'> & {
   /** Limit on unanswered records. Each key has at most one in flight. Default: 1,000. */
   inFlight?: number | undefined
-  /**
-   * The delays between a record's attempts, as in `consumer.each`. By default it is retried forever, with a backoff from 20 ms
-   * to 30 s.
-   */
+  /** The delays between a record's attempts, as in `consumer.each`. By default, retries continue forever and back off from 20 ms to 30 s. */
   retryMs?: EachOptions['retryMs'] | undefined
-  /**
-   * The topic that receives a record that has no key, or whose last attempt has failed. Without it, the subscription ends as
-   * failed.
-   */
+  /** The topic for records that have no key or whose last attempt failed. If it is not set, such a record fails the subscription. */
   deadLetters?: string | undefined
   /** The time limit of an attempt, as in `consumer.each`. The entity may still handle a record that has timed out. Default: no limit. */
   timeoutMs?: number | undefined

@@ -72,7 +72,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
   readonly #method: string
   readonly #consumer: Consumer<Value>
   readonly #stopping = new AbortController()
-  /** By partition: the source name by which entities deduplicate records. It includes the creation time, as a recreated topic reuses offsets. */
+  /** By partition: the source name that entities use to deduplicate. It includes the creation time, as a recreated topic reuses offsets. */
   readonly #sources: string[] = []
   /** By partition: the latest timestamp among the records that were delivered. */
   readonly #latestMs: number[] = []
@@ -185,7 +185,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
   }
 }
 
-/** Retries forever, except for a record that crashes its process or thread, because each attempt would also take down the other keys. */
+/** Retries a record forever, unless it crashes its process or thread. In that case each attempt would also take down the other keys. */
 function defaultPause(hasDeadLetters: boolean): RetryPause {
   return (attempt, error) => {
     const endsThread = hasDeadLetters && attempt > 1 && cutOffBy(error) === 'thread'

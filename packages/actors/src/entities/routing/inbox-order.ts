@@ -1,6 +1,6 @@
 import type { InboxHeaders } from './messages.js'
 
-/** A sender is forgotten once at least this many others have sent since its last message. Each takes about 60 bytes. */
+/** A sender is forgotten once at least this many other senders have appeared since its last message. Each takes about 60 bytes. */
 const SENDERS_MAX = 50_000
 
 /**
@@ -13,7 +13,7 @@ export class InboxOrder {
   /** The previous generation of `#last`. It is kept because forgetting a busy sender would block its unanswered messages forever. */
   #older: Map<number, number> | undefined
 
-  /** Returns false for a duplicate, and for a message that will be resent after its predecessor. */
+  /** Returns false for a duplicate, or if the predecessor of the message is missing. In that case the sender will resend them in order. */
   admits({ sender, call, after }: InboxHeaders): boolean {
     // Earlier releases do not identify the sender, and append a message only once per epoch.
     if (sender === undefined) return true

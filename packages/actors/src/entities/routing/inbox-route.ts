@@ -16,7 +16,7 @@ class InboxCall extends Call implements LocalRecord {
   keyBytes!: Uint8Array
   value!: Uint8Array
   isNested = false
-  /** The number of appends that may have stored it. */
+  /** The number of appends that may have stored this call. */
   appends = 0
   /** The epoch of its last append, unless that append definitely failed. */
   sentIn: number | undefined
@@ -30,7 +30,7 @@ class InboxCall extends Call implements LocalRecord {
   }
 }
 
-/** How long the route keeps following the answers after the last expected one. Following keeps the process alive. */
+/** How long the route keeps reading the answers topic after the last expected answer. Reading keeps the process alive. */
 const LINGER_MS = 500
 /** Delay before retrying a failed read of the answers, or a failed append. */
 const RETRY_MS = 200
@@ -46,7 +46,7 @@ export class InboxRoute extends Route {
   readonly #id: string
   /** By number, in send order. */
   readonly #calls = new Map<number, InboxCall>()
-  /** Open calls by key, excluding subscription records. Counting slows down asks, so it starts only when a record could skip the inbox. */
+  /** Open calls by key, excluding subscription records. Counting slows down asks, so it starts only once a record could skip the inbox. */
   #othersByKey: Map<string, number> | undefined
   #writer: SharedWriter | undefined
   #epoch = -1
@@ -131,7 +131,7 @@ export class InboxRoute extends Route {
     })
   }
 
-  /** Hands the record to the current epoch's shard if that runs in this thread. Returns whether that shard now has the record. */
+  /** Hands the record to the current epoch's shard if that shard runs in this thread. Returns whether the shard now has the record. */
   #maybeHandOver(call: InboxCall): boolean {
     const epoch = this.#epoch
     if (call.handedIn === epoch) return true
@@ -159,7 +159,7 @@ export class InboxRoute extends Route {
     else this.#othersByKey.set(key, count)
   }
 
-  /** Unless it is refused here, the call is resent in the next round. */
+  /** Called when an append has failed. The call is either refused here or resent in the next round. */
   #onNotAppended(call: InboxCall, epoch: number, error: unknown): void {
     if (call.isOver) return
     const { code } = error as Partial<WalrusError>
@@ -230,7 +230,7 @@ export class InboxRoute extends Route {
 
   #onAnswer(record: StoredRecord): void {
     const { epoch, call: number, isRefusal, dedups } = (record.headers ?? {}) as Partial<AnswerHeaders>
-    // A lower epoch counts too: epochs are offsets in the answers topic, and decrease if a rescue truncates it.
+    // A lower epoch is also a new one, because epochs are offsets in the answers topic and decrease if a rescue truncates it.
     if (epoch !== undefined && epoch !== this.#epoch) {
       this.#epoch = epoch
       this.#mayRepeat = dedups === true
@@ -242,7 +242,7 @@ export class InboxRoute extends Route {
     else this.kernel.asks.resolve(call.ask, record.value)
   }
 
-  /** A denial tells the caller that nothing was done. If the message may already be in the inbox, report that doubt instead. */
+  /** Refuses the call. A plain denial means that nothing was done, so report an unknown outcome if the message may be in the inbox. */
   #deny({ ask, appends }: InboxCall, denial: WalrusError): void {
     this.kernel.asks.reject(ask, appends > 0 ? deniedInDoubt('the message', denial) : denial)
   }

@@ -92,7 +92,7 @@ export class KeyRef implements EntityRef<object> {
       resolve: () => {},
       reject: (error) => {
         const { code, field } = error as Partial<WalrusError>
-        // Neither is a new dead letter: the entity's thread counts unknown messages, and an unsendable answer means it was handled.
+        // Do not count these as dead letters. The entity's thread counts unknown messages, and an answer error means the handler ran.
         if (code === 'UNKNOWN_MESSAGE' || field === 'answer') return
         const { topic, routes } = this.#senders
         routes.kernel.deadLetters.add('stopped', method)

@@ -18,7 +18,7 @@ export interface LocalRecord {
   readonly number: number
   readonly isNested: boolean
   readonly origin: Origin | undefined
-  /** Called once its events are durable. No answer follows. */
+  /** Called once the record's events are durable. No answer is sent afterwards. */
   onStored(): void
 }
 

@@ -21,7 +21,7 @@ class LocalCall extends Call implements Sendable {
 
 /** A batch with this many messages is sent before the turn ends, so that the shard can start working. */
 const BATCH_MAX = 128
-/** An eighth of the shard's mailbox. A larger message is sent alone. */
+/** The byte limit of a batch, which is an eighth of the shard's mailbox. A larger message is sent alone. */
 const BATCH_BYTES_MAX = 32 * 1024
 
 /** A batch in flight. Its ask stays open until every call has an outcome. */

@@ -32,7 +32,7 @@ export const BATCH_METHOD = 'take'
 
 /** Optional metadata of a message. In the inbox these are headers, which a shard of an earlier release ignores. */
 export type Origin = Partial<TraceHeaders> & {
-  /** The token of the command that waits for its answer (`deadlocks.ts`). */
+  /** The token of the command that is waiting for the message's answer (`deadlocks.ts`). */
   readonly waiter?: string
 }
 
@@ -72,7 +72,7 @@ export class Message {
   isLate = false
   trace: TraceHeaders | undefined
   waiter: string | undefined
-  /** Set if it has skipped the inbox. */
+  /** Set if the message bypassed the inbox. */
   local: { onStored(): void } | undefined
   /** Where the answer goes: to the sender of a batch (`envelope` and `batchIndex`), or to the sender of the inbox message `call`. */
   readonly envelope: Envelope | undefined

@@ -8,7 +8,7 @@ import { partitionId } from './local-inbox.js'
 import { LocalRoute } from './local-route.js'
 import type { Route } from './route.js'
 
-/** A close keeps waiting while this many messages finish per interval, so it waits for a backlog but not for a few slow handlers. */
+/** Closing waits as long as this many messages finish per interval. It thus waits for a backlog, but not for a few slow handlers. */
 const DRAIN_PROGRESS = 1_000
 
 /** One thread's routes to the partitions of an entity type. */
@@ -43,7 +43,7 @@ export class Routes {
     this.#isClosing = true
   }
 
-  /** The route to the key's partition, chosen as a producer would choose it. */
+  /** The route to the key's partition. Keys map to partitions in the same way as in a producer. */
   of(key: string): Route {
     const routes = this.#routes
     return routes.length === 1 ? routes[0] : routes[partitionOfKey(Buffer.from(key), routes.length)]

@@ -7,13 +7,13 @@ import type { AskOptions } from '../../system/kernel/ref.js'
 import type { Mark, Origin } from './messages.js'
 
 export interface SendOptions extends AskOptions {
-  /** The approximate size of the arguments. Set only if nothing else refers to them, so that they need not be copied. */
+  /** The approximate size of the arguments. Set only if no other code refers to them, in which case they need not be copied. */
   ownBytes?: number | undefined
 }
 
-/** A message that its sender waits for. */
+/** A message whose sender is waiting for the outcome. */
 export class Call implements Asker {
-  /** Whether it was answered, was refused, timed out or was aborted. */
+  /** Whether the call has ended with an answer, a refusal, a timeout or an abort. */
   isOver = false
   /** The number of the kernel ask that tracks its deadline. */
   ask = 0
@@ -46,7 +46,7 @@ export class Call implements Asker {
 const KEY_OPEN_MAX = 10_000
 /** The limit across all keys of the partition. It bounds memory if many keys are slow, or if no process runs the entity type. */
 const OPEN_MAX = 50_000
-/** A key without open messages has a higher limit, so that a few slow keys cannot starve it. */
+/** The higher limit that applies to a key without open messages, so that a few slow keys cannot starve it. */
 const IDLE_OPEN_MAX = 100_000
 
 /** One thread's route to one partition of an entity type, wherever its shard runs. Messages arrive in the order of `send`. */
@@ -56,7 +56,7 @@ export abstract class Route {
   readonly kernel: Kernel
   readonly #here: Address
   #numberNext: number
-  /** Maintained only while many messages are open, because it slows down asks. */
+  /** Open messages by key. Counting them slows down asks, so it is done only while many messages are open. */
   #openByKey: Map<string, number> | undefined
   /** Callers that are waiting for room, by key. */
   readonly #waiters = new Map<string, (() => void)[]>()

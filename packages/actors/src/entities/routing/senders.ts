@@ -32,7 +32,7 @@ export class Senders implements Entities<object> {
     return this.#closing !== undefined || this.routes.isClosed
   }
 
-  /** While closing, running handlers of entities may still send. */
+  /** While this object is closing, entity handlers that are still running may send messages. */
   get takesMessages(): boolean {
     return !this.isClosed || (!this.#hasClosed && !this.routes.hasEnded && isInEntity())
   }

@@ -9,7 +9,7 @@ const TIMESTAMP_AT = 8
 /** The position of the key's previous record, or -1. */
 const EARLIER_AT = 16
 const KEY_LENGTH_AT = 24
-/** This length and the next are -1 if the record has no headers or no value. */
+/** The lengths of the headers and of the value. Each is -1 if the record does not have that part. */
 const HEADERS_LENGTH_AT = 28
 const VALUE_LENGTH_AT = 32
 const IS_TAKEN_AT = 36
@@ -60,7 +60,7 @@ export class Backlog {
     return this.#newest.get(key) >= 0
   }
 
-  /** Removes the key's remaining records, and returns copies in order, or undefined if there are none. */
+  /** Removes the key's remaining records, and returns copies of them in order. Returns undefined if there are none. */
   take(key: Uint8Array): StoredRecord[] | undefined {
     const view = this.#view
     let records: StoredRecord[] | undefined

@@ -14,7 +14,7 @@ export function isDeletion(event: StoredRecord): boolean {
   return answersForgotten(event) !== undefined
 }
 
-/** Whether a deletion, which set `below`, covers this answer. Answers without an id are kept: they mark messages as finished. */
+/** Whether the deletion that set `below` applies to this answer. Answers without an id are kept, as they mark messages as finished. */
 export function isForgotten(answer: StoredRecord, below: number | undefined): boolean {
   return below !== undefined && answer.offset < below && answer.headers?.['id'] !== undefined
 }

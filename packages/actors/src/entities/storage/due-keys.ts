@@ -3,7 +3,7 @@
 import { DueIndex, type DueItems } from '../../runtime/due-index.js'
 import { retryPauseMs } from './reminder-set.js'
 
-/** Above all offsets, and below the numbers that `StateIndex` assigns to newly written states. */
+/** The first id for keys. It is above all offsets, and below the numbers that `StateIndex` assigns to newly written states. */
 const KEY_IDS_FROM = 2 ** 51
 
 /**
@@ -58,7 +58,7 @@ export class DueKeys {
     this.setState(item.id, dueMs)
   }
 
-  /** Moves the key's item earlier, but never later. Use it for a key that is not loaded, which may have earlier reminders. */
+  /** Moves the key's item to an earlier time, never to a later one. Use it if the key is not loaded and so may have earlier reminders. */
   lowerKey(key: string, dueMs: number): void {
     const item = this.#byKey.get(key)
     this.setKey(key, Math.min(dueMs, item === undefined ? dueMs : this.#index.get(item.id)!))

@@ -22,7 +22,7 @@ export function dueMsIn(bytes: Uint8Array, from: number, length: number): number
   return scratch.getFloat64(0)
 }
 
-/** Invariant: the first `#count` of `#offsets` ascend. */
+/** Invariant: the first `#count` elements of `#offsets` are in ascending order. */
 export class DueStates {
   #offsets: Float64Array = new Float64Array(0)
   #dueMs: Float64Array = new Float64Array(0)

@@ -18,7 +18,7 @@ const NONE: readonly StoredRecord[] = []
 /** Restores a state without the user's code. */
 const AS_STORED = {} as EntityType['options']
 
-/** Stores the definition's version in the partition, so that older code cannot open it. Returns undefined if already durable. Never rejects. */
+/** Stores the definition's version, so that older code cannot open the partition. Returns undefined if already stored. Never rejects. */
 type ClaimVersion = () => Promise<void> | undefined
 
 /** Only reads the log. Owned by the partition's store. */
@@ -61,7 +61,7 @@ export class EntityLoader {
     return entry.loading
   }
 
-  /** Reads the records before the checkpoint of a key that the checkpoint lists as `behind`. These are not in the backlog. */
+  /** For a key that the checkpoint lists as `behind`, reads its records from before the checkpoint. These are not in the backlog. */
   async #findRecords(entry: Entry): Promise<void> {
     const find = (what: keyof Position) =>
       recordsOf(this.#log[what], entry.keyBytes, entry.behindFrom![what], entry.unreadTo![what])

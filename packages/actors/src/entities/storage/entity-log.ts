@@ -8,7 +8,7 @@ import type { RecordLookup } from '../../log/read/record-lookup.js'
 export interface EntityLog {
   /** The name of the events topic. */
   readonly name: string
-  /** Distinguishes it from an entity type of the same name whose topics were deleted. */
+  /** Distinguishes this entity type from an earlier one with the same name whose topics were deleted. */
   readonly id: string
   readonly partitions: readonly EntityPartition[]
   /** Whether other processes may run the entity type too. All messages and answers then go through the log. */
@@ -59,7 +59,7 @@ export interface LogPartition {
   /** Becomes the only writer. Once this resolves, earlier writers are fenced. */
   take(): Promise<SoleWriter>
   writer(): SharedWriter
-  /** Reads to the end, or with a signal follows the partition until it aborts. Throws if records are missing. */
+  /** Reads to the end. If `signal` is given, follows the partition until the signal aborts. Throws if records are missing. */
   read(from: number, signal?: AbortSignal): AsyncIterable<StoredBatch>
   lookup(): RecordLookup<StoredRecord>
   trim(before: number): Promise<void>

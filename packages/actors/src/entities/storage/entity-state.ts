@@ -15,7 +15,7 @@ export type MessageId = string | number
 /** The headers of an event, which identify its cause. */
 export type EventHeaders = VersionHeaders & {
   id?: MessageId
-  /** On events that a handler persisted before its first `await`: the number of these events. */
+  /** The number of events that the handler persisted before its first `await`. Set only on those events. */
   of?: number
   /** On events caused by a subscription's record: the record's source and its `SourcePosition`. */
   source?: string
@@ -37,7 +37,7 @@ export type AnswerHeaders = {
   call?: number | undefined
   /** Set if the value is an error. */
   isRefusal?: true | undefined
-  /** Set if the shard deduplicates the inbox, so that senders may append a message again. Earlier releases do not. */
+  /** Set if the shard deduplicates the inbox, so that senders may append a message again. Earlier releases do not deduplicate. */
   dedups?: true | undefined
 }
 
@@ -47,8 +47,8 @@ export type StateHeaders = VersionHeaders & {
   /** `StoredDone`, packed separately because opening a partition needs only `at`. */
   done?: Uint8Array
   /**
-   * When the first reminder is due, or when a deleted entity expires. If a reminder is failing, this is at most the time of the write. It
-   * is the first header, so that it can be found without decoding when the partition is opened.
+   * When the first reminder is due, or when a deleted entity expires. If a reminder is failing, this is no later than the time of the
+   * write. It is the first header, so that it can be found without decoding when the partition is opened.
    */
   due?: number
   reminders?: Uint8Array
@@ -77,7 +77,7 @@ const BEGUN_MS = 24 * 3_600_000
 const RESENT_ID_MS = 10 * 60_000
 /** Limit on the past states that are embedded in one state record. */
 const PAST_BYTES_MAX = 1024 * 1024
-/** Limit on the ids that `idsMs` keeps for messages that failed after storing events. */
+/** How many ids `idsMs` may keep for messages that failed after storing events. */
 const FAILED_IDS_MAX = 10_000
 
 /**
@@ -162,12 +162,12 @@ export class EntityState {
     }
   }
 
-  /** When its next reminder that is not busy is due, or else when it expires. Infinity if neither applies. */
+  /** When the entity's next reminder is due, ignoring busy ones. If there is none, when the entity expires, or else infinity. */
   dueMs(busy?: { has(name: string): boolean }): number {
     return this.reminders?.next(busy)?.dueMs ?? this.expiresMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** Returns true if this call expired it. Its next stored state is then a tombstone. */
+  /** Returns true if this call expired the deleted entity. Its next stored state is then a tombstone. */
   maybeExpire(nowMs: number): boolean {
     if (this.expiresMs === undefined || nowMs < this.expiresMs) return false
     this.expiresMs = undefined
