@@ -16,7 +16,7 @@ import type { HandshakeFailure, OnHandshake, Tls, TlsClientSettings, TlsPeer, Tl
 
 const nodeTls = (): typeof import('node:tls') => process.getBuiltinModule('node:tls')
 
-/** AES-128 costs a receiver a sixth less than Node's default, AES-256. */
+/** AES-128 is preferred, because decrypting it costs a sixth less than Node's default, AES-256. */
 const PROTOCOL = {
   minVersion: 'TLSv1.3',
   ciphers: 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256',
@@ -24,12 +24,12 @@ const PROTOCOL = {
 
 /** OpenSSL's errors for bytes that are not a TLS record. */
 const NOT_TLS = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/
-/** 64, 128 and 256 KiB measured equally fast. */
+/** The size of the slices that a write is split into. In benchmarks, 64, 128 and 256 KiB were equally fast. */
 const SLICE_BYTES = 128 * 1024
 type Piece = Parameters<NonNullable<TLSSocket['_writev']>>[0][number]
 const UNKNOWN: TlsPeer = { kind: 'unknown' }
 
-/** Accept only the derived certificate's signature type, or a server may present a default certificate with another key type. */
+/** Accepts only the derived certificate's signature type. Otherwise a server may present a default certificate with another key type. */
 const derivedContext = (caKey: string, own?: SecureContextOptions): SecureContext =>
   nodeTls().createSecureContext({ ...PROTOCOL, ...own, ca: trustAnchorOf(caKey), sigalgs: 'ecdsa_secp256r1_sha256' })
 const contextOfClient = remembered((caKey) => derivedContext(caKey))
@@ -135,7 +135,7 @@ function connect(tcp: Socket, settings: TlsClientSettings, done: OnHandshake): v
   const begin = (): void => {
     try {
       const { options, peer } = dialling(settings)
-      // Explicit, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn it off.
+      // Set `rejectUnauthorized` explicitly, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn verification off.
       const socket = nodeTls().connect({ ...options, socket: tcp.setNoDelay(true), rejectUnauthorized: true })
       socket.once('secureConnect', () => handshake.succeed(socket, peer))
       socket.on('error', (error: NodeJS.ErrnoException) => {

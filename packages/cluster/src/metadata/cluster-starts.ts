@@ -37,7 +37,7 @@ export class ClusterStarts {
     return (this.#registers.get(STARTS_KEY)?.value as ClusterStart[] | undefined) ?? []
   }
 
-  /** The registers to set when a node registers. `isFirst` means that it has found no other node running in its registered incarnation. */
+  /** The registers to set when a node registers. `isFirst`: the node has found no other node that is still running since it registered. */
   registration(node: number, isFirst: boolean, dateMs: number, cursorsLease: number | undefined): [string, unknown][] {
     let starts = this.#without(node)
     if (isFirst && this.#catalog.topics.size > 0) {
@@ -54,8 +54,8 @@ export class ClusterStarts {
   }
 
   /**
-   * The starts, with their epochs reset if the node ran an earlier release. Clients then saw plain lease numbers as epochs, and would
-   * mistake a later increase for a truncation.
+   * Returns the starts, with their epochs reset to 0 if the node ran an earlier release. That release gave clients plain lease numbers as
+   * epochs, so they would mistake a later increase for a truncation.
    */
   #without(node: number): readonly ClusterStart[] {
     const entry = this.#catalog.nodes.get(node)
@@ -77,7 +77,7 @@ export class ClusterStarts {
     return number + Math.max(0, start.leaderEpoch - leaseFirst)
   }
 
-  /** Where the partition ended at the last start. Undefined if it was created later. */
+  /** Where the partition ended at the last cluster start. Undefined if the partition was created after that start. */
   lastOf(partition: string): Divergence | undefined {
     const start = this.#all.at(-1)
     if (start === undefined) return undefined
@@ -87,7 +87,7 @@ export class ClusterStarts {
     return lease && { id: start.dateMs, offset: lease.first, leaderEpoch: this.leaderEpochOf(partition, lease.number) }
   }
 
-  /** Where the cursor log ended at the last start, given its chain of leases. */
+  /** Where the cursor log ended at the last cluster start. `chain` is the log's chain of leases. */
   cursorsEnd(chain: readonly Lease[]): number {
     const last = this.#all.at(-1)?.cursorsLease
     const next = last === undefined ? undefined : chain.find(({ number }) => number > last)

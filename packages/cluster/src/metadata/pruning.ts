@@ -3,14 +3,14 @@
 import { type Catalog, deletedKey, type Lease, type LeaseEntry, leaseKey, partitionOf, topicKey } from './catalog.js'
 import type { Registers } from './registers.js'
 
-/** The balancer, clients and delayed messages refer to the last few leases. */
+/** How many of the newest leases are always kept, because the balancer, clients and delayed messages may refer to them. */
 export const LEASES_KEPT = 8
 
 const OF_PARTITIONS = /^(lease|trimmed|stored|history)\//
 const OF_NAMES = /^(topic|name|deleted)\//
 const OF_TOKENS = /^(token|used-hash)\//
 
-/** A pruned register has version 0 again, so any pruning invalidates the pending changes that expect such a key. See `Metadata.change`. */
+/** Whether the register can be pruned. Pruning resets its version to 0, which invalidates changes that expect it. See `Metadata.change`. */
 export const isPrunable = (key: string): boolean => OF_PARTITIONS.test(key) || OF_NAMES.test(key) || OF_TOKENS.test(key)
 
 /** The registers of deleted topics' partitions. Their keys are never reused, so a node that does not drop them makes the same decisions. */
@@ -25,7 +25,7 @@ export function deletedRegisters(registers: Registers, catalog: Pick<Catalog, 'i
   })
 }
 
-/** The cleared token registers up to `versionMax`. They only prevent delayed calls from restoring a revoked token. */
+/** The cleared token registers with versions up to `versionMax`. Their only purpose is to stop a delayed call from restoring a revoked token. */
 export function tokenTraces(registers: Registers, versionMax: number): string[] {
   return [...registers.everSet()].filter(
     (key) => OF_TOKENS.test(key) && registers.get(key) === undefined && registers.versionOf(key) <= versionMax,
@@ -58,7 +58,7 @@ export function guardsOf(key: string): string[] {
 
 export interface ChainPruning {
   drop: string[]
-  /** The lease to mark with `isAfterPruned`, before or together with the first drop. */
+  /** The lease to mark with `isAfterPruned`. It must be marked no later than the first drop. */
   base: Lease | undefined
 }
 

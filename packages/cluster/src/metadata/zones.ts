@@ -1,6 +1,6 @@
 export type Zones = ReadonlyMap<number, { zone?: string | undefined }>
 
-/** Counts the `others` in the node's zone, excluding the node itself and `except`. A node without a zone shares it with no other. */
+/** Counts how many of `others` are in the node's zone, excluding the node itself and `except`. Returns 0 if the node has no zone. */
 export function zoneMates(zones: Zones, node: number, others: readonly number[], except?: number): number {
   const zone = zones.get(node)?.zone
   if (zone === undefined) return 0

@@ -37,11 +37,11 @@ import { SHORT_VERSION, shortHeadOfRead } from './wire/short-messages.js'
 import { TOO_LARGE_TO_UNPACK, UNPACKED_BYTES_MAX } from './wire/unpacked-size.js'
 
 export interface ClientLimits {
-  /** A connection is not read while it has this many bytes in flight. */
+  /** The node stops reading from a connection while it has this many bytes in flight. */
   bytesMax: number
   /** If all connections together exceed this, the one with the most bytes in flight is closed. */
   allBytesMax: number
-  /** How long a connection may take to greet, or may pause in the middle of a frame. */
+  /** How long a client may take to send its greeting, or may pause in the middle of a frame. */
   stallMs: number
 }
 
@@ -54,7 +54,7 @@ export interface ClientConnectionsOptions extends Partial<ClientLimits> {
   authenticator?: Authenticator | undefined
   /** Set on a data thread, whose port requires this key. */
   key?: string
-  /** Finds the port to announce to a client that appends or reads at the wrong one. The call still goes to `answer`. */
+  /** Finds the correct port to announce to a client that appends or reads at the wrong port. The call is still passed to `answer`. */
   routeOf?: RouteOf
   /** Called when a client has greeted at this data thread's port. */
   onReached?: () => void
@@ -63,12 +63,12 @@ export interface ClientConnectionsOptions extends Partial<ClientLimits> {
 }
 
 const LIMITS: ClientLimits = { bytesMax: 16 * 1024 * 1024, allBytesMax: 512 * 1024 * 1024, stallMs: 30_000 }
-/** The minimum charge for a pending call, in addition to its own bytes. A read is charged for its possible answer. */
+/** The minimum bytes counted as in flight for a pending call, on top of its own size. A read counts more, to reserve room for its answer. */
 const CALL_BYTES = 1024
 const READ_BYTES = 1024 * 1024
 /** The maximum overhead of an answer to `read`, excluding its batches. */
 const READ_HEAD_BYTES = 128
-/** Receipts are dropped while this many bytes are unsent. That leaves room for the receipts of many partitions. */
+/** Receipts are dropped while this many bytes are waiting to be sent. The limit leaves room for the receipts of many partitions. */
 const RECEIPTS_BYTES_MAX = 64 * 1024
 
 /**
@@ -148,7 +148,7 @@ class BinaryConnection {
   /** The newest protocol version that both sides support. */
   #version = 0
   #caller: Caller = PLAIN_CALLER
-  /** No call is read, and no byte counts as in flight, before the greeting is accepted. */
+  /** Until the greeting is accepted, calls are not read and bytes are not counted as in flight. */
   #stage: 'new' | 'authenticating' | 'greeted' = 'new'
   #isPaused = false
   #isReading = false
@@ -172,7 +172,7 @@ class BinaryConnection {
     if (!this.#greetsLast) socket.write(encodeMessage(options.hello()))
     socket.on('data', (chunk: Buffer) => {
       this.#heardMs = machine.nowMs()
-      // Reading may free the chunk.
+      // Save the length first, because reading may free the chunk.
       const bytes = chunk.length
       this.#unreadBytes += bytes
       this.#frames.add(chunk)
@@ -272,7 +272,7 @@ class BinaryConnection {
     })
   }
 
-  /** Each part is charged as a separate call until it is answered, so a slow partition does not hold back the others. */
+  /** Each part counts as a separate call in flight until it is answered, so a slow partition does not hold back the others. */
   #appendMany(id: number, args: readonly unknown[], frameBytes: number, unpackedBytes: number): void {
     let checked: AppendManyArguments
     try {
@@ -391,7 +391,7 @@ class BinaryConnection {
   }
 }
 
-/** Throws if a batch exceeds a frame, which happens only in an adopted log. Otherwise the client would reconnect and retry forever. */
+/** Throws if a batch is too large for a frame, so that the client does not reconnect and retry forever. Only adopted logs have such batches. */
 function requireFitting({ bytes, first }: Batches): void {
   if (bytes.length + READ_HEAD_BYTES <= FRAME_BYTES_MAX) return
   const message = `the batch at offset ${first} has ${bytes.length} bytes, and a frame carries at most ${FRAME_BYTES_MAX}; read it from a node's folder with 'walrus read --dir'`

@@ -5,7 +5,7 @@ import type { Address, Hello, Refusal } from './wire/messages.js'
 const ID_BYTES_MAX = 64
 /** Two words: the lengths of the id and of the addresses. */
 const LENGTHS_BYTES = 8
-/** Room for 16 addresses with the longest host names. */
+/** How many node addresses are stored. The space below fits that many, even with the longest host names. */
 const ADDRESSES_MAX = 16
 const ADDRESSES_BYTES_MAX = 8 * 1024
 /** How many addresses of other clusters are remembered for error messages. */
@@ -27,7 +27,7 @@ export class ClusterIdentity {
   readonly #length: Int32Array
   readonly #bytes: Buffer
   readonly #addresses: Buffer
-  /** The id of the other cluster that last answered, by address. */
+  /** For each address, the id of the other cluster that last answered there. */
   readonly #others = new Map<string, string>()
 
   constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(LENGTHS_BYTES + ID_BYTES_MAX + ADDRESSES_BYTES_MAX)) {
@@ -37,7 +37,7 @@ export class ClusterIdentity {
     this.#addresses = Buffer.from(memory, LENGTHS_BYTES + ID_BYTES_MAX)
   }
 
-  /** For a client that knows its cluster before it connects. */
+  /** Creates the identity for a client that knows its cluster before it connects. */
   static of(id: string): ClusterIdentity {
     const identity = new ClusterIdentity()
     identity.#adopt(id)
@@ -69,7 +69,7 @@ export class ClusterIdentity {
     Atomics.store(this.#length, 1, this.#addresses.write(text))
   }
 
-  /** Adopts the cluster of the first greeting, and refuses every other one from then on. */
+  /** Adopts the cluster named in the first greeting. From then on, refuses greetings from any other cluster. */
   check({ cluster }: Hello, address: Address): Refusal | undefined {
     const id = typeof cluster === 'string' ? cluster.slice(0, ID_BYTES_MAX).replace(/[^\w-]/g, '?') : ''
     if (this.id === '') this.#adopt(id)

@@ -9,7 +9,7 @@ export const KEEP_ALIVE_MS = 10_000
 export interface Connection {
   readonly socket: Socket
   readonly isSecure: boolean
-  /** The other side has a certificate of the derived CA with this key. */
+  /** Set if the other side has a certificate from the derived CA. The value is that CA's key. */
   readonly caKey?: string | undefined
   /** The token to present. Set only if the other side is a verified node. */
   readonly token?: string | undefined

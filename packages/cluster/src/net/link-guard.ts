@@ -44,7 +44,7 @@ export class LinkGuard {
     return { reason, isFinal: false }
   }
 
-  /** A final refusal retires a node permanently, so a node with a secret trusts one only over TLS. */
+  /** A final refusal retires a node permanently, so a node that has a secret treats a refusal as final only if it arrives over TLS. */
   believed(refusal: Refusal, { isSecure }: Connection): Refusal {
     const hasSecret = (this.#security?.().secrets.length ?? 0) > 0
     if (!refusal.isFinal || isSecure || !hasSecret) return refusal

@@ -15,13 +15,13 @@ export interface LinkEvents {
   /** The other side has identified itself. Return a refusal to reject it. */
   onHello(hello: Hello): Refusal | undefined
   onMessage(message: NodeMessage): void
-  /** The other side is slowly receiving what was sent, or replicating it. */
+  /** Called when the other side reports that it is still receiving or replicating what was sent. */
   onReceipt(receipt: Receipt): void
   /** Frames are arriving slowly. */
   onReceiving(): void
   /** Batches of the partition are slowly arriving at the other side. */
   onReplicating(partition: string): void
-  /** The other side has refused this one. */
+  /** Called when the other side has refused this side. */
   onRefused(refusal: Refusal): void
   /** `denial` is set if retrying the dial cannot help. */
   onClosed(ending: Ending, denial?: WalrusError): void
@@ -54,7 +54,7 @@ export class Link {
   /** This side's greeting, until it is sent. */
   #own: Hello | undefined
   readonly #waitingBytesMax: number
-  /** The position in `sentBytes` at which each partition's last large replication message ends. Removed once a receipt confirms it. */
+  /** For each partition, the position in `sentBytes` where its last large replication message ends. A receipt for it removes the entry. */
   readonly #replicationEnds = new Map<string, number>()
   #movedMs = Number.NEGATIVE_INFINITY
   #wantsReceipts = false
@@ -75,7 +75,7 @@ export class Link {
   ) {
     this.#machine = machine
     this.#messages = new MessageReader(own.node !== 0, GREETING_BYTES_MAX)
-    // A client gets room for one more frame, so that its other calls can queue after its largest batch.
+    // A client's limit is one frame higher, so that its other calls can queue behind a batch of the maximum size.
     this.#waitingBytesMax = WAITING_BYTES_MAX + (own.node === 0 ? FRAME_BYTES_MAX : 0)
     this.#inflow = new Inflow(machine)
     this.#own = own
@@ -131,7 +131,7 @@ export class Link {
   }
 
   #receive(chunk: Buffer): void {
-    // Reading may free the chunk.
+    // Save the length first, because reading may free the chunk.
     const bytes = chunk.length
     try {
       for (const message of this.#isOver ? [] : this.#messages.add(chunk)) {

@@ -35,9 +35,9 @@ export interface LinksOptions {
   onMessage: (from: number, message: NodeMessage) => void
   /** Runs a call from another node. The name and arguments are untrusted. */
   answer: (name: string, args: readonly unknown[]) => unknown
-  /** Another node has refused this one. */
+  /** Called when another node has refused this node. */
   onRefused: (refusal: Refusal) => void
-  /** The node's host refuses connections, so its process has exited. */
+  /** Called when the node's host refuses connections, which means that its process has exited. */
   onGone: (node: number) => void
   /** Batches of the partition are slowly arriving at another node. */
   onReplicating?: (partition: string) => void
@@ -45,18 +45,18 @@ export interface LinksOptions {
   opening?: Uint8Array
   /** Set on a data thread, whose port requires this key. Its links carry only replication messages and reads. */
   key?: string
-  /** Finds the port to announce to a node that sends a replica's message to the wrong one. The message still goes to `onMessage`. */
+  /** Finds the correct port to announce to a node that sends a replica's message to the wrong port. The message still goes to `onMessage`. */
   routeOf?: RouteOf
   /** Another node has greeted at this data thread's port. */
   onReached?: (node: number) => void
-  /** A port that another node keeps announcing does not greet, so its main port is used. Called at most once for each node. */
+  /** Called if a port that another node keeps announcing sends no greeting. That node's main port is used instead. At most one call per node. */
   onUnreachable?: (node: number, address: Address) => void
 }
 
 /** How long a call may go without progress. */
 const ASK_MS = 2000
 const REDIAL_MS = 200
-/** The delay after a long-lived connection ends. By then a killed process has closed its port too, so the redial detects that it is gone. */
+/** The redial delay after a long-lived connection ends. A killed process has closed its port by then, so the redial detects its exit. */
 const FIRST_REDIAL_MS = 20
 /** The delay after a denial. A renewed token is noticed within this time; the dialler decides whether to contact the node. */
 const DENIED_REDIAL_MS = 1000
@@ -286,7 +286,7 @@ export class Links {
           opening,
           {
             ...events,
-            // The address may now belong to another node, or may lead back to this one if it is a wildcard.
+            // The address may now belong to another node. A wildcard address may even lead back to this node.
             onHello: (hello) =>
               checkAddress?.(hello, address) ?? (hello.node === node ? events.onHello(hello) : notThere(node, address)),
           },
@@ -358,7 +358,7 @@ export class Links {
     })
   }
 
-  /** The calls of the connection that currently carries the partition's records, or undefined if none is ready. */
+  /** Returns the open calls of the connection that currently carries the partition's records, or undefined if no connection is ready. */
   forRecords(node: number, partition: string): OpenCalls | undefined {
     const link = this.#routes.linkTo(node, partition) ?? this.#channels.get(node)?.[1].link
     return link?.isReady ? this.#calls.get(link) : undefined
@@ -417,7 +417,7 @@ export class Links {
     return this.#listener.report()
   }
 
-  /** The time since the last message on a connection that the node dialled, or infinity if there was none. */
+  /** The time since the last message arrived on a connection dialled by `node`, or infinity if none has arrived. */
   silentMs(node: number): number {
     return this.#options.machine.nowMs() - (this.#heardMs.get(node) ?? Number.NEGATIVE_INFINITY)
   }
@@ -452,7 +452,7 @@ const notThere = (node: number, address: Address): Refusal => ({
   isFinal: false,
 })
 
-/** Returns a refusal if the two sides have no version in common. It names no node, so that it is logged once and not once per peer. */
+/** Returns a refusal if the two sides have no version in common. The reason names no node, so that it is logged once and not per peer. */
 export function otherVersion(own: Versions, other: Versions): Refusal | undefined {
   const [older, newer] = [own, other].sort((one, next) => one.version - next.version)
   const { version, versionMin = version } = newer

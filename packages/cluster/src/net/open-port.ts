@@ -10,7 +10,7 @@ export interface OpenPort extends Address {
   close(): Promise<void>
 }
 
-/** Detects a dead client host within minutes, instead of the default two hours. */
+/** These settings detect a dead client host within minutes, instead of the default two hours. */
 const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 60_000 }
 
 /** Resolves once clients can connect. `whom` and `field` appear in the error if the port cannot be opened. */

@@ -14,9 +14,9 @@ const IDLE_CHECKS = 30
 export const PORT_SILENT_MS = 3000
 const REDIAL_MS_MIN = 250
 const REDIAL_MS_MAX = 60_000
-/** One or two failures may only mean that the thread has just exited. */
+/** How many failed dials cause a warning. One or two failures may only mean that the thread has just exited. */
 const FAILURES_BEFORE_WARNING = 3
-/** Per node. Further partitions use the node's main port. */
+/** The maximum number of routes per node. Further partitions use the node's main port. */
 const ROUTES_MAX = 65_536
 const PORTS_MAX = 256
 const NAME_LENGTH_MAX = 1024

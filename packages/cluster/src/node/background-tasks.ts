@@ -3,7 +3,7 @@
 import { isError, systemErrorCode } from '@walrus-log/core'
 import type { NodeEvent } from './options.js'
 
-/** Not reported: unreachable nodes and a missing majority have their own events, and `CLOSED` is normal during shutdown. */
+/** These errors are not reported. Unreachable nodes and a missing majority have their own events, and `CLOSED` is normal during shutdown. */
 const EXPECTED: ReadonlySet<string> = new Set(['ASK_TIMEOUT', 'NOT_CONNECTED', 'CLOSED'])
 
 export class BackgroundTasks {

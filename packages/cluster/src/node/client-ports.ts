@@ -43,7 +43,7 @@ export function clientPortOf({ machine, settings, security, text, connections }:
   }
 }
 
-/** Only a node with a Kafka port loads `kafka/`. */
+/** Serves the Kafka protocol. The `kafka/` folder is loaded only if the node has a Kafka port. */
 export function kafkaPortOf(node: KafkaNode, isEnded: () => boolean) {
   const { machine, settings } = node
   let listener: KafkaListener | undefined

@@ -141,7 +141,7 @@ export class ClusterNode {
     const { machine, membership, threads } = this.parts
     this.#base.phase = 'closing'
     threads.stop()
-    // Let the answers that the exclusion triggers be sent first.
+    // If the node was excluded, pause first so that the answers caused by the exclusion are sent.
     this.#closing ??=
       membership.identity.excluded === '' ? this.#close() : pause(machine, 0).then(() => this.#base.end())
     return this.#closing

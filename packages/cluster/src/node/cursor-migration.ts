@@ -10,7 +10,7 @@ import type { TextApi } from './api/text.js'
 import type { Needs } from './part.js'
 import { CURSORS_PARTITION, FORMER_CURSORS_TOPIC } from './topics.js'
 
-/** Topics are named as by `Catalog.idOf`. */
+/** Topics are identified by the id that `Catalog.idOf` returns. */
 type FormerRecord = { move: [topic: string, next: number] } | { cursors: [topic: string, next: number][] }
 
 type Options = Needs<'catalog' | 'topics' | 'tasks'> & { text: TextApi; reads: ReadApi }

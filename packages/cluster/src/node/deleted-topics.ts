@@ -19,7 +19,7 @@ const RETRY_MS = 1000
 /** Removes the files of deleted topics, even those deleted while the node was down. Topics unknown to the metadata are left alone. */
 export class DeletedTopics {
   readonly #options: DeletedTopicsOptions
-  /** The last attempt, by topic name. */
+  /** The last removal attempt for each topic name. */
   readonly #removals = new Map<string, Promise<void>>()
   /** Removals run one at a time, because each also finishes any interrupted ones. */
   readonly #inOrder = inOrder()
@@ -29,7 +29,7 @@ export class DeletedTopics {
     this.#options = options
   }
 
-  /** Starts once no replica has the files open, and retries until they are gone. */
+  /** Removes the topic's files once no replica has them open, and retries until they are gone. */
   remove(topic: string, released?: Promise<unknown>): void {
     const { machine, onRemovalFailed } = this.#options
     const removal = Promise.allSettled([released, this.#removals.get(topic)]).then(() =>

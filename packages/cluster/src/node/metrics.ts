@@ -38,7 +38,7 @@ export interface Measured extends Needs<'replicas' | 'isAlive'> {
   groups: GroupApi
   tier: Tier | undefined
   kafka: KafkaListener | undefined
-  /** The sum for all ports of all threads. */
+  /** The totals over all ports of all threads. */
   ports: AdmissionReport
   expiries: Expiry[]
   status: () => Promise<RaftStatus>

@@ -26,7 +26,7 @@ interface Surplus {
 export class MovedReplicas {
   readonly #options: MovedReplicasOptions
   readonly #surplus = new Map<string, Surplus>()
-  /** Partitions for which the disk has no files left from an earlier incarnation. */
+  /** The lease chains of partitions that are known to have no files left on disk from an earlier incarnation. */
   readonly #searched = new WeakSet<readonly Lease[]>()
   #isBusy = false
 
@@ -135,7 +135,7 @@ export class MovedReplicas {
   }
 }
 
-/** If a rescue excluded this node, its files may hold the only copy of the records from this offset on. */
+/** If a rescue excluded this node, returns the offset from which its files may hold the only copy of the records. Otherwise returns null. */
 function abandonedFrom(chain: readonly Lease[], node: number): number | null {
   const last = chain.findLastIndex(({ copies }) => copies.includes(node))
   const alone = last < 0 ? [] : chain.slice(last + 1).filter(({ copies }) => copies.length === 1)

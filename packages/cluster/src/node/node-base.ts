@@ -146,7 +146,7 @@ export class NodeBase {
     return { own, system: this.#system, binding: this.#binding }
   }
 
-  /** Closes the resource if the node ended while it was starting, because `end` could not. */
+  /** Closes the resource if the node ended while the resource was starting, because `end` could not close it then. */
   async unlessEnded<Started extends { close(): Promise<void> }>(starting: Promise<Started>): Promise<Started> {
     const started = await starting
     if (!this.isEnded) return started

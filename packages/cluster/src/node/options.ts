@@ -33,11 +33,11 @@ export const ZONE = {
   description: 'a name of 1 to 63 letters, digits, dots, dashes and underscores',
 }
 
-/** The other options require `secret` or `secretFile`. Environment variables are read by the callers, not by the node. */
+/** All options here require either `secret` or `secretFile`. The node reads no environment variables; its callers do. */
 export interface SecurityOptions {
   /** The text of a secret file. */
   secret?: string | undefined
-  /** Reloaded every 10 s, like the three files below. */
+  /** The path of the secret file. It is reloaded every 10 s, as are the three TLS files below. */
   secretFile?: string | undefined
   /** Accepts and dials plain connections too, until the cluster is secured. */
   allowPlain?: boolean | undefined
@@ -66,7 +66,7 @@ export interface FilledNodeOptions extends SecurityOptions {
   clientPort: number
   /** The address at which clients reach this node, if it differs from the listening address. */
   clientAdvertise?: Address | undefined
-  /** Opened on `clientHost`. If omitted, the node does not serve Kafka clients. */
+  /** The Kafka port, which is opened on `clientHost`. If omitted, the node does not serve Kafka clients. */
   kafkaPort?: number | undefined
   /** The address at which Kafka clients reach this node, if it differs from the listening address. */
   kafkaAdvertise?: Address | undefined
@@ -85,7 +85,7 @@ export interface FilledNodeOptions extends SecurityOptions {
   /** The port of thread 1. Each further thread uses the next port. If 0 or omitted, any free ports are used. */
   raftThreadPort?: number | undefined
   clientThreadPort?: number | undefined
-  /** The replicas of a partition are spread over zones. */
+  /** The node's zone. The replicas of a partition are spread across zones. */
   zone?: string | undefined
   store?: string | StoreOptions | undefined
   onEvent?: ((event: NodeEvent) => void) | undefined

@@ -55,7 +55,7 @@ export type Phase = 'starting' | 'serving' | 'closing'
 export interface Part {
   /** The calls from clients and other nodes that this part answers. */
   readonly methods?: Partial<NodeMethods>
-  /** These registers have changed, and the catalog is up to date. The next three hooks follow if they apply. */
+  /** Called when these registers have changed, after the catalog is updated. The next three hooks are then called if they apply. */
   changed?(keys: readonly string[], leased: Iterable<string>): void
   /** A topic was deleted. */
   dropDeleted?(): void

@@ -6,23 +6,23 @@ import type { Needs, Part, Phase } from './part.js'
 
 export type PrunerOptions = Needs<'metadata' | 'catalog' | 'peers' | 'tasks'>
 
-/** About a minute. */
+/** The number of heartbeats between checks (about a minute). */
 const CHECK_BEATS = 80
-/** About an hour: longer than any call that creates a token, and long enough for a node to remove a deleted topic's files. */
+/** Checks in about an hour. That is longer than any call that creates a token, and long enough for a node to remove a deleted topic's files. */
 const TOKEN_CHECKS = 60
-/** Pruning more than deleted topics prevents a rollback, so it waits for this many prunable registers and for a week after the upgrade. */
+/** Pruning anything but deleted topics prevents a rollback. It waits until this many registers are prunable and the upgrade is a week old. */
 const PRUNABLE_MIN = 10_000
 const ROLLBACK_MS = 7 * 86_400_000
-/** Keeps one Raft entry below 1 MiB. */
+/** The maximum number of keys dropped at once, so that the Raft entry stays below 1 MiB. */
 const KEYS_MAX = 1000
-/** Once names have been pruned, every new topic's id has a numeric suffix, as in `trips~1`. Pruning only a few names is not worth that. */
+/** The minimum number of names worth pruning. Once any are pruned, every new topic's id has a numeric suffix, as in `trips~1`. */
 const NAME_TRACES_MIN = 3000
 
 export class Pruner implements Part {
   readonly #options: PrunerOptions
   #beatsLeft = 0
   #checks = 0
-  /** The registers' version one and two periods of `TOKEN_CHECKS` ago. */
+  /** The version of the registers one period ago and two periods ago. A period is `TOKEN_CHECKS` checks. */
   #versions = { recent: 0, settled: 0 }
 
   constructor(options: PrunerOptions) {
@@ -80,7 +80,7 @@ export class Pruner implements Part {
     )
   }
 
-  /** `marks` has the register to set when a key is dropped. Resolves to false after a conflicting change. */
+  /** `marks` maps a key to the register that must be set when the key is dropped. Resolves to false if another change conflicts. */
   async #drop(keys: string[], marks: Map<string, [string, unknown]>, isFinal: boolean): Promise<boolean> {
     const { metadata, catalog } = this.#options
     const { registers } = metadata

@@ -47,7 +47,7 @@ type Succession = Pick<ReplicaStart, 'resigned' | 'inherited'>
 
 /** Delay before a failed replica restarts. */
 const RESTART_MS = 1000
-/** Time limit for a status, because a replica whose disk hangs does not answer. */
+/** The time limit for a status request, because a replica whose disk hangs does not answer. */
 const STATUS_MS = 1000
 /** How long a leader that has moved waits for its next lease. After that, the replicas fail over. */
 const RENEWAL_MS = 1000

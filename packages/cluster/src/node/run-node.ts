@@ -84,7 +84,7 @@ export async function runNode(
   }
 }
 
-/** A new node next to a log or a backup may have been meant to serve it. This is only a warning, because the two can share a directory. */
+/** Warns about a log or backup next to a new node, which may have been meant to serve it. The two may still share a directory. */
 function unadoptedWarnings({ dataDir, nodeId }: Pick<NodeSettings, 'dataDir' | 'nodeId'>): string[] {
   const [log, own] = [path.join(dataDir, 'default'), path.join(dataDir, `node-${nodeId}`)]
   // Adoption replaces the folder with a file.

@@ -56,7 +56,7 @@ export function requireReplicated(request: TopicRequest): void {
     )
 }
 
-/** Keeps the fields of `entry` that this version does not know. */
+/** Builds the topic's entry from `config`, keeping any fields of `entry` that this version does not know. */
 function entryOf(config: TopicConfig, entry: TopicEntry | undefined): TopicEntry {
   const { name: _name, partitions, createdMs, ...settings } = config
   return { ...entry, partitions, copies: config.copies ?? entry?.copies ?? COPIES_WANTED, createdMs, settings }
@@ -268,7 +268,7 @@ export class Topics {
     }
   }
 
-  /** An older node cannot start a replica of a topic whose files record a different partition count. */
+  /** Throws unless all nodes are upgraded. An older node cannot start a replica whose files record a different partition count. */
   #requireUpgraded(topic: string): void {
     const older = [...this.#catalog.nodes].filter(([, { canAddPartitions }]) => !canAddPartitions).map(([id]) => id)
     if (older.length === 0) return

@@ -6,7 +6,7 @@ import type { Vote, VoteRequest } from './messages.js'
 import { isMajority } from './quorum.js'
 import { becomeFollower, isVoter, type PeerState, restartTimer, send, votersOf } from './state.js'
 
-/** For followers and candidates. */
+/** Advances the election timer of a follower or candidate. */
 export function tickElection(state: PeerState): void {
   if (++state.ticks < state.ticksMax) return
   state.leader = 0
@@ -72,7 +72,7 @@ export function onVoteRequest(state: PeerState, request: VoteRequest): void {
 export function onVote(state: PeerState, vote: Vote): void {
   const { role, term } = state
   if (role.kind !== 'candidate' || role.isPreVote !== vote.isPreVote) return
-  // A stale reply to a pre-vote for another term.
+  // Ignore a stale reply to a pre-vote for another term.
   if (vote.isPreVote && vote.isGranted && vote.term !== term + 1) return
   count(state, vote.from, vote.isGranted)
 }

@@ -123,7 +123,7 @@ export class RaftLog {
     this.persisted = 0
   }
 
-  /** Returns what is committed and synced locally, and marks it as applied. */
+  /** Returns the snapshot and entries that are committed and synced locally, and marks them as applied. */
   takeCommitted(): { restore: Snapshot | null; apply: Entry[] } {
     const { snapshot } = this
     const end = Math.min(this.committed, this.persisted)

@@ -28,7 +28,7 @@ export class MessageGate {
   #last: { number: number; term: number; vote: number; snapshot: Snapshot }
   persistedTerm: number
 
-  /** Takes the state that is already durable. */
+  /** The argument is the state that is already durable. */
   constructor({ term, vote, snapshot }: { term: number; vote: number; snapshot: Snapshot }) {
     this.#last = { number: 0, term, vote, snapshot }
     this.persistedTerm = term

@@ -12,21 +12,21 @@ import { noRefusals, type RefusalCounts, type RefusalNotice, type RefusalReason,
 export const AUTHENTICATE_MS = 10_000
 /** Size limit for the frame or headers that authenticate a connection. Each protocol enforces it. */
 export const GREETING_BYTES_MAX = 4096
-/** Several times the size of a post-quantum key share plus a client certificate chain. */
+/** The size limit for a TLS handshake. It is several times the size of a post-quantum key share plus a client certificate chain. */
 export const HANDSHAKE_BYTES_MAX = 32 * 1024
 /**
- * Limits the load on the thread that also serves records, and is the burst size too. At half this rate, a full port's clients would time
- * out while connecting.
+ * The rate limit for TLS handshakes, and also the burst size. It protects the thread, which also serves records. At half this rate, clients
+ * would time out if enough of them connected at once to fill the port.
  */
 export const HANDSHAKES_PER_SECOND = 100
 const HANDSHAKE_MS = 1000 / HANDSHAKES_PER_SECOND
-/** Covers the requests that a paused socket reads ahead while its token is being checked. */
+/** The read limit before authentication. It leaves room for the requests that a paused socket buffers while its token is checked. */
 const READ_BYTES_MAX = 256 * 1024
-/** TLS and HTTP consume bytes without an event, so the socket's counter is checked at this interval. */
+/** How often a socket's byte counter is polled. Polling is needed because TLS and HTTP consume bytes without emitting an event. */
 const CHECK_MS = 250
-/** Enough to distinguish the protocols. In each of them, the client's first message is longer than this. */
+/** How many bytes are read to identify the protocol. In every protocol, the client's first message is longer than this. */
 const HEAD_BYTES = 4
-/** How long a refused connection stays open to read the reason, and how many such connections there may be. */
+/** How long a refused connection stays open so that the client can read the reason, and how many may stay open at once. */
 const FAREWELL_MS = 1000
 const FAREWELLS_MAX = 100
 
@@ -106,7 +106,7 @@ export class Admission {
   readonly #unauthenticated = new FairQueue<Connection>()
   readonly #queued = new FairQueue<Connection>()
   readonly #leaving = new Set<Connection>()
-  /** The time up to which past handshakes have used up the rate limit. */
+  /** The rate limiter's state: past handshakes have used up the allowance until this time. */
   #usedUntilMs = Number.NEGATIVE_INFINITY
   #nextTurn: Timer | undefined
   #isFull = false
@@ -322,7 +322,7 @@ export class Admission {
   #reportFull(): void {
     const { connectionsMax, onFull } = this.#options
     const { size } = this.#connections
-    // Hysteresis, so that a few connections opening and closing at the limit are not reported.
+    // Use hysteresis, so that a few connections opening and closing at the limit do not cause repeated reports.
     if (this.#isFull ? size > connectionsMax * 0.9 : size < connectionsMax) return
     this.#isFull = !this.#isFull
     onFull?.(this.#isFull)

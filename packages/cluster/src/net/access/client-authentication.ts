@@ -52,7 +52,7 @@ export function authenticateClient(
     if (!socket.writable) return
     const unwatch = authenticator?.watch(caller, (error) => refuse(error, 'revoked'))
     if (unwatch !== undefined) socket.once('close', unwatch)
-    // The watch has already closed the socket if the token was revoked since it was checked.
+    // If the token was revoked after it was checked, the watcher has already closed the socket.
     if (!socket.writable) return
     incoming.admit()
     onAccepted(caller)

@@ -18,9 +18,9 @@ import { submittedBatches } from '../../replication/checked-batches.js'
 import type { TokenCaller } from '../../security/access.js'
 import { GET_GROUP, requireAnyGroup, requireGroupRight, requireTopicRight } from '../../security/rights.js'
 
-/** An offset that no record has. A decoded cursor gets it as its version, unless the cursor carries a version of its own. */
+/** An offset that no record has. It becomes the version of a decoded cursor that carries no version of its own. */
 const NO_OFFSET = -1
-/** Leaves the coordinator room to increment any committed number. */
+/** The largest number allowed in a commit. It leaves room for the coordinator to increment the number. */
 const NUMBER_MAX = 2 ** 52
 
 /** Throws `FORBIDDEN` unless all records are ordinary commits for groups and topics that the caller has rights to. */

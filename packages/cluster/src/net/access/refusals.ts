@@ -27,7 +27,7 @@ export interface RefusalNotice {
 }
 
 const NOTICE_MS = 60_000
-/** Per `NOTICE_MS`. Further refusals are counted but not logged. */
+/** The maximum number of notices per `NOTICE_MS`. Further refusals are counted but not logged. */
 const NOTICES_MAX = 100
 
 export const noRefusals = (): RefusalCounts =>

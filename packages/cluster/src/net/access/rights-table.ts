@@ -31,7 +31,7 @@ interface TopicLine<Args> {
 
 interface OtherLine<Args, Answer> {
   needs: Need
-  /** Removes the topics that the caller may not see from the answer. */
+  /** Filters the answer, removing the topics that the caller may not see. */
   filter?: (answer: Answer, rights: Rights, args: Args) => Answer
 }
 

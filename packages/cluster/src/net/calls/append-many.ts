@@ -4,7 +4,7 @@ import { type AnswerMessage, answerCall, isUint8Array, WalrusError } from '@walr
 import type { Machine } from '../../machine.js'
 import type { NodeCalls } from './node-calls.js'
 
-/** Per call. */
+/** The maximum number of parts in one call. */
 export const PARTS_MAX = 1024
 
 export type AppendManyArguments = Parameters<NodeCalls['appendMany']>
@@ -60,7 +60,7 @@ export function runAppendMany(
     else if (done.length === 1) options.machine.soon(sendDone)
   }
   for (let part = 0, at = 0; part < partitions.length; at += lengths[part++]) {
-    // Copy, because a replica may free its batches, and a slow replica would keep the whole frame alive.
+    // Copy the batches, because a replica may free them, and a slow replica would otherwise keep the whole frame in memory.
     const own = Buffer.from(batches.subarray(at, at + lengths[part]))
     answerCall(options, ['call', part, 'appendAll', [partitions[part], firsts[part], own]], onAnswer)
   }

@@ -66,7 +66,7 @@ export interface NodeCalls {
   /** Returns once all of this node's threads know every token change made before the call. */
   refreshTokens(): null
 
-  // To any port, including a data thread's. The connection itself answers these calls.
+  // To any port, including a data thread's. These calls are answered by the connection itself.
   probe(): null
   /**
    * From a client: one `appendAll` per partition, where the batches of part `n` occupy `lengths[n]` bytes. Each result is an answer with id
@@ -129,7 +129,7 @@ export interface NodeCalls {
   openProducer(partition: string, producer: number, epochMin: number): OpenedProducer
   /** Like `openProducer`, for a producer that already has an epoch. Returns a higher epoch if the producer was fenced. Idempotent. */
   resumeProducer(partition: string, producer: number, epoch: number): OpenedProducer
-  /** With `beyond`, waits until there is a record at that offset, or until the poll times out. */
+  /** If `beyond` is set, waits until there is a record at that offset, or until the poll times out. */
   ends(partition: string, beyond: number | null): Ends
   /** `ends` and `read` in one call, for a reader at the end of the partition. */
   follow(partition: string, from: number, bytesMax: number): Followed
@@ -143,7 +143,7 @@ export interface NodeCalls {
   purged(partition: string): number
 
   // From a client to the leader of the cursor partition. Other nodes reject with `ASK_TIMEOUT`.
-  /** A member's heartbeat. Returns when its assignment differs from the one it sent, or after a second. null: it has not joined its group yet. */
+  /** A member's heartbeat. Returns once its assignment differs from the one it sent, or after 1 s. Returns null until it joins its group. */
   attend(member: DistantMember): Attendance | null
   leave(member: number): null
   groups(topic: string | null): GroupCursors[]
@@ -178,7 +178,7 @@ export type Trimmer = 'owner' | 'user'
 export interface ClientBatch {
   /** A closed batch whose stamp is still zero. */
   batch: Uint8Array
-  /** All earlier batches of the producer were answered or have failed for good. */
+  /** True if all of the producer's earlier batches were answered or have failed permanently. */
   isFirst?: boolean
 }
 
@@ -190,11 +190,11 @@ export interface OpenedProducer {
 
 /** The leaders and followers of a topic's partitions. */
 export interface Whereabouts {
-  /** Replaces the topic's name in the keys of its partitions. */
+  /** The id that is used instead of the topic's name in the keys of its partitions. */
   id: string
   createdMs: number
   holders: number[]
-  /** By partition: the other nodes that can serve reads. */
+  /** For each partition, the other nodes that can serve reads. */
   followers: number[][]
 }
 
@@ -287,7 +287,7 @@ export interface Takeover {
   lost: { topic: string; partition: number; first: number; next: number }[]
 }
 
-/** A partition continues from a single replica, because too few are left for a majority. Records that this replica lacks are lost. */
+/** In a rescue, a partition that has too few replicas for a majority continues from one of them. Records that this replica lacks are lost. */
 export interface Rescue {
   /** The node with the longest replica among those that answered. */
   node: number
@@ -299,7 +299,7 @@ export interface Rescue {
   silent: readonly number[]
   /** Nodes whose replicas cannot be used. */
   damaged: readonly number[]
-  /** The log was trimmed after its live state was copied to its end, and the replica may have neither the originals nor the copies. */
+  /** Older records may be lost too: they were copied forward and then trimmed, and the replica may have neither originals nor copies. */
   mayLoseOlder?: true
   /** Nodes that contribute to `mayLoseOlder` because they run an earlier version. */
   outdated?: readonly number[]
@@ -314,7 +314,7 @@ export interface Joined {
 export interface TakeRequest {
   node: number
   generation: number
-  /** A sequence number, per topic and node incarnation. */
+  /** A sequence number. Each incarnation of a node has one sequence for each topic. */
   request: number
   /** The maximum number of entries. */
   count: number
@@ -322,7 +322,7 @@ export interface TakeRequest {
   lease: number
 }
 
-/** Entries that are delivered to this caller only. A short list does not imply the end of the topic; null does. */
+/** Entries that are delivered to this caller only. Null means the end of the topic; a short list does not. */
 export type Taken = Uint8Array[] | null
 
 const count = z.int().nonnegative()
@@ -390,7 +390,7 @@ const tokenKeys = z.strictObject({
   scramSha256: scramKeys,
   scramSha512: scramKeys,
 })
-/** A thousand years, so that every expiry is a valid date. */
+/** The longest token lifetime. It is limited to a thousand years, so that every expiry is a valid date. */
 const LIFETIME_MS_MAX = 1000 * 365 * 24 * 3600 * 1000
 const newToken = z.object({
   rights,
@@ -469,7 +469,7 @@ const ARGUMENT_SCHEMAS: { [Name in keyof NodeMethods]: z.ZodType } = {
   rewindGroups: z.tuple([z.string(), count, count]),
 }
 
-/** Avoids zod, because this is the most frequent call. */
+/** Validates the arguments without zod, because `appendAll` is the most frequent call. */
 function isAppendAll(args: unknown): boolean {
   if (!Array.isArray(args) || args.length !== 3 || typeof args[0] !== 'string' || !isUint8Array(args[2])) return false
   return Array.isArray(args[1]) && args[1].every((first) => typeof first === 'boolean')

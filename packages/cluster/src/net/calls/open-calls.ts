@@ -99,7 +99,7 @@ export class OpenCalls {
     }
   }
 
-  /** Counts slowly arriving frames as progress for the open calls, except those that a much later call has overtaken. */
+  /** Counts slowly arriving frames as progress for the open calls. Skips a call if a much later one has already been answered. */
   receiving(): void {
     const nowMs = this.#machine.nowMs()
     for (const open of this.#open.values()) if (this.#answeredAskedMs <= open.busyMs + REPORT_MS) progress(open, nowMs)

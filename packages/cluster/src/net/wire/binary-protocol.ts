@@ -10,7 +10,7 @@ import type { NodeMessage } from './messages.js'
 import { fromShort, SHORT, shortHeadEnd, shortHeadOf } from './short-messages.js'
 import { notAMessage, TOO_LARGE_TO_UNPACK, UNPACKED_BYTES_MAX, unpackedBytes } from './unpacked-size.js'
 
-/** Fits the largest batch plus the message around it. */
+/** The maximum frame size. It fits the largest batch plus the message around it. */
 export const FRAME_BYTES_MAX = 80 * 1024 * 1024
 const HEADER_BYTES = 8
 assert(CLUSTER_BATCH_BYTES_MAX + 1024 * 1024 <= FRAME_BYTES_MAX, 'a batch fits a frame, with any message around it')
@@ -23,7 +23,7 @@ const packr = new Packr({ useRecords: false, moreTypes: false, int64AsType: 'num
 
 /** A payload of at least this size is not copied into its frame. For a smaller one, a second write costs more than the copy. */
 const LOAD_BYTES_MIN = 16 * 1024
-/** In msgpack, a byte string follows a tag and its length. The length takes one byte for an empty string, and four after the tag 0xc6. */
+/** In msgpack, a byte string is preceded by a tag and a length. The length is one byte for an empty string, and four bytes with tag 0xc6. */
 const NO_BYTES = { value: new Uint8Array(0), packedBytes: 2 }
 const MANY_BYTES = { tag: 0xc6, headBytes: 5 }
 

@@ -2,7 +2,7 @@
 
 const LENGTH_BYTES = 4
 
-/** The longest request. Greater lengths are invalid, so they can identify another protocol on the same port. */
+/** The maximum length of a request. Greater lengths are invalid, so they can be used to identify another protocol on the same port. */
 export const REQUEST_BYTES_MAX = 65_536
 
 const EMPTY = Buffer.alloc(0)

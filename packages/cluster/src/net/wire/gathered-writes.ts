@@ -3,12 +3,12 @@
 import type { Writable } from 'node:stream'
 import type { Machine } from '../../machine.js'
 
-/** Beyond this, waiting saves little, and the receiver could already be working. */
+/** The maximum number of bytes to gather. Waiting for more would save little, and would keep the receiver idle. */
 const GATHERED_BYTES_MAX = 64 * 1024
 
-/** Gathering costs one callback per turn. A connection suspends it after this many consecutive turns with only one message. */
+/** A connection suspends gathering after this many consecutive turns with only one message, because gathering costs a callback per turn. */
 const LONE_TURNS_MAX = 16
-/** How many messages are sent immediately before gathering resumes. */
+/** How many messages are sent immediately while gathering is suspended. After that, gathering resumes. */
 const BREAK_MESSAGES = 128
 
 type Scheduler = Pick<Machine, 'soon'>

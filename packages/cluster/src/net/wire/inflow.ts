@@ -1,6 +1,6 @@
 import type { Machine } from '../../machine.js'
 
-/** A connection that has been inside a frame for this long is slow, and its progress is reported at this interval. */
+/** A connection counts as slow once a frame has been arriving for this long. Its progress is then reported at this interval. */
 export const REPORT_MS = 250
 
 /** Counts the bytes that a connection receives, and detects when the network is delaying its frames. */

@@ -25,7 +25,7 @@ export interface Hello extends Versions {
   wantsReceipts?: boolean
   /** The sender understands `RouteMessage`s. */
   wantsRoutes?: boolean
-  /** The sender is a node's data thread, whose messages do not show that the node's main thread is alive. */
+  /** The sender is a node's data thread. Its messages do not prove that the node's main thread is alive. */
   isDataThread?: boolean
   /** At a data thread's port: the key of its `Route`. The thread repeats it in its own greeting. */
   key?: string
@@ -48,7 +48,7 @@ export interface Hello extends Versions {
 /** A data thread's port, on the same host as the node's main port. */
 export interface Route {
   port: number
-  /** Random. The port greets only a caller that presents it. */
+  /** A random key. The port answers a greeting only if the caller presents this key. */
   key: string
 }
 

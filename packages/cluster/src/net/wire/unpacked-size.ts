@@ -6,12 +6,12 @@ export const UNPACKED_BYTES_MAX = 32 * 1024 * 1024
 /** The estimated cost of a number, a boolean or nil, and of any other value or map entry. A string's content is added to this. */
 const PLAIN_BYTES = 8
 const OBJECT_BYTES = 64
-/** Unpacking is recursive. */
+/** The maximum nesting depth. It is limited because unpacking is recursive. */
 const DEPTH_MAX = 64
 
 /** The bytes that follow the tags 0xca to 0xd3: floats, unsigned and signed integers. */
 const NUMBER_BYTES = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8]
-/** The only extensions allowed. msgpackr's others can build objects far larger than their encoding. */
+/** The only extensions allowed. The other extensions of msgpackr can build objects far larger than their encoding. */
 const EXTENSION = { undefined: 0x00, timestamp: 0xff }
 
 /**

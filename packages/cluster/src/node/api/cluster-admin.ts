@@ -113,7 +113,7 @@ export class ClusterAdminApi {
     const { machine, catalog, metadata } = this.#options
     for (const beganMs = machine.nowMs(); ; await pause(machine, POLL_MS)) {
       await metadata.refresh()
-      // A caller that got no answer retries.
+      // The node may already be removed, because a caller retries if it gets no answer.
       if (catalog.isRemoved(node)) return null
       try {
         await this.#tryRemove(node)
@@ -154,7 +154,7 @@ export class ClusterAdminApi {
     }
   }
 
-  /** Without a majority of the remaining voters, the metadata could not change and no node could join. */
+  /** Throws unless a majority of the remaining voters is alive. Otherwise the metadata could not change and no node could join. */
   async #requireVoters(node: number): Promise<void> {
     const { peers, status } = this.#options
     const { members } = await status()

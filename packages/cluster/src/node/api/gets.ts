@@ -24,7 +24,7 @@ export class Gets {
   readonly #machine: Machine
   readonly #take: Take
   #waiting: Get[] = []
-  /** The `GET`s of the request in flight. */
+  /** The `GET`s that are waiting for the request in flight. */
   #asking: Get[] = []
   #isBusy = false
   #request = 0

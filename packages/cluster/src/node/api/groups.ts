@@ -52,7 +52,7 @@ interface Term {
   members: Map<string, GetMember>
 }
 
-/** The read-ahead of `GET`. */
+/** How many bytes `GET` reads ahead. */
 const READ_BYTES = 256 * 1024
 /** How long after a loss of cursors an affected group may still reconnect. This matches Kafka's default retention of offsets. */
 const LOST_CURSORS_MS = 7 * 86_400_000
@@ -62,7 +62,7 @@ export class GroupApi implements Part {
   readonly #options: GroupApiOptions
   #term: Promise<Term> | undefined
   #claimed: Promise<void> = Promise.resolve()
-  /** When the last coordinator ended, on any node. */
+  /** When the previous coordinator stopped, whichever node it ran on. */
   #failoverMs: number
 
   constructor(options: GroupApiOptions) {

@@ -132,7 +132,7 @@ export class ProduceApi implements Part {
     return topics.open(name, request, majority.signal, found, (wanted, known) => {
       if (known === undefined && !create) throw new WalrusError('UNKNOWN_TOPIC', `unknown topic ${name}`)
       if (known === undefined) return requireEffectRight(caller, name, { does: 'create', owner: wanted.owner })
-      // Recording an older topic's detected owner needs no extra right. Any other owner does, as it blocks trims and retention.
+      // Recording the detected owner of an older topic needs no extra right. Setting any other owner does: it blocks trims and retention.
       const isMarkOnly = known.owner === undefined && isDeepEqual(wanted, { ...known, owner: found })
       if (!isMarkOnly) requireEffectRight(caller, name, { does: 'change' })
     })
@@ -218,7 +218,7 @@ export class ProduceApi implements Part {
     const ends = await this.#ends(partition, from)
     if (from < ends.first || from >= ends.next || this.#followReads === FOLLOW_READS_MAX) return ends
     this.#followReads++
-    // Without batches the client calls `read`, which reports the failure.
+    // If the read fails, answer without batches. The client then calls `read`, which reports the failure.
     const batches = await this.#data.methods.read(partition, from, bytesMax).catch(() => null)
     this.#followReads--
     if (batches !== null && batches.next >= ends.next && batches.bytes.length <= bytesMax)

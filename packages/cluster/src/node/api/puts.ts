@@ -16,7 +16,7 @@ const BATCH_BYTES = 256 * 1024
 const RESEND_MS = 1000
 /** The initial backoff after a refusal, while the next partition leader takes over. */
 const BACKOFF_MS_MIN = 20
-/** A batch fails long before the replicas forget its producer, because a retry could then be stored twice. */
+/** A batch fails after this time. That is long before the replicas forget its producer, at which point a retry could be stored twice. */
 const BATCH_AGE_MS_MAX = 3_600_000
 
 interface Put {

@@ -30,7 +30,7 @@ export class ReadApi implements Part {
     read: (partition: string, from: number, bytesMax?: number) => this.#readHere(partition, from, bytesMax),
   }
 
-  /** A rescue may have moved the end back. */
+  /** Drops the cached end offset, because a rescue may have lowered it. */
   leased(partition: string): void {
     this.#ends.delete(partition)
   }

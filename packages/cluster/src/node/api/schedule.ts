@@ -46,7 +46,7 @@ export interface ScheduleApiOptions extends Needs<'majority' | 'catalog' | 'topi
 
 const PARTITION = partitionKey(SCHEDULE_TOPIC, 0)
 const APPEND_MS = 10_000
-/** Longer than a partition leader's timeout for an append. */
+/** The timeout for a call. It is longer than a partition leader's timeout for an append. */
 const CALL_MS = 12_000
 const POLL_MS = 10
 /** Errors that a failover, a full mailbox or a deleted topic can cause. */
@@ -87,7 +87,7 @@ export class ScheduleApi implements Part {
     return [...this.#options.catalog.nodes].filter(([, entry]) => entry.canSchedule !== true).map(([id]) => id)
   }
 
-  /** If an older node became the partition's leader, it would not deliver the scheduled records. */
+  /** Rejects unless all nodes are upgraded. If an older node became the partition's leader, it would not deliver the scheduled records. */
   async #requireUpgraded(): Promise<void> {
     await this.#options.topics.refresh(this.#options.majority.signal)
     const older = this.#olderNodes()

@@ -23,7 +23,7 @@ export interface TextApiOptions
 }
 
 const RETRY_MS = 50
-/** Longer than a partition leader's timeout for an append. */
+/** The timeout for a forwarded append. It is longer than the partition leader's own timeout. */
 const APPEND_MS = 12_000
 
 export class TextApi implements TextHandler, Part {

@@ -32,7 +32,7 @@ export interface TokenApiOptions {
   published: () => Promise<void>
 }
 
-/** A slower node learns of the change through the metadata, shortly after the caller does. */
+/** How long to wait for each node to confirm a change. A slower node learns of it through the metadata shortly afterwards. */
 const SPREAD_MS = 2000
 
 export class TokenApi {
@@ -82,7 +82,7 @@ export class TokenApi {
     return this.#change(name, create, usedKey)
   }
 
-  /** Applies `change` to the register, and retries on conflict. A result of undefined deletes it. `usedKey` gets a version in the same step. */
+  /** Applies `change` to the register, retrying on conflict. A result of undefined deletes it. The same step gives `usedKey` a version. */
   async #change(
     name: string,
     change: (entry: TokenEntry | undefined) => TokenEntry | undefined,

@@ -28,7 +28,7 @@ import type { TopicOwners } from '../topic-owners.js'
 import { isOwnTopic, topicDeleted } from '../topics.js'
 import { refusal } from './appends.js'
 
-/** How often, and at what intervals, a trim checks whether all replicas have a journal's snapshot. */
+/** How many times a trim checks whether all replicas have a journal's snapshot, and the interval between checks. */
 const SNAPSHOT_CHECKS = 20
 const SNAPSHOT_CHECK_MS = 25
 
@@ -85,7 +85,7 @@ export class TopicAdminApi implements Part {
 
   async #deleteTopic(topic: string, createdMs: number): Promise<null> {
     if (isOwnTopic(topic)) throw refused(`${topic} is the cluster's own topic, and cannot be deleted`)
-    // The topic shares its folder with the metadata.
+    // A topic with this name shares its folder with the Raft metadata.
     if (topic.toLowerCase() === 'raft')
       throw refused(`a topic named ${topic} cannot be deleted from a cluster; trim it`)
     await this.#options.topics.delete(topic, createdMs, this.#options.majority.signal)

@@ -34,7 +34,7 @@ export interface HttpOptions extends Pick<AdmissionOptions, 'tls' | 'onRefusal'>
 
 /** Probes and scrapers need few connections. At the limit, a new connection evicts an unauthenticated one. */
 const CONNECTIONS_MAX = 32
-/** Applies to a node without a secret. */
+/** The size limit for request headers on a node without a secret. */
 const HEADER_BYTES_MAX = 8 * 1024
 /** The maximum lifetime of a connection, however slow its client is. Each connection carries one request. */
 const CONNECTION_MS_MAX = 10_000

@@ -4,7 +4,7 @@ import { systemErrorCode } from '@walrus-log/core'
 import { BackendError } from '@walrus-log/kafka/internal/backend.js'
 import { asBackendError } from '@walrus-log/kafka/internal/failures.js'
 
-/** A majority, a leader, a replica's thread or the object store did not answer. */
+/** Errors which mean that a majority, a leader, a replica's thread or the object store did not answer. */
 const NO_ANSWER = /^(NOT_CONNECTED|NO_QUORUM|ASK_TIMEOUT|ACTOR_\w+|STORE_UNAVAILABLE|CLOSED)$/
 
 /** `mayHaveChanged`: the failed call requested a change, which may still take effect. */

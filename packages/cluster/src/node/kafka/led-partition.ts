@@ -99,7 +99,7 @@ export class LedPartition implements BackendPartition {
     return this.#known
   }
 
-  /** Fails with `not-leader`. The promise resolves once the replica has reported the partition's end. */
+  /** Throws `not-leader` unless this node holds the lease. A returned promise resolves once the replica has reported the partition's end. */
   open(): this | Promise<this> {
     if (this.#lease === undefined) throw this.#notLeader()
     this.#usedMs = this.#node.machine.nowMs()
@@ -184,7 +184,7 @@ export class LedPartition implements BackendPartition {
     const { catalog, produce } = this.#node
     if (this.#isClosed) throw this.#notLeader()
     const obstacle = produce.obstacleOf(this.#key)
-    // The client may be able to reach a majority that has another leader.
+    // Redirect the client, because it may be able to reach a majority that has elected another leader.
     if (obstacle !== undefined) throw this.#notLeader(obstacle)
     if (this.#unownedVersion !== catalog.version) this.#requireUnowned()
     return this.#appends.append(batches, producer)
@@ -238,7 +238,7 @@ export class LedPartition implements BackendPartition {
     return first
   }
 
-  /** A batch's header contains its lease number. The history covers an adopted log, whose leases are not in the catalog. */
+  /** The epoch comes from the lease number in the batch's header. An adopted log's leases are not in the catalog, so its history is used. */
   epochOfBatch(lease: number, offset: number): number {
     const { catalog, starts } = this.#node
     return Math.max(starts.leaderEpochOf(this.#key, lease), leaderEpochOfOffset(catalog.historyOf(this.#key), offset))

@@ -17,7 +17,7 @@ import type { Machine } from '../../machine.js'
 import { proxyProducer } from '../../replication/producer-ids.js'
 import type { Outcome } from '../../replication/submission.js'
 
-/** Longer than a failover, and shorter than the 30 s after which clients give up on a request. */
+/** The timeout for an append. It is longer than a failover, and shorter than the 30 s after which clients give up on a request. */
 export const APPEND_MS = 15_000
 const RETRY_MS_MIN = 10
 const RETRY_MS_MAX = 250
@@ -171,7 +171,7 @@ function firstOffset({ recordCounts }: Append, offsets: readonly number[]): numb
   return offsets.every(fits) ? offsets[0] : -1
 }
 
-/** A copy, because a replica has stamped the original, and may still be sending it. */
+/** Returns a copy of the batches without stamps. The original is left alone, because a replica may still be sending it. */
 function unstamped({ bytes, positions }: Append): Uint8Array {
   const region = Region.allocate(bytes.length)
   region.u8.set(bytes)

@@ -58,7 +58,7 @@ import { COPIES_WANTED, FORMER_CURSORS_TOPIC } from '../topics.js'
 // 4. `finishAdoption` removes the file.
 
 const ADOPTED_FILE = '.adopted'
-/** Reserved for a node's own files and topics. */
+/** Names that are reserved for a node's own files and topics. */
 const TAKEN_NAMES = ['raft', 'node.json', 'node.json.tmp', FORMER_CURSORS_TOPIC]
 
 type Register = [key: string, value: unknown]
@@ -205,7 +205,7 @@ function registersOf(
   return registers
 }
 
-/** Corrupt records could not be replicated to other nodes. */
+/** Throws if the log has corrupt records, because they could not be replicated to other nodes. */
 function requireIntact(fs: FileSystem, directory: string, nowMs: number): void {
   for (const report of verifyLog({ fs, directory, nowMs })) {
     const finding = [report, ...report.partitions].flatMap(({ findings }) => findings).find(isDamage)
@@ -219,7 +219,7 @@ function requireIntact(fs: FileSystem, directory: string, nowMs: number): void {
   }
 }
 
-/** A single-host log may have batches too large to replicate. A new replica receives the whole segment that contains the first offset. */
+/** Throws if a batch is too large to replicate. The check includes the whole first segment, because a new replica receives all of it. */
 function requireReplicable(
   fs: FileSystem,
   directory: string,
@@ -244,7 +244,7 @@ function requireReplicable(
   }
 }
 
-/** A new node next to a backup would serve an empty cluster, and its folder would then block `adopt`. */
+/** Throws if the data directory is a backup. A new node there would serve an empty cluster, and its folder would then block `adopt`. */
 export function refuseBackupAsDataDir(fs: FileSystem, directory: string): void {
   const dataDir = path.dirname(directory)
   const backup = path.join(dataDir, 'default')

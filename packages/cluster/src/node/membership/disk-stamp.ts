@@ -4,7 +4,7 @@
 import { type NodeEntry, nodeKey } from '../../metadata/catalog.js'
 import type { Needs, Part, Phase } from '../part.js'
 
-/** About a minute. A snapshot of a running node is accepted as current if the node dies within this time. */
+/** Heartbeats between stamp increments (about a minute). A snapshot of a running node passes as current if the node dies within this time. */
 const RAISE_BEATS = 80
 
 type DiskStampOptions = Needs<'membership' | 'metadata' | 'catalog' | 'peers' | 'tasks'>

@@ -19,13 +19,13 @@ export interface FailureDetectorOptions {
   goneMs: number
   /** Called when the view of any node changes. */
   onViews: (views: [number, NodeView][]) => void
-  /** Called when a live node has been missing for two heartbeats, and when it returns. */
+  /** Called when a live node has missed two heartbeats, and again when it returns. */
   onAlive?: (node: number, isAlive: boolean) => void
   /** Persists the addresses for the next start. */
   onPlaces: (places: Places) => void
 }
 
-/** One missed heartbeat is not enough: after a freeze, a node considers all others silent until it has read its sockets. */
+/** Missed heartbeats before a node is reported. One is not enough: after a freeze, all peers seem silent until the sockets are read. */
 const MISSED_BEATS = 2
 
 type Beat = Omit<Extract<NodeMessage, { to: 'beat' }>, 'to'>
@@ -89,7 +89,7 @@ export class FailureDetector {
     this.#save()
   }
 
-  /** If the disk is full, this is retried with each heartbeat. */
+  /** Persists the addresses. If the disk is full, the write is retried with each heartbeat. */
   #save(): void {
     if (this.#isSaved) return
     try {

@@ -65,7 +65,7 @@ export function beginIncarnation(machine: Machine, directory: string, node: numb
   return next
 }
 
-/** For a node that was started without a secret. */
+/** Throws if the node's cluster is secure. Call this if the node was started without a secret. */
 export function refuseIfSecure(identity: Identity | undefined, directory: string): void {
   if (identity?.security?.isSecure) throw secretMissing(directory)
 }
@@ -129,7 +129,7 @@ export function readIdentity(fs: FileSystem, directory: string): Identity | unde
         return { ...identity, security }
     }
   } catch {
-    // Reported below.
+    // The error is thrown below.
   }
   const message = `${file} is not a valid identity file; replace the node by one with a new id, an empty directory and --join`
   throw new WalrusError('SEGMENT_CORRUPT', message, { file })

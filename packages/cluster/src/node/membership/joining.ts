@@ -67,14 +67,14 @@ export async function joinOrFound(
   membership.remember({ cluster: machine.randomBytes(8).toString('hex'), isFounder: true, ...security })
 }
 
-/** The cluster's members must be able to reach a node that joins. */
+/** Throws if the cluster's members could not reach a joining node at `host`. */
 function requireReachable(host: string, [member]: readonly Address[]): void {
   if (member === undefined || !(isWildcard(host) || (isLoopback(host) && !isLoopback(member.host)))) return
   const message = `other nodes cannot reach this one at ${host}; listen at an address of this host with --raft-host, or name one with --raft-advertise-host`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'raftAdvertiseHost' })
 }
 
-/** A node that was first started without `join` has founded its own cluster, and would otherwise stay alone in it. */
+/** Rejects if the node at `join` is in another cluster. A node that first started without `join` has founded a cluster of its own. */
 async function requireSameCluster(
   join: readonly Address[],
   { directory }: NodeMembership,

@@ -12,7 +12,7 @@ import { adoptedRegisters } from './adoption.js'
 import type { NodeMembership } from './membership.js'
 
 export const PEER_NAME = 'raft'
-/** Room for several chunks of large partitions, and a snapshot of the metadata. */
+/** The mailbox size. It has room for several chunks of large partitions, and a snapshot of the metadata. */
 export const MAILBOX_BYTES = 64 * 1024 * 1024
 
 /** The peer replays its log into the parts as it starts, so they must exist first. Until it has started, `ask` and `tell` throw `ASK_TIMEOUT`. */
@@ -39,7 +39,7 @@ export class LocalPeer {
       .spawn<typeof import('../../controller/raft.actor.js')>(url, {
         name: PEER_NAME,
         mailbox: { bytes: MAILBOX_BYTES },
-        // A full disk may have room again at any time.
+        // Restart without limit, because a full disk may have room again at any time.
         supervision: { restartsMax: Number.MAX_SAFE_INTEGER, pauseMsMax: 1000 },
         args: { id: identity.node, directory, user, founding: first },
       })
@@ -89,7 +89,7 @@ function founding({ fs }: Machine, { directory, identity }: NodeMembership, { ho
 
 const isStoreLost = (error: unknown): boolean => systemErrorCode(error) === 'SEGMENT_CORRUPT'
 
-/** Without its Raft log the node could vote against its earlier promises, and a founder would found its cluster again. */
+/** The error for a lost Raft log. Without the log, the node could break its earlier votes, and a founder would create its cluster again. */
 function storeLost(node: number, cause: Error): WalrusError {
   const [damage] = cause.message.replace('SEGMENT_CORRUPT: ', '').split(/ \(if it was restored|; /)
   const message = `the folder raft of node ${node} is lost or damaged (${damage}), and its votes and promises cannot be recovered from other nodes; start a node with a new id, an empty directory and --join, then 'walrus cluster remove ${node}'`

@@ -29,10 +29,10 @@ export class NodeMembership {
   readonly #began: Pick<Hello, 'start' | 'stamp'>
   /** The newest incarnation of each node that was accepted. */
   readonly #admitted = new Map<number, Pick<Hello, 'generation' | 'start'>>()
-  /** The directory is an older copy. It may be part of a backup, so nothing more is written to `node.json`. */
+  /** True if the directory is an older copy. It may be part of a backup, so nothing more is written to `node.json`. */
   #isOlderCopy = false
   #isPrunedOnDisk = false
-  /** The directory is empty, but an existing cluster already has a node with this id. */
+  /** True if the directory is empty, but an existing cluster already has a node with this id. */
   isKnownElsewhere = false
   /** The last refusal from another node. Nodes keep redialling, so repeats are not reported. */
   #refusal: string | undefined

@@ -3,7 +3,7 @@
 import { setMaxListeners } from 'node:events'
 import { WalrusError } from '@walrus-log/core'
 
-/** Long enough for a starting or restarting node to be heard. */
+/** How long the majority may be missing before that is reported. This gives a starting or restarting node time to be heard. */
 const GRACE_MS = 3000
 
 /** How many of the Raft voters are reachable. */
@@ -44,7 +44,7 @@ export class Quorum {
   }
 }
 
-/** Has no listener limit, because every pending request may listen. */
+/** Creates an `AbortController` without a listener limit, because every pending request may add a listener. */
 function sharedController(): AbortController {
   const controller = new AbortController()
   setMaxListeners(0, controller.signal)

@@ -35,7 +35,7 @@ export class NodeSecurity {
   readonly #certificates: OwnCertificateFiles
   readonly #threads: SecuredThreads[] = []
   #metadata: MetadataSource | undefined
-  /** Assumed until `node.json` has been read. */
+  /** The cluster is assumed to be secure until `node.json` has been read. */
   #isSecure = true
   #isCurrent = false
   #published: Promise<unknown> = Promise.resolve()

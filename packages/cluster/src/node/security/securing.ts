@@ -76,7 +76,7 @@ export class Securing implements Part {
   readonly #options: SecuringOptions
   #isCurrent = false
   #isRegistered = false
-  /** From this node's entry of its previous start. Undefined if there was no entry. */
+  /** Read from the entry that this node registered at its previous start. Undefined if there was no entry. */
   #wasTlsOnly: boolean | undefined
 
   constructor(options: SecuringOptions) {
@@ -172,7 +172,7 @@ export class Securing implements Part {
     return metadata.change({ expected, set: [[SECURITY_KEY, { isSecure }]] })
   }
 
-  /** The reason why securing would cut off a node, if any. For a node that is down, the secret of its last start counts. */
+  /** The reason why securing the cluster would cut off a node, if any. A node that is down is judged by the secret that it last started with. */
   #obstacle(): string | undefined {
     const { catalog, peers } = this.#options
     const members = [...catalog.nodes].sort(([one], [other]) => one - other)

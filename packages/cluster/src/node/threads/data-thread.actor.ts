@@ -138,7 +138,7 @@ class DataThread {
         this.#connections.replicating(partition)
         this.#main.replicating(partition)
       },
-      // The main thread's own connections report these.
+      // These events are already reported by the main thread's own connections.
       onRefused() {},
       onGone() {},
     })

@@ -39,7 +39,7 @@ const REACH_MS = 5000
 const REACH_POLL_MS = 50
 /** The minimum delay before a failed thread is restarted. */
 const RESTART_MS = 60_000
-/** A backup is correct without the hold, so it does not wait long for a hung thread. */
+/** How long a backup waits for a thread to hold its writes. The wait is short, because the backup is correct without the hold. */
 const HOLD_MS = 1000
 const UNSTARTED: ThreadLoad = { load: 0, costs: [], isUnstarted: true }
 
@@ -54,7 +54,7 @@ export class DataThreads implements Part {
   readonly #holds = new Map<number, number>()
   /** The last reported error, by thread. */
   readonly #walErrors = new Map<number, string>()
-  /** The refusals of replaced threads, so that the node's counters never decrease. */
+  /** The refusal counts of threads that were replaced. They are kept so that the node's counters never decrease. */
   #ofFormerThreads = noConnections()
   #mainLoad: ThreadMeasure = { load: 0, costs: [] }
   #idle: { atMs: number; idleMs: number } | undefined

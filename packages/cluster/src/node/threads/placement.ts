@@ -27,20 +27,20 @@ export interface Move {
 
 /** Above this load, replicas are moved off a thread. */
 export const BUSY = 0.7
-/** Prevents a short burst from causing moves. */
+/** How many consecutive rounds a thread must be busy before replicas move, so that a short burst causes no moves. */
 const BUSY_ROUNDS = 2
 export const STAY_MS = 60_000
 /** The delay after a cancelled move. If the next move is cancelled too, the replica stays for `STAY_MS`. */
 const RETRY_MS = 5000
-/** Costs are estimates. For this long after a move, a load of half of `BUSY` is enough to rebalance the running threads. */
+/** For this long after a move, running threads are rebalanced at half the `BUSY` load, because the move was based on estimated costs. */
 export const CORRECTION_MS = 10_000
-/** Moving a replica with more than this fraction of its thread's cost would only move the overload. */
+/** A replica is dominant if it has more than this fraction of its thread's cost. Moving it would only move the overload. */
 const DOMINANT = 2 / 3
 /** A replica is small if it has less than this fraction of its thread's cost, or shares syncs. Moving it reduces batching. */
 const SMALL = 1 / 20
-/** A replica's own calls are about half of its work, and socket I/O is the rest. Load beyond this multiple has other causes. */
+/** A replica's load is capped at this multiple of its cost. The cost covers its own calls, about half of its work. The rest is socket I/O. */
 const LOAD_PER_COST_MAX = 4
-/** Below this load, a move costs more than it gains. */
+/** A replica with less load than this is not moved, because the move would cost more than it gains. */
 const WEIGHT_MIN = 0.001
 const MOVES_MAX = 32
 

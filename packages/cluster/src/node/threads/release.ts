@@ -5,11 +5,11 @@ import type { Replica } from '../../replication/replica.js'
 import type { LocalReplica } from '../../replication/replica-calls.js'
 import type { Released } from '../replica-host.js'
 
-/** The successor reads the open segment while clients wait, so a larger one is rolled first. */
+/** An open segment larger than this is rolled before a move, because clients wait while the successor reads it. */
 const OPEN_BYTES_MAX = 4 * 1024 * 1024
 const SEAL_MS_MAX = 3000
 const SEAL_POLL_MS = 10
-/** If the records in flight are not synced and committed by then, the move is cancelled. */
+/** The move is cancelled if the records in flight are not synced and committed within this time. */
 const PAUSE_MS_MAX = 1000
 const PAUSE_POLL_MS = 2
 

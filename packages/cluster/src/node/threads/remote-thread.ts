@@ -33,23 +33,23 @@ export interface RemoteThreadOptions extends Pick<DataThreadUser, 'settle' | 're
 
 const MAILBOX = { bytes: 16 * 1024 * 1024 }
 const NO_TIMEOUT = { timeout: Number.POSITIVE_INFINITY }
-/** Long enough for the main thread's actors to handle the last messages of a thread that has exited. */
+/** How long the main thread's actors get to handle the last messages of a thread that has exited. */
 const DRAIN_MS = 50
 const REPLAY_RETRY_MS = 1000
 
-/** Invariant: its replicas count as ended only once the thread can no longer write and its write-ahead log has been replayed. */
+/** Invariant: a thread's replicas count as ended only once the thread can no longer write and its write-ahead log has been replayed. */
 export class RemoteThread implements ReplicaHost {
   readonly thread: number
   raftRoute: Route | undefined
   clientRoute: Route | undefined
   isOver = false
-  /** Another node has greeted at its port. */
+  /** Whether another node has greeted at this thread's port. */
   isReached = false
   /** Heartbeats since the thread last answered one. */
   missedBeats = 0
   /** The latest report, without its latency samples. */
   report: ThreadReport = { load: 0, costs: [], waitsMs: [], bytes: 0 }
-  /** A thread that does not accept calls yet gets the newest state with `listen`. */
+  /** Sends the state to the thread. If the thread does not accept calls yet, it receives the newest state with `listen` instead. */
   readonly secure: (state: SecurityState) => Promise<void>
   readonly #options: RemoteThreadOptions
   readonly #ends = new Map<string, (end: { error?: Error | undefined }) => void>()
@@ -103,7 +103,7 @@ export class RemoteThread implements ReplicaHost {
     for (const partition of [...this.#ends.keys()]) this.#ended(partition, undefined)
   }
 
-  /** Resolves or rejects with the reason once the thread has exited. */
+  /** Runs the thread. Once the thread has exited, resolves or rejects with the reason. */
   async #live(main: ActorRef<DataThreadUser>): Promise<string> {
     const { system, args, raft, client, security, onSpawned } = this.#options
     const ref = await system.spawn<typeof import('./data-thread.actor.js')>(

@@ -52,7 +52,7 @@ export interface NodeBackupOptions extends Omit<ClusterBackupOptions, 'cluster' 
 /** The sources of one partition's records. */
 interface Sources extends Ends {
   replica: PartitionView | undefined
-  /** Its root lists only objects that exist. */
+  /** The partition's index in the store. Its root lists only objects that exist. */
   stored: StoredPartition
 }
 

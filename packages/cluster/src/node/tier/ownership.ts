@@ -12,9 +12,9 @@ const OWNER_KEY = 'settings/store-owner'
 const RENEW_MS = 30_000
 const RETRY_MS_MIN = 500
 const RETRY_MS_MAX = 10_000
-/** How long a node on a new folder waits before it reports that no live node can claim the store for it. */
+/** How long a node that runs in a new folder waits for another node to claim the store on its behalf, before it reports the problem. */
 const GRACE_MS = 5000
-/** Old claims are kept so that a listing which overlaps a renewal still shows one. */
+/** How many claims are kept. With more than one, a listing that runs during a renewal still finds a claim. */
 const CLAIMS_KEPT = 2
 /** Ownership is checked again after this many deletions. */
 const DELETES_PER_CHECK = 128
@@ -48,8 +48,8 @@ const REASONS = {
 }
 
 /**
- * Invariants: a node writes only after a claim that began after its start, and only a node on its recorded folder makes a claim. Each
- * upload and each deletion follows a listing in which this cluster's claim was the highest.
+ * Invariants: a node writes only after a claim that began after the node started. Only a node that runs in its recorded folder makes a
+ * claim. Each upload and each deletion follows a listing in which this cluster's claim was the highest.
  */
 export class Ownership {
   readonly #parts: TierParts
@@ -101,7 +101,7 @@ export class Ownership {
     throw new WalrusError('STORE_FENCED', "this cluster does not own its store; see 'walrus cluster takeover'")
   }
 
-  /** Deletes the listed objects that are garbage. They cannot include a later owner's objects, because the check follows the listing. */
+  /** Deletes the listed objects that are garbage. Ownership is checked after the listing, so a later owner's objects are never deleted. */
   async collect(stored: StoredPartition, objects: readonly ObjectName[]): Promise<void> {
     const { binding } = this.#parts
     const garbage = await binding.use('deletions', (tasks) => tasks.garbage(stored, objects))
@@ -122,7 +122,7 @@ export class Ownership {
     if (highest >= before && highest <= number) return claims
     const isNext = next !== undefined && highest === number + 1
     if (isNext && (await binding.use(activity, (tasks) => tasks.isOwner(highest, next.token)))) return claims
-    // This cluster may have made a newer claim and deleted that one.
+    // This cluster may have made a newer claim and deleted the one that this node knows.
     await metadata.refresh()
     if (this.#entry.number !== number) return this.#check(activity)
     this.#superseded()
@@ -253,7 +253,7 @@ export class Ownership {
     let number = 0
     for (let isClaimed = false; ; ) {
       const highest = (await binding.use('uploads', (tasks) => tasks.owners())).at(-1) ?? 0
-      // A successful claim is not enough: the owner may already be at a higher number, and have deleted its own claim with this one.
+      // A successful claim is not enough: the owner may be at a higher number already, and have deleted its old claim for this number.
       if (isClaimed && highest === number) break
       // Skip the number of any claim that this cluster has in progress.
       number = Math.max(highest, this.#entry.number + 1) + 1

@@ -19,7 +19,7 @@ const WRONG_SETTINGS = ['credentials', 'permission', 'bucket', 'region']
 /** Invariant: no object is written, read or deleted before this incarnation has seen the cluster's claim in the prefix. */
 export class StoreBinding {
   readonly thread: TierThread
-  /** For tasks that do not access the store. */
+  /** Use this directly only for tasks that do not access the store. */
   readonly tasks: Remote<TierTasks>
   readonly #machine: NodeMachine
   readonly #options: FilledNodeOptions
@@ -149,7 +149,7 @@ export class StoreBinding {
       this.#options.onEvent?.({ type: 'store-waiting', url: store.url, nodes: lacking })
     this.#awaited = lacking.join()
     if (lacking.length > 0) return
-    // Expect every member's entry. A member that restarts without the store then either fails this change, or sees it before registering.
+    // Guard on every member's entry. If a member restarts without the store, either this change fails or the member sees it first.
     const members = [...catalog.nodes.keys()].map(nodeKey)
     const expected = members.map((key): [string, number] => [key, metadata.registers.versionOf(key)])
     const entry: StoreEntry = { id: store.id, url: store.url }

@@ -10,7 +10,7 @@ export interface TierParts extends Needs<'catalog' | 'metadata' | 'topics' | 're
   onFailed(partition: string, message: string): void
 }
 
-/** Replaces the partition's name in a failure that concerns all partitions. */
+/** Reported instead of a partition's name if a failure affects all partitions. */
 export const THE_STORE = 'the store'
 
 /** Whether no node of this cluster can have uploaded the object. Exact only if the metadata was refreshed after the object was listed. */

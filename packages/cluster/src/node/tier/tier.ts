@@ -22,9 +22,9 @@ import { takeOver } from './takeover.js'
 import { storedPartition, type TierParts } from './tier-parts.js'
 import { Uploader } from './uploader.js'
 
-/** A client's connection is paused while it has 16 pending reads, so the whole node's limit on cold reads is lower than that. */
+/** The node's limit on concurrent cold reads. It is below 16, the number of pending reads at which a client's connection is paused. */
 const COLD_READS_MAX = 12
-/** Shorter than a client's timeout. */
+/** The timeout for a cold read. It is shorter than a client's timeout. */
 const COLD_READ_MS = 8000
 
 /**

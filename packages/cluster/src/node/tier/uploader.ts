@@ -7,7 +7,7 @@ import { isOwnTopic } from '../topics.js'
 import type { Ownership } from './ownership.js'
 import { storedPartition, type TierParts } from './tier-parts.js'
 
-/** Each upload holds an object in memory. */
+/** The limit on concurrent uploads, because each holds an object in memory. */
 const UPLOADS_MAX = 4
 const RETRY_MS_MIN = 500
 const RETRY_MS_MAX = 10_000
@@ -110,7 +110,7 @@ export class Uploader {
   #report(partition: string, led: Led, error: Error): void {
     const { onFailed } = this.#parts
     const code = systemErrorCode(error)
-    // The binding and the ownership report these.
+    // These errors are already reported by `StoreBinding` and `Ownership`.
     if (code === 'STORE_UNAVAILABLE' || code === 'STORE_FENCED') return
     // These errors usually mean that the replica or its files changed during the step, so report them only if they persist.
     if (!/^(ENOENT|OFFSET_OUT_OF_RANGE|ASK_TIMEOUT|ACTOR_\w+)$/.test(code)) onFailed(partition, error.message)
@@ -208,7 +208,7 @@ export class Uploader {
     }
   }
 
-  /** A node that was joining while the tier was activated may have registered without the store. */
+  /** Whether all nodes have the store. A node that was joining while the tier was activated may have registered without it. */
   #canAllRead(): boolean {
     const { catalog } = this.#parts
     return [...catalog.nodes.values()].every(({ store }) => store === catalog.store?.id)
