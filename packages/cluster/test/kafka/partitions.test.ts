@@ -9,7 +9,7 @@ import type { World, WorldNode } from '../world/world.js'
 import { WorldStore } from '../world/world-store.js'
 import { fetch, kafkaScene, PARTITION, produce, TOPIC } from './scene.js'
 
-// Kafka producers and consumers during changes of replicas, leases and nodes.
+// Tests of Kafka producers and consumers while replicas, leases and nodes change.
 
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index)
 
@@ -73,12 +73,12 @@ test('a new leader checks Kafka sequences and epochs against the batches stored 
 test.each([
   { between: [], offset: 0 },
   { between: ['x'], offset: -1 },
-])('a retried split batch that partly survived a failover gets offset $offset', async ({ between, offset }) => {
+])('a retried split batch gets offset $offset if only part of it survived a failover', async ({ between, offset }) => {
   const { world, done, connect, create, leader, readAll } = await kafkaScene()
   const first = await create()
   const at = idempotent(world)
   const records = [{ value: 'a' }, { value: 'b', timestamp: TIMESTAMP_DEFAULT + 2 ** 32 }]
-  // Simulates a split batch whose first part alone reached the replicas.
+  // Simulates a split batch of which only the first part reached the replicas.
   expect(await done(produce(connect(first), records.slice(0, 1), at(0)))).toBe(0)
   first.isWanted = false
   world.kill(first, true)
@@ -89,7 +89,7 @@ test.each([
   expect(await readAll()).toEqual(['a', ...between, 'b'])
 })
 
-test('a replica created after records moved to the object store has their producer state, and serves them', async () => {
+test('a replica created after records moved to the object store serves them, and knows their producers', async () => {
   const { world, done, connect, create, leader, readAll } = await kafkaScene(1, {}, (world) => new WorldStore(world))
   const first = await create({ copies: 1, segmentEntries: 8, localRetention: { bytes: 0 } })
   const at = idempotent(world)
@@ -190,7 +190,7 @@ test('a stale leader does not report an offset as out of range, or an in-flight 
   expect(await done(produce(writer, ['c']))).toBe('NOT_LEADER_OR_FOLLOWER')
 })
 
-test('the high watermark excludes trailing producer markers, and a fetch from after them is valid', async () => {
+test('the high watermark excludes trailing producer markers, but a fetch past those markers is still valid', async () => {
   const { world, done, connect, create } = await kafkaScene()
   const leader = await create()
   await done(produce(connect(leader), ['a', 'b']))

@@ -78,7 +78,7 @@ test('each right permits only its requests, and a grant applies to an open conne
   expect([await find('billing'), await find('audit')]).toEqual(['NONE', 'GROUP_AUTHORIZATION_FAILED'])
 })
 
-test('a client without a token has the rights of anonymous, and tokens are rejected without TLS', async () => {
+test('a client without a token gets the anonymous rights, and tokens are rejected without TLS', async () => {
   const { done, connect, node, create, grant, secured } = await securedScene()
   const token = await create('till', { produce: [TOPIC] })
   await expect(done(describeTopic(await secured()))).rejects.toThrow(Disconnected)

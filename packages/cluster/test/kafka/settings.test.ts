@@ -6,7 +6,7 @@ import { describeTopic, kafkaScene, produce, TOPIC } from './scene.js'
 const resource = { resourceType: 2, resourceName: TOPIC }
 const sceneWith = (flags: object) => kafkaScene(1, {}, (world) => void Object.assign(world.flags, flags))
 
-test('a topic that is created on first use gets kafkaPartitions', async () => {
+test('a topic that is created on first use gets its partition count from kafkaPartitions', async () => {
   const { world, connect, done } = await sceneWith({ kafkaPartitions: 4 })
   const request = { topics: [{ name: TOPIC }], allowAutoTopicCreation: true }
   expect((await done(connect(world.nodes[0]).send('Metadata', request))).topics[0].partitions).toHaveLength(4)
@@ -19,7 +19,7 @@ test('without kafkaAutoCreate, using a topic does not create it', async () => {
   expect(errorName(topics[0].errorCode)).toBe('UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test("a node's zone is its broker's rack", async () => {
+test("a node's zone is reported as its Kafka rack", async () => {
   const { world, connect, done } = await kafkaScene(1, {}, (world) => {
     world.zoneOf = () => 'north'
   })

@@ -3,7 +3,7 @@ import { Catalog, type LeaseEntry, leaseKey, nodeKey } from '#cluster/metadata/c
 import { type Change, Registers } from '#cluster/metadata/registers.js'
 import { Leases } from '#cluster/node/leases.js'
 
-/** Node 1 has led since generation 1, the last one that it registered. It proposes the next lease as `generation`. */
+/** Proposes node 1's next lease under `generation`. The node has led since generation 1, and has registered no later generation. */
 async function epochOffsetsAfterLease(generation: number): Promise<number[]> {
   const registers = new Registers()
   const catalog = new Catalog(registers)

@@ -74,7 +74,7 @@ test("a cluster's backup works as an embedded log and as a new cluster, and a no
   expect(await step(await connect(adopted))).toEqual([6, 6, 6])
 })
 
-test("a backup of a node's files is refused if it has no replicas or runs without its cluster, and warns if it is stopped", async () => {
+test("backing up a node's files fails if it has no replicas or runs without its cluster, and warns if the node is stopped", async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(2)
   const { dataDir } = nodes.places.get(1)!

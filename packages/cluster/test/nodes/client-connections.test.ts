@@ -93,7 +93,7 @@ test('the calls of a client that stops reading are paused, and all are answered 
   await until('all are answered', async () => messages.length === 101)
 })
 
-test('if all connections together buffer too many bytes, the one with the most is closed', async () => {
+test('if the connections together buffer too many bytes, the one that buffers the most is closed', async () => {
   const { open, connections, requireServing } = await serve({ allBytesMax: 4 * MIB })
   const small = open(encodeMessage(hello), call(1, 'never', new Uint8Array(MIB)))
   await until('the call has arrived', async () => connections.bytes > MIB)

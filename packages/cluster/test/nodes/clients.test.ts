@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { TextConnection } from '../support/text-connection.js'
 import { NodeProcesses, until } from './node-processes.js'
 
-/** The `STATE` reply, which clients of the original Walrus poll before they trust a cluster. */
+/** Tests of the `STATE` reply, which clients of the original Walrus poll before they trust a cluster. */
 
 interface State {
   current_segment: number

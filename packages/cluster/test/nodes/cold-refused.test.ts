@@ -35,6 +35,6 @@ test('a consumer backs off between reads that the store refuses, and misses no r
   for await (const { value } of topic.consumer('billing')) if (consumed.push(value) === 200) break
   expect(consumed).toEqual(numbers(0, 200))
   expect(refusedMs).toHaveLength(6)
-  // A slow machine can only lengthen this.
+  // A slow machine can only make this interval longer.
   expect(refusedMs[5] - refusedMs[0]).toBeGreaterThan(1000)
 })

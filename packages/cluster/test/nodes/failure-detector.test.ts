@@ -47,7 +47,7 @@ function begin(save: () => void = () => {}) {
   return { neighbours, remove, peers, renewed, silentMs, views: () => views }
 }
 
-test('a peer counts as dead if it reports that it cannot hear this node, and its connection is reopened', () => {
+test('a peer that reports it cannot hear this node counts as dead, and its connection is reopened', () => {
   const { neighbours, renewed, views } = begin()
   neighbours.heard(2, { places: {}, isWell: true, hears: [3] })
   neighbours.heard(3, { places: {}, isWell: true, hears: [1, 2] })

@@ -15,7 +15,7 @@ function connection() {
   })
   const writes = new GatheredWrites({ soon: (action) => void due.push(action) }, socket)
   let sent = 0
-  /** Returns the number of callbacks that the turn scheduled. */
+  /** Runs a turn that writes `messages` messages. Returns the number of callbacks that it scheduled. */
   const turn = (messages: number) => {
     for (let left = messages; left > 0; left--) {
       socket.write(sent++)
@@ -35,7 +35,7 @@ test("a turn's first message is sent at once, and the others share a system call
   expect(calls).toHaveLength(200)
 })
 
-test('single messages rarely schedule a callback, and gathering resumes under load', () => {
+test('turns with a single message rarely schedule a callback, and writes are gathered again under load', () => {
   const { calls, turn } = connection()
   let callbacks = 0
   for (let turns = 0; turns < 1000; turns++) callbacks += turn(1)

@@ -11,7 +11,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 import { serve } from '../support/text-connection.js'
 import { NodeProcesses, until } from './node-processes.js'
 
-// Conditions on a node's host: a closed terminal, different address families, and hosts that vanish silently.
+// Tests of conditions on a node's host: a closed terminal, different address families, and hosts that vanish silently.
 
 test('a node whose terminal closes hands over its leases and exits cleanly', async () => {
   const nodes = new NodeProcesses()
@@ -110,7 +110,7 @@ test('a stopped node is detected at once, even if its name also resolves to an a
     two.send(1, { to: 'beat', places: {}, isWell: true })
     return one.silentMs(2) < Number.POSITIVE_INFINITY
   })
-  // Node.js reports one error per address, with the code of the first.
+  // Node.js reports one error per address, and the combined error has the code of the first.
   const codes = ['EADDRNOTAVAIL', 'ECONNREFUSED']
   const errors = codes.map((code) => Object.assign(new Error(code), { code }))
   connect = (() => {

@@ -44,7 +44,7 @@ function verifiable(tool: string, reportName: string, settings: Record<string, u
   return { ...running, values, faults }
 }
 
-test("Kafka's verifiable producer and consumer lose, repeat and reorder nothing while leases move and nodes are killed", async () => {
+test("Kafka's verifiable producer and consumer see no lost, repeated or reordered records while leases move and nodes are killed", async () => {
   const nodes = new NodeProcesses()
   const ports = [await reservePort(), await reservePort(), await reservePort()]
   const startNode = (id: number, join?: number) =>

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
-test("a node refuses to start on a topic's empty mount point, and has its records once the disk is mounted", async () => {
+test("a node refuses to start if a topic's disk is not mounted, and finds the records once it is", async () => {
   const dataDir = temporaryDirectory()
   const join = () => Cluster.join({ dataDir, raftPort: 0, clientPort: 0, threads: 1, onLog() {} })
   {

@@ -52,7 +52,7 @@ const load: NodeMessage & { to: 'copy' } = { to: 'copy', partition: 't/0', messa
 
 test('heartbeats and records use separate connections, so neither blocks the other', async () => {
   const { one, two, sockets } = await connected()
-  /** The kinds of message that have arrived from this round. */
+  /** The kinds of message sent in this round that have arrived. */
   const arrived = (round: number): string[] =>
     two.heard.filter((message) => JSON.stringify(message).includes(`"${round}"`)).map(({ to }) => to)
   const send = (round: number): boolean =>
@@ -106,7 +106,7 @@ test('a connection to a silent node is reopened after a grace period', async () 
   expect(sockets).toHaveLength(4)
 })
 
-test("a node that has taken over another node's address is not mistaken for that node", async () => {
+test("a node that has taken over another node's address is not mistaken for the previous owner", async () => {
   const { one, two } = await connected(7)
   const reason = await until('it is refused', async () => two.refusals[0])
   expect(reason).toMatch(/^node 7 was not reachable at 127.0.0.1:\d+; start it with --raft-advertise-host/)
@@ -154,7 +154,7 @@ test('messages from a node that was refused are ignored', async () => {
   expect(refusals).toEqual([reason, reason])
 })
 
-test('the short refusal from a version 1 node is still reported with advice on what to do', async () => {
+test('a short refusal from a version 1 node is still reported with advice on what to do', async () => {
   const { links, refusals } = linksOf(1)
   const server = createServer((socket) => {
     socket.write(encodeMessage({ version: 1, node: 2, generation: 1, disk: '2', cluster: 'c' }))

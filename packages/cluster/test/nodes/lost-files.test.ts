@@ -58,7 +58,7 @@ test('a node whose log was trimmed while it was down still serves the records fr
   expect(await ask('FETCH trips 1 0', 'GET trips', 'GET trips')).toEqual(['OK 1 one', 'OK one', 'OK two'])
 })
 
-test("a node's backup is refused as its data directory, because the records have no leases", async () => {
+test('a node refuses to use its backup as a data directory, because the records have no leases', async () => {
   const nodes = new NodeProcesses()
   const { clientPort, dataDir } = await nodes.start(1)
   const client = new TextConnection(clientPort)

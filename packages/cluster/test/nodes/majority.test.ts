@@ -4,7 +4,7 @@ import { walrus } from '../../../command/test/support/walrus-command.js'
 import { TextConnection } from '../support/text-connection.js'
 import { NodeProcesses } from './node-processes.js'
 
-test('each lasting loss or return of the majority is reported once', () => {
+test('a loss or recovery of the majority is reported once, and only if it lasts', () => {
   const told: [boolean, Votes][] = []
   const majority = new Quorum((isThere, votes) => told.push([isThere, votes]))
   const observe = (answering: number, nowMs: number): void => majority.update({ answering, voters: 5 }, nowMs)
@@ -27,7 +27,7 @@ test('each lasting loss or return of the majority is reported once', () => {
   expect(majority.isMissing).toBe(false)
 })
 
-test('a node without a majority reports that, still answers status requests, and resumes when the majority returns', async () => {
+test('a node without a majority reports the loss, still answers status requests, and resumes when the majority returns', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   const connect = (): TextConnection => {

@@ -45,7 +45,7 @@ export async function freePorts(): Promise<{ clientPort: number; raftPort: numbe
   return { clientPort: await reservePort(), raftPort: await reservePort() }
 }
 
-/** Only a guard against hangs. */
+/** This timeout only guards against hangs. */
 const WAIT_MS = 120_000
 
 /** Polls until `poll` returns a result. `what` describes the condition in the timeout error. */
@@ -184,7 +184,7 @@ export class NodeProcesses {
     return Promise.all(ports.map((own, index) => this.start(index + 1, { dataDir, ports: own, peers })))
   }
 
-  /** For `Cluster.connect`. */
+  /** The client addresses to pass to `Cluster.connect`. */
   addresses(): string[] {
     return [...this.places.values()].map(({ clientPort }) => `127.0.0.1:${clientPort}`)
   }
@@ -230,7 +230,7 @@ export class NodeProcesses {
     })
   }
 
-  /** A topic's values in a node's own files. */
+  /** Reads a topic's values from a node's own files. */
   async valuesAt(id: number, topic: string): Promise<string[]> {
     return storedValues(this.folderOf(id), topic)
   }

@@ -123,7 +123,7 @@ test('a removal waits until enough other replicas have caught up', async () => {
   expect([...catalog.nodes.keys()]).toEqual([1, 3])
 })
 
-test('after a timeout, a change reports an unknown outcome, and a query reports that it can be retried', async () => {
+test('after a timeout, a change reports an unknown outcome, and a query reports a retryable error', async () => {
   const links = new Links({
     machine: thisMachine,
     hello: () => ({ version: PROTOCOL_VERSION, node: 1, generation: 1, disk: 'one', cluster: 'c' }),

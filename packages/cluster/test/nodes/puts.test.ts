@@ -9,7 +9,7 @@ afterEach(() => void vi.useRealTimers())
 
 const { signal: here } = new AbortController()
 
-/** Sets up `Puts` with `append` calls that the test answers, from a leader's producer table or with a refusal. */
+/** Sets up `Puts`. The test answers each `append` call, either from a leader's producer table or with a refusal. */
 function begin(machine = thisMachine) {
   const calls: { batch: ClientBatch; resolve: (offset: number) => void; reject: (error: Error) => void }[] = []
   const puts = new Puts({
@@ -49,7 +49,7 @@ test.each([
   ['did not store it', false, ['a', 'c', 'e']],
   ['stored it', true, ['a', 'b', 'c', 'e']],
 ])(
-  'an entry of a disconnected client is not resent to the next leader if the previous one %s',
+  "a disconnected client's entry is not resent to the next leader if the previous leader %s",
   async (_what, isStored, stored) => {
     const { puts, put, pass, store, answer, log } = begin()
     const client = new AbortController()

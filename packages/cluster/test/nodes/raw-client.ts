@@ -5,7 +5,7 @@ import { encodeMessage, MessageReader, OPENING } from '#cluster/net/wire/binary-
 import { type RefusalMessage, type Route, type RouteMessage, VERSIONS } from '#cluster/net/wire/messages.js'
 import { frame } from '../support/text-connection.js'
 
-/** A local port of a node, and the credentials to present there. */
+/** A node's local port, and the credentials with which to connect to it. */
 export interface Visit {
   port: number
   /** The key for a data thread's port. */

@@ -66,7 +66,7 @@ test("a running node's backup can be restored into a new cluster without duplica
     copies: 2,
   } as const
   const orders = await old.walrus.topic('orders', settings)
-  // The same key goes to two partitions, so a restore cannot use its hash. Opening the named producer uses up an offset.
+  // The same key goes to two partitions, so a restore cannot partition by key. Opening the named producer uses up an offset.
   const named = orders.producer({ partition: 2, producerId: 'till' })
   await named.append('trimmed', { key: 'a' })
   await named.append({ total: 3 }, { key: 'a', headers: { at: new Date(5), tries: 2 }, timestamp: 1000 })

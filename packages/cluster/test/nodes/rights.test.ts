@@ -1,4 +1,4 @@
-// Generated from the table of rights: each call is tried with every kind of bad credentials, against a node with a secret.
+// These tests are generated from the table of rights. Each call is sent to a secured node with every kind of bad credentials.
 
 import { NAMED_PRODUCER_ID_MIN, type Remote } from '@walrus-log/core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -168,7 +168,7 @@ const EVERYTHING = rightsOf({
 })
 const OTHERS = ['trip', 'trips2*', 'fare', 'g2']
 
-/** For each right that the call needs, returns two grants: only that right, and as much as possible without it. */
+/** Returns two grants for each right that the call needs: one with only that right, and one with as many others as possible. */
 function needsOf(name: Name): { just: Partial<Rights>; without: Partial<Rights> }[] {
   const line = RIGHTS_TABLE[name === 'appendMany' ? 'appendAll' : name]
   const args = (name === 'appendMany' ? [MAIN_KEY] : argsOf(name, MAIN_KEY)) as never
@@ -227,7 +227,7 @@ async function startNode(options: { secret?: string }): Promise<ClusterNode> {
     leaseEntriesMax: 1_000_000,
     leaseCheckMs: 1000,
   }
-  // Report the threads as idle, or the node would move replicas by itself.
+  // Report the threads as idle, so that the node does not move replicas between them.
   const node = await ClusterNode.join({ ...settings, ...ports, ...options }, { ...thisMachine, busyMs: () => 0 })
   cleanups.unshift(() => node.close())
   return node
@@ -338,7 +338,7 @@ test('opening or registering a topic needs the admin right if it would create or
   expect(await snapshot()).toEqual(before)
 })
 
-test('every append call refuses a commit to a group that the token has no right to', async () => {
+test('every append call refuses a commit if the token has no right to the group', async () => {
   const token = await tokenFor(rightsOf({ consume: ['trips'], group: ['own'] }))
   const key = '__cursors/0'
   const outcomes = async (port: Visit, group: string): Promise<string[]> => {

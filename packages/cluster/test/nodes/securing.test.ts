@@ -40,7 +40,7 @@ const filesBelow = (directory: string): string[] =>
     .map((name) => path.join(directory, name))
     .filter((file) => fs.statSync(file).isFile())
 
-test('a cluster is secured node by node under load, loses nothing, and no node starts without its secret afterwards', async () => {
+test('securing a cluster node by node under load loses nothing, and afterwards no node starts without its secret', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   const plain = await counting(nodes, 'before')

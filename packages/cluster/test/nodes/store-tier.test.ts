@@ -61,7 +61,7 @@ test('a folder keeps its id while it is written to, and a copy at the same path 
   expect(touch()).not.toBe(id)
 })
 
-test("commands on a tiered node's folder name its store, and a copy of the folder needs a takeover", {
+test("commands on a tiered node's folder mention its store, and a copy of the folder requires a takeover", {
   timeout: 240_000,
 }, async () => {
   const { options: store } = await testStore()

@@ -16,7 +16,7 @@ test('cluster status --wait returns once all starting nodes have caught up', asy
   const { nodes: seen, topics } = JSON.parse(stdout) as ClusterHealth
   expect(seen.map(({ id, state }) => `${id} ${state}`)).toEqual(['1 up', '2 up', '3 up'])
   expect(topics.flatMap(({ partitions }) => partitions.map(({ next }) => next))).toEqual([0])
-  // It is enough that one of several addresses answers.
+  // Only one of the addresses needs to answer.
   await nodes.stop(1)
   const other = `127.0.0.1:${nodes.places.get(2)!.clientPort}`
   const status = await startWalrus(['cluster', 'status', '--json', '--cluster', `${at},${other}`]).ended

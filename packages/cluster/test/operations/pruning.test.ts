@@ -11,7 +11,7 @@ import { isClusterHealthy } from '../world/checks.js'
 import { Client } from '../world/clients.js'
 import { World, type WorldNode } from '../world/world.js'
 
-/** Three nodes whose leases end after each record. With a small `entriesMax` they prune at once. */
+/** Three nodes whose leases end after each record. With a small `entriesMax`, they prune leases immediately. */
 async function scene(entriesMax: number) {
   const applied = vi.spyOn(Metadata.prototype, 'appliedEntries')
   onTestFinished(() => applied.mockRestore())
@@ -183,7 +183,7 @@ test('a replica whose last lease was pruned discards its uncommitted tail', asyn
   await world.pass(500)
   world.kill(away, false)
   world.net.cut.clear()
-  // The others prune only while this node runs. Save its stale replica now, and restore it afterwards.
+  // The other nodes prune only while this one is running, so save its stale replica now and restore it afterwards.
   const folder = `/data/node-${away.id}/trips`
   const backup = away.disk.clone()
   replayWals({ ...world.nodes[0].program!.machine, fs: backup }, `/data/node-${away.id}`)

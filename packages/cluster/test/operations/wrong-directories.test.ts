@@ -73,7 +73,7 @@ test('a copy that is started while its original runs is refused, and the origina
   expect(original.program).toBe(program)
 })
 
-test('a cold backup of all nodes can be restored, even after one of its nodes was refused', async () => {
+test('a cold backup of all nodes can be restored, even after restoring a single node was refused', async () => {
   const { world, ask, requireWell } = await scene()
   await ask(world.nodes[0], 'PUT trips kept')
   for (const node of world.nodes) await world.settled('it stops', world.stop(node))
@@ -111,7 +111,7 @@ test('an empty node at a new address asks its peers before it founds a cluster',
   expect(await exitReasonOf(world, node, new SimulatedDisk())).toMatch(/mount that disk/)
 })
 
-test('a node that founded a cluster on its empty mount point exits when its peers return, and does not start there again', async () => {
+test('a node that founded a cluster on its empty mount point exits when its peers return, and refuses to start there again', async () => {
   const { world, lines, requireNew } = await scene()
   const [node, ...others] = world.nodes
   const { disk } = node

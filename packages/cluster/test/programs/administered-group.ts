@@ -10,11 +10,11 @@ const TOPIC = { partitions: PARTITIONS.length }
 /** Offsets per block. Resets go to the start of a block, and consumers never leave their block. */
 const BLOCK = 10
 const BLOCKS = 8
-/** The block for a group that is deleted, or was recreated after a deletion. */
+/** The block number that stands for a deleted group, or one that was recreated after a deletion. */
 const DELETED = 0
 const NOT_DONE = ['GROUP_ACTIVE', 'UNKNOWN_GROUP', 'NO_QUORUM', 'NOT_CONNECTED']
 
-/** A period in which the group is certainly paused: from the reply to a pause until the operator requests its end. */
+/** A period in which the group is certainly paused. It lasts from the reply to the pause until the operator asks to end it. */
 interface Pause {
   isOver: boolean
   /** Each partition's cursor when the resume was requested. Undefined if another reset or deletion may have taken effect since. */

@@ -52,7 +52,7 @@ test('a client falls back to appendAll when a node is rolled back, and uses appe
     expect(await done(client.read(topic, partition))).toEqual(['new', 'old', 'still old', 'new again'])
 })
 
-test("a backup's write hold delays the batches of a shared call", async () => {
+test("a backup's write hold also delays batches that share an appendMany call", async () => {
   const { world, node, appendToAll, done } = await scene()
   await done(node.holdWrites(1, 5000))
   let isAnswered = false
@@ -119,7 +119,7 @@ test('an appendMany call with inconsistent arguments appends nothing', async () 
   expect(await done(node.ends(keys[0], null))).toMatchObject({ next: 0 })
 })
 
-test('a node returns the leaders of known partitions, and refuses a request for too many', async () => {
+test('a node returns the leaders of known partitions, and refuses a request for too many partitions', async () => {
   const { node, id, done } = await scene()
   expect(await done(node.leaders([`${id}/3`, `${id}/${PARTITIONS}`, '', 'unknown/0']))).toEqual([
     { holder: 1, followers: [], lease: 1 },

@@ -56,7 +56,7 @@ test.each([
   expect(calls('read').length - before).toBeLessThanOrEqual(3)
 })
 
-test('fetching stops while a reader does not pull, and resumes once it has caught up', async () => {
+test('fetching stops while a reader does not pull records, and resumes once the reader has caught up', async () => {
   const { world, client, topic, elsewhere, calls, done } = await scene()
   const values = follow(topic)
   await world.pass(500)
@@ -88,7 +88,7 @@ test('a reader does not reuse batches requested before it started, because a res
   expect(calls('read')).toHaveLength(2)
 })
 
-test('a client falls back to ends and read on a node of an earlier release, and retries follow later', async () => {
+test('a client falls back to `ends` and `read` on a node of an earlier release, and retries `follow` later', async () => {
   let isOld = true
   const rename = (name: string): string => (isOld && name === 'follow' ? 'unknown' : name)
   const { world, topic, elsewhere, calls, done } = await scene(1, 1, rename)

@@ -28,7 +28,7 @@ test('group resets, deletions and pauses are atomic and durable under random fau
   expect(failed).toEqual([])
 })
 
-/** Three nodes, an operator, and a worker whose consumer has read the topic's three records, and has committed none. */
+/** Three nodes, an operator and a worker. The worker's consumer has read the topic's three records without committing. */
 async function scene() {
   const world = new World(1)
   while (world.nodes.length < 3) world.add()
@@ -69,7 +69,7 @@ test('a deleted group stays deleted after a late commit, a trim of the cursor lo
   const first = await coordinator()
   const append = (value: Uint8Array) =>
     done(first.node!.parts.text.putsOf('__cursors/0').put(value, new AbortController().signal))
-  // More than the 8 MiB after which the log is shortened.
+  // Write more than 8 MiB, the size at which the log is shortened.
   await append(new Uint8Array(9 << 20))
   await done(operator.destination.shortenCursors())
   await world.pass(2000)

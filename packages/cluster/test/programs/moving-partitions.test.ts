@@ -6,7 +6,7 @@ import { networkScene } from './network-scene.js'
 
 const STEP_MS = 20
 
-/** A producer that appends at each step without waiting, and records its highest latency. */
+/** Sets up a producer that appends at each step without waiting, and tracks its highest latency. */
 async function scene() {
   const base = await networkScene(3, 30_000, 3)
   const { world, client, topic, done } = base

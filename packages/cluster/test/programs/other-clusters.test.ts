@@ -9,7 +9,7 @@ import { clientAddress, networkScene } from './network-scene.js'
 const NAMES_BOTH =
   /10\.0\.0\.\d+:8080 belongs to another cluster \([0-9a-f]{16}\), and this client uses cluster [0-9a-f]{16}/
 
-/** Two clusters, each of one node with the id 1. */
+/** Two single-node clusters. Both nodes have the id 1. */
 async function twoClusters(flagsOf: (own: WorldNode) => WorldNode['flags'] = () => ({})) {
   const scene = await networkScene(1, 3000)
   const { world, leader: own, done } = scene
@@ -41,7 +41,7 @@ test('a client does not follow an advertised address into another cluster', asyn
   expect(await topicsOf(own)).toEqual(['jobs'])
 })
 
-test("a client refuses another cluster's node at its own node's address, and recovers when its own node returns", async () => {
+test("a client refuses another cluster's node at a known address, and recovers when the original node returns", async () => {
   const { client, other, topic, done, topicsOf, swap } = await twoClusters()
   const producer = topic.producer()
   await swap()
@@ -96,7 +96,7 @@ test('a command that connects for each call stays bound to the cluster of its fi
   await expect(done(requireSameCluster(address, identity, machine))).rejects.toThrow(NAMES_BOTH)
 })
 
-test('a client that only waits for records is notified once that another cluster answers', async () => {
+test('a client that only waits for records is notified exactly once if another cluster answers', async () => {
   const { world, own, topic, done, swap } = await twoClusters()
   const [identity, reasons] = [new ClusterIdentity(), [] as string[]]
   identity.onOtherCluster = (reason) => reasons.push(reason)

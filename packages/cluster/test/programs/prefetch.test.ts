@@ -3,7 +3,7 @@ import type { WorldNode } from '../world/world.js'
 import { append } from './connected-program.js'
 import { batchWith, networkScene } from './network-scene.js'
 
-// A reader that follows one partition asks for the next records before they exist.
+// Tests of prefetching: a reader that follows one partition asks for the next records before they exist.
 
 /** The reader has just received the record at offset 0, and waits for the next one. */
 async function followingScene() {

@@ -9,7 +9,7 @@ import { ConnectedProgram, type Producer, type Setting, type Topic } from './con
 /** Only some stories add the last partition. */
 const PARTITIONS = [0, 1, 2]
 const TOPIC = { partitions: 2 }
-/** The partition of an unacknowledged record whose producer chooses the partition itself. */
+/** Stands for the unknown partition of an unacknowledged record, if the producer chooses the partition itself. */
 const ANY = -1
 const CHECKPOINTS: Checkpoint[] = ['each', { every: 4 }, 'manual']
 /** Error codes that guarantee that an append stored nothing. */
@@ -35,9 +35,9 @@ interface Worker {
   /** Resolves when the worker has stopped producing. */
   done: Promise<unknown>
   isClosing: boolean
-  /** The values that its following reader received, by partition and offset. Undefined without such a reader. */
+  /** The values that the worker's tailing reader received, by partition and offset. Undefined if it has no such reader. */
   followed: string[][] | undefined
-  /** How often its forwarding thread was killed. */
+  /** How many times the worker's forwarding thread was killed. */
   deaths: number
 }
 

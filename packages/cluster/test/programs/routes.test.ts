@@ -137,7 +137,7 @@ test('a connection to a thread stays open while in use, and closes when idle', a
   expect(warnings).toEqual([])
 })
 
-test('during a route change, a batch queued behind a slow upload is credited with the progress of that upload', async () => {
+test('during a route change, a queued batch is credited with the progress of the slow upload ahead of it', async () => {
   const { world, node, program, client, attempt, done } = await scene()
   node.startThread(FIRST)
   node.routes.set('t/0', FIRST)
@@ -179,7 +179,7 @@ test('a client finds the new leader through nodes that do not know the call `lea
   expect(calls('whereIs')).toHaveLength(1)
 })
 
-test('a client leaves a hung leader as soon as the lease has moved', async () => {
+test('a client switches away from a hung leader as soon as the lease has moved', async () => {
   const { world, cluster, node, nodes, append, done } = await scene(1, 2)
   node.hanging.add('t/0')
   const appended = append(1)

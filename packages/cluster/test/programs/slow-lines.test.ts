@@ -2,10 +2,10 @@ import { expect, test, vi } from 'vitest'
 import { append } from './connected-program.js'
 import { batchWith, networkScene } from './network-scene.js'
 
-// Timeouts count only the time in which the process was running and made no progress.
+// Tests that timeouts count only the time during which the process was running but made no progress.
 
 const TIMEOUT_MS = 5000
-/** Takes 40 s at `SLOW`, which is longer than any timeout of a client or a node. */
+/** This value takes 40 s to transfer at `SLOW`, which is longer than any client or node timeout. */
 const LARGE = 'x'.repeat(200_000)
 const SLOW = 5
 

@@ -54,7 +54,7 @@ export class Group {
     const peer = this.peer(id)
     peer.applied = []
     const stored = restore(peer.writes)
-    // Without intervention, node 1's election timeout expires first.
+    // Unless the test intervenes, node 1's election timeout expires first.
     peer.raft = new Raft({
       id,
       stored,
@@ -105,7 +105,7 @@ export class Group {
     for (const [other, { raft }] of this.peers) {
       if (raft && other !== id && raft.status.role !== 'leader') this.tick(other, ELECTION_TICKS)
     }
-    // The first attempt may only teach it the current term.
+    // The first attempt may only tell the peer the current term.
     for (let attempt = 0; attempt < 2 && this.status(id).role !== 'leader'; attempt++) {
       this.tick(id, 2 * ELECTION_TICKS)
       this.settle()

@@ -46,7 +46,7 @@ describe('durability', () => {
     expect(raft!.take()).toMatchObject({ write: { term: 5, vote: 2 }, messages: [] })
   })
 
-  it('entries that overwrite others are applied only once they are durable themselves', () => {
+  it('entries that overwrite others are applied only once the new entries are durable', () => {
     for (const isSyncedBefore of [true, false]) {
       const { raft } = new Group({ 1: '1', 2: '1', 3: '1' }).peer(2)
       const append = { type: 'append', to: 2, previousIndex: 1, previousTerm: 1, round: 1, matches: null } as const
@@ -269,7 +269,7 @@ describe('reads', () => {
     expect(group.peer(1).reads).toEqual([{ id: 1, index: 2 }])
   })
 
-  it("wait for a new leader's first entry, because it may not know its predecessor's commit index yet", () => {
+  it("wait for a new leader's first entry, because the leader may not know its predecessor's commit index yet", () => {
     const group = new Group({ 1: '1', 2: '1', 3: '1' })
     group.loses = ({ type }) => type === 'append'
     group.elect(1)
@@ -366,7 +366,7 @@ describe('messages', () => {
     const late = { ...append, from: 1, term: 2, entries: [entryOf(2, 2), entryOf(3, 2)], committed: 1 }
     expect(deliver(late)).toMatchObject([{ type: 'appended', index: 3 }])
     expect(raft!.status).toMatchObject({ lastIndex: 4, committed: 2 })
-    // The next leader may have different entries after the index that it names.
+    // The next leader's log may differ after the index in its heartbeat.
     const heartbeat = { ...append, previousIndex: 2, previousTerm: 2, entries: [], committed: 2 }
     expect(deliver({ ...heartbeat, from: 3, term: 3 })).toMatchObject([{ type: 'appended', index: 2 }])
     expect(deliver(late)).toMatchObject([{ type: 'outdated', to: 1, term: 3 }])

@@ -21,7 +21,7 @@ const FOUND = fs
   .filter((entry) => entry.isDirectory())
   .map(({ name }) => name)
 
-/** The number of deposits made to the journaled actor, of 1, 2, 3 … cents. */
+/** The number of deposits made to the journaled actor. Their amounts are 1, 2, 3 … cents. */
 const DEPOSITS_COUNT = 230
 const VALUES = { bytes: new TextEncoder().encode('new'), utf8: 'new', json: { is: 'new' }, msgpack: { is: 'new' } }
 

@@ -20,7 +20,7 @@ function appendForeign({ disk }: StoryNode, producerId: number): void {
   log.close()
 }
 
-/** Node 3 is down with four valid records and a foreign one. The newest lease wrote one batch of `count` records in that same epoch. */
+/** Node 3 is down with four valid records and a foreign one. The newest lease wrote `count` records in the foreign record's epoch. */
 function diverged(producerId: number, count: number) {
   const story = new PartitionStory(1, { nodes: 3, copies: 3, isQuiet: true })
   const [leader, , replica] = story.nodes

@@ -4,7 +4,7 @@ import { ReplicaMaintenance } from '#cluster/replication/maintenance/maintenance
 import { MaintenanceLock } from '#cluster/replication/maintenance/maintenance-lock.js'
 import type { Replica } from '#cluster/replication/replica.js'
 
-test('a segment is not rewritten while its seal may be retried, because the retry would see it as corrupt', () => {
+test('a segment is not rewritten while sealing it may be retried, because the retry would see it as corrupt', () => {
   const maintenanceLock = new MaintenanceLock()
   const rolled = [{ baseOffset: 10, offsetEnd: 20 }]
   const log = {

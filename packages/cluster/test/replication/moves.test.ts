@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { PartitionStory } from './partition-story.js'
 
-// How a partition leader handles the moves that the balancer requests.
+// Tests of how a partition leader handles the moves that the balancer requests.
 
 /** Four nodes: 1 leads, 2 and 3 follow, and 4 has no replica. */
 function storyOf(isBalanced = true) {

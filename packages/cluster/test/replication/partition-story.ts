@@ -34,9 +34,9 @@ export interface StoryNode {
   disk: SimulatedDisk
   /** Undefined while the node is down. */
   partition: Replica | undefined
-  /** The offset up to which its committed records have been checked. */
+  /** The offset up to which the node's committed records have been checked. */
   checked: number
-  /** The committed offset in its watermark file. */
+  /** The committed offset in the node's watermark file. */
   watermark: number
   isLeaving: boolean
   isDraining: boolean
@@ -87,7 +87,7 @@ export class PartitionStory {
   trimmed = 0
   recoveries = 0
   damages = 0
-  /** How often replicas that have since stopped used the write-ahead log to sync. */
+  /** The number of syncs that went through the write-ahead log, counting only replicas that have since stopped. */
   sharedSyncs = 0
   trace: ((line: string) => void) | undefined
   #damaged: StoryNode | undefined

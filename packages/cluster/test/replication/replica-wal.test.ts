@@ -154,7 +154,7 @@ describe('a replica in the WAL', () => {
     expect(thread.disk.list(WAL)).toEqual([])
   })
 
-  it('moves to another thread, and no longer needs the WAL of the first', () => {
+  it("no longer needs its old thread's WAL after it moves to another thread", () => {
     const first = new StorageThread()
     first.openInWal().close()
     expect(loadTicket(first.disk, folderOf('trips'))).toBeUndefined()

@@ -81,7 +81,7 @@ describe('A trim', () => {
     story.heal()
   })
 
-  it('beyond the end of a rescued replica does not cause an offset to be reused', () => {
+  it('does not cause an offset to be reused if it is beyond the end of a rescued replica', () => {
     const story = storyOf()
     const [leader, other, last] = story.nodes
     fill(story, 10)

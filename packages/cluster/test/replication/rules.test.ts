@@ -171,7 +171,7 @@ describe('A full lease', () => {
     story.heal()
   })
 
-  it('holds twice as many records after a thousand leases, so that the metadata stays small', () => {
+  it('holds twice as many records once there are a thousand leases, so that the metadata stays small', () => {
     const story = replicasOn(3)
     while (story.chain.length < 1000) story.chain.push({ ...story.chain[0], number: story.chain.length + 1 })
     story.pass(300)
@@ -276,7 +276,7 @@ describe('A replica fenced by a failover', () => {
 })
 
 describe('The replica set of a lease', () => {
-  it('waits for its only replica to come back', () => {
+  it('stays unchanged while its only replica is down', () => {
     const story = new PartitionStory(1, { nodes: 3, copies: 1, copiesWanted: 1, isQuiet: true })
     story.fill(3)
     story.stop(story.nodes[0], false)
@@ -356,7 +356,7 @@ describe('A failover', () => {
     story.heal()
   })
 
-  it("keeps the other replicas' records if its own disk fails and it reopens with fewer", () => {
+  it("keeps the other replicas' records if the candidate's disk fails and its log reopens with fewer records", () => {
     const story = replicasOn(3)
     const [leader, next, other] = story.nodes
     story.fill(3)
@@ -435,7 +435,7 @@ describe('A failover', () => {
     story.heal()
   })
 
-  it('that was overtaken by another does not lead, even if it wins the lease', () => {
+  it('that was overtaken by another does not make its candidate the leader, even if it wins the lease', () => {
     const story = replicasOn(3)
     story.fill(3)
     // One record that only node 1 has.
@@ -471,7 +471,7 @@ describe('A failover', () => {
     const [old, next, other] = story.nodes
     story.fill(3)
     story.until('node 2 has them', () => next.partition!.log.synced === 3)
-    // Only node 1 has this record. It starts a failover with it, but node 2 gets the lease.
+    // Only node 1 has this record. Node 1 starts a failover, but node 2 gets the lease.
     story.isLost = (from, _to, message) => from === 1 && 'batches' in message
     story.put()
     story.until('node 1 has it', () => old.partition!.log.synced === 4)
@@ -727,7 +727,7 @@ describe('A replica with corrupt files', () => {
     story.heal()
   })
 
-  it('is detected by records missing at its end, and takes no part in a failover', () => {
+  it('is detected when its last records are missing, and takes no part in a failover', () => {
     const story = replicasOn(3)
     const [leader, follower] = story.nodes
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message
@@ -823,7 +823,7 @@ describe('A replica with corrupt files', () => {
       message: expect.stringContaining('records 0 to 4 were acknowledged'),
     })
     story.until('node 1 follows them', () => leader.partition!.log.synced === 1)
-    // The segment is kept once. Its index is kept too if it was sealed.
+    // Exactly one copy of the segment is kept. Its index is kept too if the segment was sealed.
     expect(keptAt(leader).filter((name) => name.includes('.log.'))).toEqual([expect.stringContaining(SEGMENT)])
   })
 

@@ -5,7 +5,7 @@ import { Replicator } from '#cluster/replication/replicator.js'
 
 const [PROMPT, SPARE] = [2, 3]
 
-/** A leader's replicator. Each step is a millisecond, in which `PROMPT` answers unless it has stalled. */
+/** Sets up a leader's replicator. Each step takes a millisecond, in which the follower `PROMPT` answers unless it has stalled. */
 function setUp() {
   const fedAtMs: number[] = []
   const log = {

@@ -20,7 +20,7 @@ export class Producer {
   settled = 0
   /** Unacknowledged batches, in order. They are resent unchanged. */
   readonly open: { sequenceEnd: number; batch: Uint8Array }[] = []
-  /** The number of open batches sent since the last refusal. */
+  /** The number of unacknowledged batches sent since the last refusal. */
   sent = 0
   sentMs = 0
   /** The end of the pause after a refusal. */

@@ -23,7 +23,7 @@ onClusters((procedure, variant) => {
       await backUp(nodes)
       const later = await nodes.work()
 
-      // The interrupted backup leaves the previous backup intact, which opens as an embedded log.
+      // The interrupted backup leaves the previous one intact, so it still opens as an embedded log.
       await nodes.run(BACK_UP_CLUSTER, null, { WALRUS_TEST_KILL_AT: 'incoming/\\.plan' })
       site.shell('cp -a copy previous')
       site.revertTo(earlier)

@@ -79,7 +79,7 @@ onHosts((procedure, hasStore) => {
       await host.application.call('appendTrips', 2000)
       const backedUp = await host.application.work()
 
-      // An interrupted backup leaves the previous one.
+      // An interrupted backup leaves the previous backup intact.
       await site.run(BACK_UP, null, { WALRUS_TEST_KILL_AT: 'copy/.*trips.*0+2[3-9]\\d{3}\\.log' })
       site.shell('cp -a copy previous')
       site.revertTo(earlier)

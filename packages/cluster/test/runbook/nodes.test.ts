@@ -115,7 +115,7 @@ onClusters((procedure) => {
       site.shell('rm -r disk3')
       expect(await nodes.expectRefused(3, serveLine(3))).toContain('mount that disk')
 
-      // Removing the wrong node is refused.
+      // An attempt to remove the wrong node is refused.
       await nodes.run('walrus cluster remove 2', 2)
       await nodes.serve(4, replace.command('walrus serve'))
       await nodes.run(replace.command('walrus cluster remove 3'))

@@ -13,7 +13,7 @@ import { Bucket } from './bucket.js'
 import type { Passage } from './pages.js'
 import { emptyLedger, type Ledger, offsetOf, type Workload } from './workload.js'
 
-/** Only guards against a hang. A procedure has many steps, and each may be slow on a busy machine. */
+/** This timeout only guards against a hang. A procedure has many steps, and each may be slow on a busy machine. */
 const PROCEDURE_MS_MAX = 900_000
 /** A record that is scheduled just before a procedure usually falls due during it. */
 const DUE_MS = 1000
@@ -230,7 +230,7 @@ export class Site {
 /** Declares a test of these passages of the manual. */
 export type Procedure<Setup> = (passages: Passage[], title: string, body: (setup: Setup) => Promise<void>) => void
 
-/** The procedures of a `describe` run one after another on one site. It is replaced after a failure, so each test also runs alone. */
+/** The procedures of a `describe` run in turn on one site. The site is replaced after a failure, so each test can also run alone. */
 export function chain<Setup>(setUp: (site: Site) => Promise<Setup>): Procedure<Setup> {
   let site: Site | undefined
   let setup: Setup

@@ -31,7 +31,7 @@ const KEYS = ['ada', 'bob', 'eve']
 const YEAR_MS = 365 * 86_400_000
 /** The runbook trims `trips` before this offset. */
 export const TRIMMED = 20_000
-/** Only guards against a hang. */
+/** This timeout only guards against a hang. */
 export const PATIENCE_MS = 120_000
 const PATIENT = { timeout: PATIENCE_MS }
 

@@ -167,7 +167,7 @@ test('a token expires on time, even on an open connection', async () => {
   expect(await node.outcome({ certificateName: 'billing' })).toBe('UNAUTHENTICATED')
 })
 
-test('removing a line from the secret closes the connections that use its tokens', async () => {
+test('removing a line from the secret closes the connections whose tokens depend on that line', async () => {
   const names = { billing: nameWith([TOKEN]) }
   const node = new Node(stateOf(names, {}, [NEXT_SECRET, SECRET]))
   node.connect('token', { token: TOKEN })

@@ -25,7 +25,7 @@ function writeFiles(): string {
   return directory
 }
 
-test("a node's certificate names its CA, loopback and its hosts, and never expires", () => {
+test("a node's certificate lists its CA name, the loopback addresses and its hosts, and never expires", () => {
   const hosts = [...HOSTS, '[fe80::]', '::ffff:1.2.3.4', '*.Bücher.example.', 'localhost', 'not a host']
   const certificate = new X509Certificate(makeNodeCertificate(secret, hosts).cert)
   expect(certificate.subjectAltName!.split(', ')).toEqual([

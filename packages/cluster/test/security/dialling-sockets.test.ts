@@ -11,7 +11,7 @@ import { makeToken } from '#cluster/security/token.js'
 import { TextClient } from '#cluster/text/text-client.js'
 import { clientPort, greetingOf, linkedNode } from './dialled-node.js'
 
-// Dialling with real TLS, on loopback.
+// Tests of dialling with real TLS on loopback.
 
 const ANY_PORT = { host: '127.0.0.1', port: 0 }
 const SOON = { timeout: 20_000, interval: 10 }

@@ -8,7 +8,7 @@ import { watchDials } from '../programs/stub-node.js'
 import { addressOf, CLIENT_PORT, World } from '../world/world.js'
 import { clientPort } from './dialled-node.js'
 
-// How a client or command dials a client port, on the simulated network.
+// Tests of how a client or command dials a client port, on the simulated network.
 
 const AT = { host: addressOf(1), port: CLIENT_PORT }
 const TOKEN_FILE = '/etc/token'

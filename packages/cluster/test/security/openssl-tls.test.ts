@@ -40,7 +40,7 @@ test('standard verification with the printed CA accepts only the advertised name
   await realRig().secure({ host: '127.0.0.2', servername: 'node-1.example.com', ca }, derived)
 })
 
-test('a client with a CA file still connects after a secret was added', async () => {
+test('a client with a CA file still connects after a line is added to the secret', async () => {
   const settings = { secrets: [makeSecret(), secret], names: [] }
   for (const host of ['localhost', '127.0.0.1']) {
     const [outcome] = await realRig().handshake({ host, ca: caCertificateOf(secret) }, settings)
@@ -56,7 +56,7 @@ test.each([false, true])("tokens and node links work alongside an operator's cer
   expect((await realRig().secure({ secret }, settings))[1].peer).toEqual({ kind: 'node', caKey })
 })
 
-test("a client certificate's CN is its identity, if the client CA has issued it and it is valid", async () => {
+test("a client certificate's CN is its identity if the certificate is valid and issued by the client CA", async () => {
   const peerOf = async ({ cert, key }: OperatorCertificate, settings: TlsServerSettings = withOwn): Promise<unknown> =>
     (await realRig().secure({ ...ordinary, cert, key }, settings))[1].peer
   expect(await peerOf(root.issue('billing'))).toEqual({ kind: 'certificate', name: 'billing' })

@@ -126,7 +126,7 @@ describe('rights', () => {
       expect(() => checkRights(rightsOf({ group }))).toThrow(/may have/)
   })
 
-  test('a sender to entities can neither read their states nor write their events', () => {
+  test('a client that may only message entities can neither read their states nor write their events', () => {
     const rights = entityRights({ ask: ['carts'] })
     const topics = ['carts', 'carts.states', 'carts.answers', 'carts.inbox', 'carts.other']
     const having = (right: 'describe' | 'produce' | 'consume') =>
@@ -218,7 +218,7 @@ describe('opening a topic', () => {
     expect(outcomes).toEqual(['FORBIDDEN', 'done', 'done'])
   })
 
-  test("a sender can create its entities' topics, and set the owner of topics created by an earlier version", async () => {
+  test('a client that messages entities can create their topics, and set the owner of topics created by an earlier version', async () => {
     const { open } = begin()
     const sender = tokenWith(entityRights({ ask: ['new', 'old'] }))
     const kind = Object.entries({ events: '', states: '.states', answers: '.answers', inbox: '.inbox' })

@@ -73,7 +73,7 @@ describe('a secret file', () => {
     expectRefusal(() => createSecretFile(join(`${path}-missing`, 'secret')), /ENOENT/)
   })
 
-  test('has new lines prepended, up to the limit', () => {
+  test('accepts new lines at the top, up to the limit', () => {
     const directory = temporaryDirectory()
     const path = join(directory, 'secret')
     const keyIds = [createSecretFile(path)]

@@ -9,7 +9,7 @@ import { RAFT_PORT } from '../world/sockets.js'
 import { addressOf, World } from '../world/world.js'
 import { greetingOf, linkedNode } from './dialled-node.js'
 
-// The links between two nodes, with and without secrets, on the simulated network.
+// Tests of the links between two nodes, with and without secrets, on the simulated network.
 
 const BEAT: NodeMessage = { to: 'beat', places: {}, isWell: true }
 const FED: NodeMessage = {

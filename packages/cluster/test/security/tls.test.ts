@@ -95,12 +95,15 @@ describe.each([
     expect(tcp.destroyed).toBe(true)
   })
 
-  test.each(['end', 'resetAndDestroy'] as const)('a handshake fails as lost if the server calls %s', async (ending) => {
-    const { other, outcome } = await dialling(rigOf())
-    await once(other, 'data')
-    other[ending]()
-    expect(await outcome).toMatchObject({ failure: 'lost' })
-  })
+  test.each(['end', 'resetAndDestroy'] as const)(
+    'a handshake fails with `lost` if the server calls %s',
+    async (ending) => {
+      const { other, outcome } = await dialling(rigOf())
+      await once(other, 'data')
+      other[ending]()
+      expect(await outcome).toMatchObject({ failure: 'lost' })
+    },
+  )
 
   test('destroying the TCP socket fails the handshake at either end, even before it starts', async () => {
     const rig = rigOf()

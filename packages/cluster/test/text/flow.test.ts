@@ -153,7 +153,7 @@ describe('an append that fails', () => {
   it.each([
     ['with an unknown outcome', new WalrusError('UNKNOWN_OUTCOME', 'the holder is gone')],
     ['with an unexpected error', new TypeError('x is not a function')],
-  ])('%s closes the connection after the earlier answers', async (_, error) => {
+  ])('%s closes the connection once the earlier requests are answered', async (_, error) => {
     const { client, handler } = await pendingPuts(4)
     await handler.has(4)
     const { signal } = handler.waiting.get('4')!
@@ -167,7 +167,7 @@ describe('an append that fails', () => {
     expect(signal.aborted).toBe(true)
   })
 
-  it('differs from other failed requests, which get ERR and never close the connection', async () => {
+  it('is the only failure that closes the connection; other failed requests get ERR', async () => {
     class BrokenHandler extends MemoryHandler {
       override async get(): Promise<Uint8Array | undefined> {
         throw new Error('broken')

@@ -104,7 +104,7 @@ describe('the text protocol', () => {
     expect(handler.topics.get('t')!.entries).toEqual([])
   })
 
-  it('closes the connection at an impossible frame length, after the earlier answers', async () => {
+  it('closes the connection on an impossible frame length, once the earlier requests are answered', async () => {
     const { connect } = await serve()
     const client = connect()
     client.socket.write(Buffer.concat([frame('REGISTER t'), Buffer.from('GET / HTTP/1.1\r\n\r\n'), frame('GET t')]))

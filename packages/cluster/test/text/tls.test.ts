@@ -6,7 +6,7 @@ import { MessageReader } from '#cluster/net/wire/binary-protocol.js'
 import { NODE_HELLO, securedPort } from '../support/secured-port.js'
 import { call, greeting, requests } from '../world/port-scene.js'
 
-// A client port with a secret, on real sockets.
+// Tests of a client port with a secret, on real sockets.
 
 async function scene() {
   const port = await securedPort(thisMachine, '127.0.0.1')
@@ -62,7 +62,7 @@ test('a handshake that exceeds the size limit is aborted', async () => {
   // These TLS records announce a 64 KiB ClientHello, which OpenSSL would wait for.
   const record = (body: Buffer): Buffer => Buffer.concat([Buffer.of(0x16, 3, 1, body.length >> 8, body.length), body])
   socket.write(record(Buffer.of(1, 1, 0, 0)))
-  // The handshake has begun once a later connection is answered.
+  // Wait for an answer on a later connection, which shows that the handshake has begun.
   await rest(plain().end(requests('METRICS')))
   for (let n = 0; n < 3; n++) socket.write(record(Buffer.alloc(16_000)))
   await Promise.race([once(socket, 'end'), once(socket, 'close')]).catch(() => {})

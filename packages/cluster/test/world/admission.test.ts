@@ -100,7 +100,7 @@ test('clients that disconnect while queued for a handshake do not delay later cl
   expect(next.securedMs).toBeDefined()
 })
 
-test('a flood of connections from one address neither delays nor evicts another address', async () => {
+test('a flood of connections from one address neither delays nor evicts connections from another', async () => {
   const { world, access, secure, notices, listener } = await portScene({ connectionsMax: 100 })
   const token = access.create('app', {})
   const busy = world.program()

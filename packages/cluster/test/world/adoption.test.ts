@@ -66,7 +66,7 @@ const findingsOf = (fs: SimulatedDisk, directory: string) =>
     partitions.flatMap(({ findings }) => findings),
   )
 
-test('a power loss at any point of an adoption leaves either the log or the node, and the next run finishes the adoption', () => {
+test('a power loss at any point of an adoption leaves either the original log or the adopted node, and a rerun finishes the job', () => {
   const original = new SimulatedDisk()
   writeLog(original)
   adoptOn(original)

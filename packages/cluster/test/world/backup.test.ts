@@ -302,7 +302,7 @@ test('a write hold expires if its backup disappears', async () => {
   expect([isStored, isTrimmed]).toEqual([true, true])
 })
 
-test('adoption rewinds a committed offset beyond the end before any append is accepted', async () => {
+test('adoption rewinds a committed offset that is beyond the end, before it accepts any append', async () => {
   const old = await started(1, 1)
   const client = connect(old)
   const orders = await writerOf(old, client, 'orders', {})

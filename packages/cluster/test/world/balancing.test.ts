@@ -277,7 +277,7 @@ test('a replica is kept until its replacement has caught up, and the next planne
   expect(await counts()).toEqual(['3/1', '3/1', '3/1', '3/1'])
 })
 
-test('a replica that moves back to its former node keeps its records while its answers to the leader are delayed', async () => {
+test('a replica that moves back to its former node keeps its records, even if its answers to the leader are delayed', async () => {
   const world = await worldOf('---')
   const { done, placements, underLoad, read } = await sceneOf(world, 1, 1)
   await underLoad(() => world.pass(1000))

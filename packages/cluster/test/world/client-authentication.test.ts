@@ -139,7 +139,7 @@ test('token expiry, disallowing plain connections and removing a secret each clo
   for (const { messages } of clients) expect(messages).toEqual([NODE_HELLO, REFUSED])
 })
 
-test("a thread's port requires both a token and its key", async () => {
+test("a thread's port requires both a token and the port's key", async () => {
   const { world, access, secure } = await portScene({ binary: { key: 'k' } })
   const token = access.create('app', {})
   const clients = [{ key: 'k', token }, { key: 'k' }, { token }].map((fields) => secure([greeting(fields)]))

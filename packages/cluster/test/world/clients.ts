@@ -74,7 +74,7 @@ export class Client {
     })
   }
 
-  /** Ends the current pause, if any, after `ms`. */
+  /** If the client is pausing, makes the pause end after `ms`. */
   wake(ms: number): void {
     if (this.#pause === undefined) return
     this.#pause.timer.cancel()

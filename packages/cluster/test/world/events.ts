@@ -283,7 +283,7 @@ function join(world: World, isJoinForgotten: boolean): (() => void) | undefined 
   if (!isJoinForgotten) return undefined
   return () => {
     if (!node.isAstray) return
-    // Wipe the node's directory. If the node has founded its own cluster, its error message would advise the same.
+    // Wipe the node's directory, as its error message would advise if it has founded its own cluster.
     if (node.isAlone) {
       world.kill(node, false)
       node.disk.calmly(() => node.disk.removeTree('/data'))

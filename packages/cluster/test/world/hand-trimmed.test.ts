@@ -61,7 +61,7 @@ async function trimmedLeader(shorten: (node: WorldNode) => unknown = trim) {
 test.each([
   ['the trim command', trim],
   ['an earlier version', (node: WorldNode) => writeState(node.disk, folderOf(node), { offsetFirst: VALUES.length })],
-])('GET waits for the entries that %s has trimmed from the only replica of a lease', async (_, shorten) => {
+])('if %s has trimmed entries from the only replica of a lease, GET waits for them', async (_, shorten) => {
   const { world, intact, trimmed, ask, lines } = await trimmedLeader(shorten)
   expect(await ask(trimmed, 'PUT orders later')).toEqual(['OK'])
   const got = new Client(world, trimmed).ask('GET orders')

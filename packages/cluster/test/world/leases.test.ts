@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Client } from './clients.js'
 import { quietCluster } from './quiet-cluster.js'
 
-// Scripted races of leases and leaders that random seeds rarely hit.
+// Scripted races between leases and leaders, which random seeds rarely produce.
 
 test('the GETs of a connection stay in order when the first ones find too few entries', async () => {
   const { world, ask, holderOf } = await quietCluster(3)
@@ -11,7 +11,7 @@ test('the GETs of a connection stay in order when the first ones find too few en
   await ask(node, 'PUT trips one')
   coordinator.slowMs = 2000
   const client = new Client(world, node)
-  // One write, so that the node requests both entries together. The cursor's commit waits for the slow disk.
+  // Use one write, so that the node requests both entries together. The cursor's commit waits for the slow disk.
   const gets = client.askTogether(['GET trips', 'GET trips'])
   await world.pass(200)
   coordinator.slowMs = 0

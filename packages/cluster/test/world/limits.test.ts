@@ -61,7 +61,7 @@ test('requests that wait for a Raft leader share one poll, and each change is pr
   expect(proposals.mock.calls.length).toBeLessThan(5 * topics.length)
 })
 
-test('records that saturate a slow network cause neither a node to be declared gone nor a Raft election', async () => {
+test('saturating a slow network with records does not get a node declared gone, or trigger a Raft election', async () => {
   const { world, lines, ask, statusAt, holderOf } = await quietCluster(3, { segmentBytes: MIB })
   const leader = world.nodes[(await statusAt(world.nodes[0])).nodes.findIndex(({ isLeader }) => isLeader)]
   // Find a topic that the Raft leader leads, so that heartbeats and records share a link.

@@ -70,7 +70,7 @@ test.each(['trips', '__cursors'])(
   },
 )
 
-test('a stored malformed batch fails GET with its offset, and verify reports it until it is trimmed', async () => {
+test('GET reports the offset of a stored malformed batch, and verify reports the batch until it is trimmed', async () => {
   const { world, ask, store, holderOf, requireWell } = await scene()
   const [node] = world.nodes
   await ask(node, 'PUT trips before')

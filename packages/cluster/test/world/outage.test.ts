@@ -13,7 +13,7 @@ const collect = runInNewContext('gc') as () => void
 const MINUTE_MS = 60_000
 /** Extends the outage to an hour under `npm run torture -- --exhaustive --only world`. */
 const LATER_MINUTES = timesOf(1, 55)
-/** Allows for what the simulation itself retains: the clients' entries, on three disks. */
+/** The heap growth allowed for data that the simulation itself retains: the clients' entries, on three disks. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024
 
 /** Advances time by `count` minutes. Returns the number of events, and the heap size afterwards. */

@@ -49,7 +49,7 @@ interface WatchedReplica {
   partition: Replica
   history: History
   records: Written[]
-  /** The newest lease that has been checked. */
+  /** The newest lease that has been checked against the invariants. */
   lease: number
   synced: number
   committed: number
@@ -73,7 +73,7 @@ interface WatchedReplica {
 export class Rules {
   /** Counts new terms, leases and fences. Faults at these transitions are the most likely to reveal bugs. */
   turns = 0
-  /** The node of the latest transition. */
+  /** The node on which the latest transition happened. */
   turnedNode = 1
   /** How often replicas have used the write-ahead log to sync. */
   sharedSyncs = 0

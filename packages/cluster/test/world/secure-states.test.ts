@@ -179,7 +179,7 @@ test('the cluster becomes secure when the last node drops --allow-plain, but a r
   await requireRefusedStart(nodes[0])
 })
 
-test('a missing or malformed secret file is reported once while the old secrets stay in use, and a new secret shows in the status', async () => {
+test('a missing or malformed secret file is reported once and the old secrets stay in use; a new secret shows in the status', async () => {
   const { world, lines, nodes, secret, status } = await cluster(TLS_ONLY, 1)
   const [node] = nodes
   const keyIds = async () => (await status(node)).nodes[0].security?.keyIds

@@ -31,7 +31,7 @@ export interface Leader {
 
 interface Connection {
   address: string
-  /** Undefined if it could not be opened. */
+  /** Resolves to undefined if the connection could not be opened. */
   client: Promise<KafkaClient | undefined>
   close(): void
 }
@@ -57,7 +57,7 @@ export class Brokers {
   constructor(setting: Setting) {
     this.setting = setting
     this.program = setting.world.program()
-    // SCRAM takes milliseconds of real time for each connection.
+    // SCRAM is chosen less often, because it takes milliseconds of real time for each connection.
     this.#mechanism = oneOf(setting.world.random, [256, 512, 'plain', 'plain', 'plain', 'plain'] as const)
   }
 
@@ -98,7 +98,7 @@ export class Brokers {
     this.#addresses.set(id, host)
   }
 
-  /** A leader of an earlier epoch is ignored. */
+  /** Records a partition's leader. A leader from an earlier epoch is ignored. */
   learnLeader(partition: number, id: number, epoch: number): void {
     const known = this.leaders[partition] ?? { id: -1, epoch: -1 }
     if (epoch === known.epoch && id !== known.id && id !== -1 && known.id !== -1)
@@ -107,8 +107,8 @@ export class Brokers {
   }
 
   /**
-   * Resolves to undefined if the connection closes, or if the request times out, which closes it. Requests on one lane are sent in call
-   * order. `to` is a broker id or an address.
+   * Sends a request to `to`, a broker id or an address. Requests on one lane are sent in call order.
+   * Resolves to undefined if the connection closes. A timeout also closes the connection.
    */
   async call<Name extends ApiName>(
     to: number | string,

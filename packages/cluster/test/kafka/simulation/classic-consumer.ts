@@ -29,7 +29,7 @@ export class ClassicConsumer extends KafkaConsumer {
   protected readonly identity = {}
   #mustJoin = true
   #heartbeatMs = 0
-  /** The number of partitions that it has assigned, if it is the group leader. */
+  /** If this member is the group leader, the number of partitions that it has assigned. */
   #assigned: number | undefined
 
   protected async attend(): Promise<number> {

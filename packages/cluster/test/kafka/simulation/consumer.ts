@@ -10,13 +10,13 @@ const EARLIEST = -2
 const COORDINATOR_ERRORS = ['NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE'] as const
 
 interface Owned extends Ownership {
-  /** Undefined until fetched from the coordinator. `EARLIEST` if the group has no commit, and `LATEST` if the position was out of range. */
+  /** The next offset, once fetched from the coordinator. `EARLIEST` if the group has no commit, and `LATEST` if it was out of range. */
   position?: number
   committed?: number
   /** The leader epoch of the last record read, and the epoch of the latest leader that confirmed that record. */
   recordEpoch: number
   validatedEpoch: number
-  /** Set until `recordEpoch` is validated with the leader that sent it. This is stricter than Java, which asks only later leaders. */
+  /** True until `recordEpoch` is validated with the leader that sent the record. Java is less strict: it asks only later leaders. */
   isEpochNew?: boolean
   isRevoking: boolean
 }
@@ -237,7 +237,7 @@ export abstract class KafkaConsumer {
       const isStale = this.owned.get(partitionIndex) !== owned || owned.position !== partitions[index].fetchOffset
       if (isStale || owned.isRevoking) continue
       if (result === 'NONE') this.#handle(owned, records)
-      // The default for `auto.offset.reset`, which skips the most records.
+      // Reset to the end, which is the default for `auto.offset.reset` and skips the most records.
       else if (result === 'OFFSET_OUT_OF_RANGE') Object.assign(owned, { position: LATEST, recordEpoch: -1 })
     }
     return isCurrent

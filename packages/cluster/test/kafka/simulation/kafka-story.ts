@@ -272,7 +272,7 @@ class KafkaClients implements Load {
       await this.#append(topic, `native:${number++}`)
   }
 
-  /** Opening a producer's name leaves an offset without a record in each partition. */
+  /** Appends a record with a native producer. Opening a named producer uses up one offset in each partition. */
   async #append(topic: Topic, value: string): Promise<void> {
     const { random } = this.#world
     const partition = below(random, PARTITIONS)

@@ -56,10 +56,10 @@ export class RecordLedger {
 export interface Ownership {
   readonly partition: number
   readonly host: number
-  /** When the member sent the request that assigned it the partition, and when it received the response. */
+  /** When the member sent the request that resulted in this assignment, and when it received the response. */
   readonly askedMs: number
   readonly gotMs: number
-  /** The lowest offset of its unanswered commits. Such a commit may still arrive after a later one. */
+  /** The lowest offset among the member's unanswered commits. Such a commit may still arrive after a later one. */
   unanswered: number
 }
 
@@ -111,7 +111,7 @@ export class GroupLedger {
     }
   }
 
-  /** `position` is where the member expected its next record. */
+  /** Called when a member receives a record. `position` is the offset that the member expected. */
   handle(partition: number, position: number, offset: number, value: string): void {
     const { handled, jumps } = this.#of(partition)
     handled[offset] ??= value

@@ -94,7 +94,7 @@ export class KafkaProducer {
     this.#drain()
   }
 
-  /** Sends requests with one batch of each partition, until a limit is reached. */
+  /** Sends requests until a limit is reached. Each request carries at most one batch per partition. */
   #drain(): void {
     for (let isMore = true; isMore; ) {
       const requests = new Map<number, [partition: number, Batch][]>()

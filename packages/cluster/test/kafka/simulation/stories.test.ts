@@ -1,4 +1,4 @@
-// Faults that seeds rarely reach, with the simulation's clients.
+// Runs the simulated Kafka clients through faults that random seeds rarely produce.
 
 import { expect, test } from 'vitest'
 import { kafkaScene } from '../scene.js'
@@ -6,7 +6,7 @@ import { Brokers, TOPIC } from './brokers.js'
 import { RecordLedger } from './ledger.js'
 import { KafkaProducer } from './producer.js'
 
-test("a producer's first batch is stored once if the second overtakes it in a failover and its response is lost", async () => {
+test("a producer's first batch is stored once if its response is lost and the second batch overtakes it in a failover", async () => {
   const { world, done } = await kafkaScene()
   await done(world.at(world.nodes[0]).openTopic(TOPIC, { codec: 'utf8' }))
   await world.pass(500)

@@ -93,7 +93,7 @@ export class SimulatedCluster {
     this.#checkEnd(leader)
   }
 
-  /** Events at the last instant of the period are left for the next period. */
+  /** Advances time by `ms`. Events that are due at the very end are left for the next call. */
   #pass(ms: number): void {
     this.#clock.advance(ms - 1)
     this.#clock.moveTo(this.#clock.nowMs() + 1)

@@ -147,7 +147,7 @@ export class SimulatedNode {
     })
   }
 
-  /** All input that arrives before the turn is covered by one output. */
+  /** Schedules a turn. All input that arrives before the turn is handled together, and produces one output. */
   #turnSoon(): void {
     if (this.#isTurnDue) return
     this.#isTurnDue = true
