@@ -21,7 +21,7 @@ export type TlsClientSettings =
   | { secret: string }
   /** A client: trusts only the CA with this key, which is in its token. */
   | { caKey: string }
-  /** Ordinary verification of `servername`, or else of `host`, against `ca` or else the system's CAs. All keys and certificates are PEM. */
+  /** Ordinary verification: checks `servername` (default: `host`) against `ca` (default: the system's CAs). Keys and certificates are PEM. */
   | {
       host: string
       servername?: string | undefined
@@ -32,7 +32,7 @@ export type TlsClientSettings =
 
 /** Can be cloned to another thread. */
 export interface TlsServerSettings {
-  /** At least one. A dialler gets the certificate for the secret that it requests, and nodes with any of the secrets are recognised. */
+  /** Must not be empty. A dialler gets the certificate for the secret that it requests. A node with any of these secrets is recognised. */
   readonly secrets: readonly string[]
   /** The hosts that the derived certificates name, in addition to loopback. */
   readonly names: readonly string[]
@@ -52,7 +52,7 @@ export type TlsPeer =
   | { kind: 'node'; caKey: string }
   /** A client with a certificate of the operator's client CA. `name` is its CN. */
   | { kind: 'certificate'; name: string }
-  /** A client without a certificate, or with one that this node has no client CA for, or a server that passed ordinary verification. */
+  /** A client that has no certificate, a client for whose certificate this node has no CA, or a server that passed ordinary verification. */
   | { kind: 'unknown' }
   /** A client with an invalid certificate, at a node that has a client CA. `fault` is safe to print. */
   | { kind: 'rejected'; fault: string }
@@ -77,10 +77,10 @@ export interface HandshakeFailure {
   failure: 'untrusted' | 'plain' | 'lost'
   /** A few words that are safe to print. */
   reason: string
-  /** For example `ECONNREFUSED`. */
+  /** The underlying error, for example `ECONNREFUSED`. */
   error?: Error | undefined
 }
 
-/** Whether a connection's first bytes may begin a handshake. Three bytes are enough: read as a frame length, they exceed any first request. */
+/** Whether a connection's first bytes may begin a TLS handshake. Three bytes suffice: as a frame length, they exceed any first request. */
 export const mayBeTls = (first: Uint8Array): boolean =>
   first[0] === 0x16 && (first.length < 2 || first[1] === 0x03) && (first.length < 3 || (first[2] >= 1 && first[2] <= 3))

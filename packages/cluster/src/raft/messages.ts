@@ -53,7 +53,7 @@ export interface Append extends Envelope {
   entries: Entry[]
   /** The leader's commit index, capped at the last entry that this message covers. */
   committed: number
-  /** Echoed in the reply, which confirms that the sender was still leader when this round began. */
+  /** The reply echoes this number, and so confirms that the sender was still the leader when the round began. */
   round: number
   /** Each member's last synced index, so that followers can report it. Sent only with heartbeats. */
   matches: [id: number, index: number][] | null
@@ -100,7 +100,7 @@ export interface TakeOver extends Envelope {
 
 export interface VoteRequest extends Envelope {
   type: 'voteRequest'
-  /** A pre-vote only asks whether the peer would vote. Its term is the one that the election would have. */
+  /** A pre-vote only asks whether the peer would grant its vote. It carries the term that the real election would use. */
   isPreVote: boolean
   /** The leader requested this election, so voters take part even though they have a leader. */
   isTransfer: boolean

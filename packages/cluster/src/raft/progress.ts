@@ -1,6 +1,6 @@
 import type { Snapshot } from './messages.js'
 
-/** Limit on messages with entries in flight to one follower. */
+/** The maximum number of unanswered appends to one follower, not counting heartbeats. */
 const IN_FLIGHT_MAX = 16
 
 /**
@@ -19,7 +19,7 @@ export class Progress {
   isProbing = true
   /** A probe is in flight. Heartbeats continue, and each also acts as a probe. */
   isWaiting = false
-  /** The last index of each unanswered message with entries. */
+  /** For each unanswered message that carries entries, the index of its last entry. */
   inFlight: number[] = []
   transfer: { snapshot: Snapshot; offset: number; isWaiting: boolean; round: number } | null = null
   /** The follower has replied since the leader's last quorum check. */

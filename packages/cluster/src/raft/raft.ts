@@ -60,7 +60,7 @@ export interface Output {
    * the index that `propose` returned has a different term, that proposal was lost.
    */
   apply: Entry[]
-  /** Results of `read`. If one has an index, serve the read once the state machine has applied that entry. */
+  /** The results of `read` calls. If a result has an index, serve the read once the state machine has applied that entry. */
   reads: ReadAnswer[]
 }
 
@@ -73,7 +73,7 @@ export interface RaftStatus {
   id: number
   role: 'leader' | 'candidate' | 'follower' | 'learner'
   term: number
-  /** 0 if none is known. */
+  /** The leader's id, or 0 if no leader is known. */
   leader: number
   lastIndex: number
   committed: number
@@ -176,7 +176,7 @@ export class Raft {
     return
   }
 
-  /** The caller must limit the proposals that are not yet applied. */
+  /** The caller must limit how many proposals are waiting to be applied. */
   propose(data: Uint8Array): Proposed {
     return this.#append(data, null)
   }
@@ -213,7 +213,7 @@ export class Raft {
     role.reads.push({ id, index: Math.max(log.committed, role.firstIndex), round: role.round })
   }
 
-  /** Refuses proposals until the target has become leader, or `electionTicks` have passed. */
+  /** Starts a leadership transfer. Proposals are refused until the target has become leader, or `electionTicks` have passed. */
   transferLead(to: number): 'notLeader' | 'noSuchMember' | undefined {
     const { role, log, id } = this.#state
     if (role.kind !== 'leader') return 'notLeader'

@@ -4,14 +4,14 @@ import type { Message } from './messages.js'
 import type { Progress } from './progress.js'
 
 export interface Settings {
-  /** The election timeout is randomized between this and twice this value. */
+  /** The minimum election timeout. The actual timeout is random, and up to twice as long. */
   electionTicks: number
   heartbeatTicks: number
-  /** Limit on the entries in one message, and the size of a snapshot chunk. A larger entry is sent alone. */
+  /** The maximum size of the entries in one message, and the size of a snapshot chunk. An entry above this size is sent alone. */
   messageBytes: number
-  /** A follower rejects a larger snapshot. */
+  /** The size of the largest snapshot that a follower accepts. */
   snapshotBytesMax: number
-  /** Entries before a snapshot that stay in memory, for followers that lag slightly. */
+  /** How many entries from before a snapshot stay in memory, for followers that lag slightly. */
   entriesKept: number
   /** Returns a number in [0, 1), to randomize election timeouts. */
   random: () => number
@@ -46,7 +46,7 @@ export interface Leader {
 
 export interface ReadAnswer {
   id: number
-  /** Null if this peer is not the leader, or is no longer: ask the next leader. */
+  /** The index to apply before serving the read. Null if this peer is not the leader, in which case the caller should ask the leader. */
   index: number | null
 }
 
@@ -103,7 +103,7 @@ export function send(state: PeerState, to: number, body: Body<Message>): void {
   state.gate.send({ term: state.term, ...body, from: state.id, to } as Message)
 }
 
-/** Only for a leader's requests. */
+/** Sends the message without waiting for the peer's state to be durable. Use it only for a leader's requests. */
 export function sendNow(state: PeerState, to: number, body: Body<Message>): void {
   state.gate.sendNow({ term: state.term, ...body, from: state.id, to } as Message)
 }

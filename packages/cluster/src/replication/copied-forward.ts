@@ -19,12 +19,12 @@ export class DelayedTrim {
   #safe = 0
   #pending: { before: number; committed: number } | undefined
 
-  /** Records a trim and the leader's committed offset. A pending trim is not replaced, so a follower that always lags still trims. */
+  /** Records a trim and the leader's committed offset. A pending trim is never replaced, or a follower that always lags would never trim. */
   announce(before: number, committed: number): void {
     if (before > this.#safe) this.#pending ??= { before, committed }
   }
 
-  /** The offset below which a follower may delete records, if it has synced the log up to `committed`. */
+  /** Returns the offset below which a follower may delete records, given that it has synced the log up to `committed`. */
   safeAt(committed: number): number {
     if (this.#pending !== undefined && committed >= this.#pending.committed) {
       this.#safe = this.#pending.before

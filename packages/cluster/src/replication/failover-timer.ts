@@ -6,7 +6,7 @@ import type { ReplicaState } from './replica-state.js'
 /** A node that has just started needs two heartbeat intervals to distinguish a dead leader from one that it has not heard from yet. */
 const STARTING_BEATS = 6
 
-/** The timer only triggers an attempt. The replicas that the failover fences decide whether it gets the next lease. */
+/** The timer only triggers an attempt. Whether the attempt wins the next lease depends on the replicas that it fences. */
 export class FailoverTimer {
   readonly #state: ReplicaState
   /** When this replica starts a failover; undefined while the lease has a leader. */
@@ -54,7 +54,7 @@ export class FailoverTimer {
     )
   }
 
-  /** Whether silence is the only sign that the leader is down, and this replica started too recently to rely on that. */
+  /** Whether this replica started too recently to conclude from silence alone that the leader is down. */
   #mayNotHaveHeard({ holder, generation, number }: Lease): boolean {
     const { node, nodes, nowMs, limits } = this.#state
     this.#beganMs ??= nowMs

@@ -51,7 +51,7 @@ export class Failover {
     this.beat()
   }
 
-  /** Whether another failover of the same lease supersedes this one. Of any two, exactly one does. */
+  /** Whether this failover must yield to another failover of the same lease. Of any two failovers, exactly one yields. */
   yieldsTo(node: number, feed: Feed): boolean {
     const { next } = this.#state.log
     return feed.next === next ? node < this.#state.node : feed.next > next

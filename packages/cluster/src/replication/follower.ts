@@ -47,7 +47,7 @@ export class Follower {
     return undefined
   }
 
-  /** Where this replica must restart its log, if at all. The records that it discards are committed, and a majority is further ahead. */
+  /** Returns the point at which this replica must restart its log, if any. Any discarded records are committed, and a majority has more. */
   #restartPoint({ first, producers, purged = 0 }: Feed): Beginning | undefined {
     const { log } = this.#state
     // Records that the writer has trimmed can no longer be replicated from it.

@@ -5,7 +5,7 @@ import type { Chain } from './lease.js'
 // batches have the next epoch, so they can be mistaken for those of a later lease. They are recognized by their producer id: a leader
 // accepts only ids in the range of named producers.
 
-/** The batches at the end of a replica that no leader wrote, and that the node never synced itself. */
+/** Batches at the end of a replica's log that were neither written by a leader nor synced by the node itself. */
 export interface ForeignTail {
   offset: number
   epoch: number
@@ -23,7 +23,7 @@ export function foreignTailWith(
   return offset < mark ? undefined : (before ?? { offset, epoch: batchEpoch(region, at) })
 }
 
-/** Whether the tail must be truncated. It is kept if it was adopted, if this node has led since, or if there is no other replica. */
+/** Whether the tail must be truncated. It is kept if it is part of an adopted log, this node has led since, or no other replica exists. */
 export function isToBeCut({ offset, epoch }: ForeignTail, chain: Chain, node: number): boolean {
   const { copies } = chain.at(-1)!
   if (epoch <= chain[0].number || copies.every((replica) => replica === node)) return false

@@ -19,9 +19,9 @@ export class Handover {
   readonly #replicator: Replicator
   /** Nodes that are catching up in order to join the replica set. */
   #joining: readonly number[] = []
-  /** All replication targets outside the replica set: those that are joining, and those that are asked for a missing prefix. */
+  /** The nodes outside the replica set that this leader replicates to, because they are joining or may have a missing prefix. */
   #guests: readonly number[] = []
-  /** If the lease has only one replica, the replicas of the last lease that had more. */
+  /** The previous replica set, used if this lease has only one replica. It comes from the last lease that had several. */
   readonly #former: readonly number[]
   readonly prefix: MissingPrefix
   /** Replicas that restarted empty, and can take part again only under a later lease. */
@@ -37,7 +37,7 @@ export class Handover {
     this.prefix = new MissingPrefix(state, replicator, () => pastReplicas(state))
   }
 
-  /** Updates which nodes outside the replica set are replicated to. */
+  /** Updates the list of nodes outside the replica set that this leader replicates to. */
   update(): void {
     const joining = this.#replacements()
     this.prefix.update()
@@ -96,7 +96,7 @@ export class Handover {
     return this.#reassignment !== known
   }
 
-  /** A move keeps the number of replicas. New replicas are filled from this one, so it must have the partition's beginning. */
+  /** A move must not change the number of replicas. This replica must also have the partition's beginning, since new replicas copy it. */
   #isAllowed({ copies, holder }: Move): boolean {
     const { nodes, node } = this.#state
     const hasSameCount = copies.length === this.#lease.copies.length && new Set(copies).size === copies.length
@@ -170,13 +170,13 @@ export class Handover {
     return this.#successors.length > 0
   }
 
-  /** Replicas that have records that this one lacks, and can lead soon. Draining nodes are included, because they must pass their records on. */
+  /** Replicas that can lead soon and have records missing from the local log. Draining nodes count, as they must pass their records on. */
   get #successors(): number[] {
     const { nodes } = this.#state
     return this.prefix.fuller.filter((id) => this.#isNear(id) && nodes.get(id)!.isAlive && !nodes.get(id)!.isLeaving)
   }
 
-  /** Whether a replica begins no later than this one. */
+  /** Whether the given replica's log begins no later than the local log. */
   #hasPrefix(replica: number): boolean {
     const { log, trimmed } = this.#state
     return (this.#replicator.firstOf(replica) ?? 0) <= Math.max(log.first, trimmed)
@@ -211,7 +211,7 @@ export class Handover {
     const successors = this.#successors
     const successor = successors.find((id) => this.#isComplete(id))
     if (successor !== undefined) {
-      // If adding the successor makes one replica too many, the successor drops one later.
+      // If adding the successor exceeds the wanted replica count, the successor removes a replica later.
       const all = [...new Set([...known, successor])]
       if (all.filter((replica) => this.#isComplete(replica)).length >= majorityOf(all))
         return { holder: successor, generation: nodes.get(successor)!.generation, copies: all }
@@ -242,7 +242,7 @@ export class Handover {
     const able = inTurn.filter(
       (replica) => replica !== node && complete.includes(replica) && isFit(nodes.get(replica)!),
     )
-    // A replica that lacks the partition's beginning leads only if this node cannot continue.
+    // A replica that lacks the partition's beginning becomes leader only if this node cannot continue to lead.
     const isLast = nodes.get(node)?.isLeaving === true || !copies.includes(node)
     const next = able.find((replica) => this.#hasPrefix(replica)) ?? (isLast ? able[0] : undefined)
     if (next !== undefined) return { holder: next, generation: nodes.get(next)!.generation, copies }

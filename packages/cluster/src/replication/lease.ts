@@ -16,7 +16,7 @@ export function leaseEnd(chain: Chain, number: number): number {
   return end
 }
 
-/** Whether pruning may have made `leaseEnd` too high for this lease. If so, all its records are trimmed. */
+/** Whether pruning may have made `leaseEnd` too high for this lease. If so, all of the lease's records have been trimmed. */
 export function isEndForgotten(chain: Chain, number: number): boolean {
   for (let index = chain.length - 1; index > 0 && chain[index].number > number; index--)
     if (chain[index].isAfterPruned) return true

@@ -13,13 +13,13 @@ export type ReplicaMessage = Feed | Fed | Vacant | Damaged | Diverged | Move
 
 export interface Feed {
   type: 'feed'
-  /** The writer's epoch. A failover's is one above the newest lease. */
+  /** The writer's epoch. For a failover, this is the newest lease's number plus one. */
   epoch: number
   /** The newest lease that the writer knows. */
   lease: number
   /** Identifies this replication session. Replies echo it. */
   session: number
-  /** The writer's first offset. A replica that ends earlier restarts from here once it receives `producers`. */
+  /** The writer's first offset. A replica whose log ends before this offset restarts from here once it receives `producers`. */
   first: number
   /** The producer state at `first`, encoded as a `.producers` file. */
   producers?: Uint8Array
@@ -64,10 +64,10 @@ export interface Fed {
   synced: number
   /** The committed offset, as known to the replica. */
   committed: number
-  /** The replica's first offset, only if that is later than the partition's. See `MissingPrefix`. */
+  /** The replica's first offset. Set only if the replica begins later than the partition. See `MissingPrefix`. */
   first?: number
   /** The batches did not continue the replica's log: resend from `next`. */
   isGap?: boolean
-  /** The replica refuses this writer, because it knows of this newer epoch. */
+  /** Set if the replica refuses this writer: the newer epoch that the replica knows of. */
   newer?: number
 }

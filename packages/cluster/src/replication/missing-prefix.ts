@@ -21,12 +21,12 @@ export class MissingPrefix {
     this.#candidates = candidates
   }
 
-  /** Whether records are missing here that another replica may have. */
+  /** Whether this replica lacks records that another replica may have. */
   get isSought(): boolean {
     return this.#state.log.first > this.#state.trimmed && !this.isGone
   }
 
-  /** Whether no replica has the missing records. Once true, it stays true. */
+  /** Whether the missing records are gone from every replica. Once true, it stays true. */
   get isGone(): boolean {
     return this.#replicator.isPrefixGone
   }

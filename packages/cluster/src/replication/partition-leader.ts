@@ -25,7 +25,7 @@ import type { ReplicaState } from './replica-state.js'
 import { Replicator } from './replicator.js'
 import type { Outcome, Settled, Submission } from './submission.js'
 
-/** How long a closing lease waits for a joining replica. `STUCK_BEATS` is how long it waits for a majority. */
+/** How long a closing lease waits for a joining replica. The wait for a majority is `STUCK_BEATS`. */
 const JOIN_BEATS = 2
 const STUCK_BEATS = 10
 /** How long a leader searches for a missing prefix before it warns. */
@@ -39,7 +39,7 @@ interface Waiting {
   end: number
   outcomes: Outcome[]
   done: (settled: Settled) => void
-  /** If all batches were duplicates, identifies the first one. */
+  /** Identifies the submission's first batch. Set only if all its batches were duplicates. */
   repeated?: string
 }
 
@@ -65,7 +65,7 @@ export class PartitionLeader {
   readonly #proposed = new Set<number>()
   #checkAtMs: number
   #beatsSought = 0
-  /** A leader change costs Kafka's clients retries and a lookup, so a lease with Kafka writes never counts as full. */
+  /** A lease with Kafka writes never counts as full, because a leader change forces Kafka clients to look up the leader and retry. */
   #hasKafkaWrites = false
 
   constructor(state: ReplicaState, lease: Lease) {
@@ -135,7 +135,7 @@ export class PartitionLeader {
     if (!this.isOpen || lease !== this.#lease.number) return done('not-holder')
     const region = submittedBatches(batches, firsts.length)
     if (region === undefined) return done('malformed')
-    // Registered before the write, so that `end` answers it if the write fails.
+    // Register the submission before the write, so that `end` answers it if the write fails.
     const waiting: Waiting = { end: log.next, outcomes: [], done }
     this.#waiting.push(waiting)
     const written = log.writeTogether(() => {
@@ -143,12 +143,12 @@ export class PartitionLeader {
         waiting.outcomes.push(this.#admit(region, at, firsts[index]))
     })
     for (const piece of written) this.#replicator.keep(piece)
-    // Duplicates are already in the log, so they too are committed once its current end is.
+    // Duplicates are already in the log, so they are committed once the log is committed up to its current end.
     waiting.end = log.next
     if (written.length > 0) return
     if (waiting.outcomes.every((outcome) => typeof outcome === 'string'))
       return this.#waiting.pop()!.done(waiting.outcomes)
-    // A resent batch replaces its earlier waiting submission.
+    // If a batch is resent while its earlier submission is still waiting, the new submission replaces the old one.
     const repeated = `${batchProducerId(region, 0)} ${batchSequenceFirst(region, 0)}`
     const earlier = this.#waiting.findIndex((other) => other.repeated === repeated)
     waiting.repeated = repeated
@@ -214,7 +214,7 @@ export class PartitionLeader {
     this.#replicator.beat(this.#committed)
   }
 
-  /** A replica knows of a newer epoch, and accepts nothing more under this lease. */
+  /** Call when a replica refuses this leader because it knows of a newer epoch. It will accept nothing more under this lease. */
   refused(node: number, newer: number): void {
     // A failover fences only one epoch ahead. A higher epoch means that the replica has lost its files.
     if (newer > this.epoch + 1) this.#handover.lost.add(node)
@@ -318,7 +318,7 @@ export class PartitionLeader {
     services.propose({ number: this.#lease.number + 1, first: log.next, ...next })
   }
 
-  /** Uncommitted batches are refused: their sender learns the outcome from the next leader. */
+  /** Refuses all uncommitted batches. Their senders learn the outcome from the next leader. */
   end(): void {
     this.close()
     for (const { done } of this.#waiting.splice(0)) done('not-holder')

@@ -1,4 +1,4 @@
-// A move that the balancer requests from a partition leader. Decides when the leader can make it with only a short pause.
+// A move that the balancer has requested from a partition leader. Decides when the leader can carry it out with only a short pause.
 
 /** The part of the leader's replica that a move depends on. */
 interface Leader {
@@ -12,14 +12,14 @@ export interface Move {
   lease: number
   copies: readonly number[]
   holder: number
-  /** The move spreads the replicas over more zones, which overrides a pinned leader. */
+  /** Whether the move spreads the replicas over more zones. Such a move applies even if the leader is pinned. */
   isForZones?: boolean
 }
 
 /** A move that is not resent within this time is canceled. */
 const LAPSE_MS = 3000
 const ROUND_MS_SHORT = 50
-/** After this many rounds, a round of up to `ROUND_MS_MAX` is accepted, to allow for slow disks. */
+/** After this many catch-up rounds, a round that takes up to `ROUND_MS_MAX` counts as fast enough. This allows for slow disks. */
 const ROUNDS_MAX = 4
 const ROUND_MS_MAX = 500
 

@@ -20,7 +20,7 @@ export class RecentBatches {
     while (this.#bytes > BYTES_MAX) this.#bytes -= this.#pieces.shift()!.bytes.length
   }
 
-  /** Returns up to `PIECE_BYTES`, but at least one write. Undefined if no retained write starts at `offset`. */
+  /** Returns the writes from `offset` on: at least one, and up to `PIECE_BYTES`. Undefined if no retained write starts at `offset`. */
   from(offset: number): Batches | undefined {
     if (this.#joined?.first === offset) return this.#joined
     const pieces = this.#pieces

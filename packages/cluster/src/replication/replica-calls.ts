@@ -15,7 +15,7 @@ import type { Ends, OpenedHere, OwnBatch } from './waiting-calls.js'
 
 /** One-way messages to a running replica. The replica takes ownership of any batches. */
 export interface ReplicaInlet {
-  /** `trimmed` is the argument of `trim`, from the same version of the metadata. */
+  /** `trimmed` is the trim offset, as passed to `trim`. It comes from the same version of the metadata as `leases`. */
   addLeases(leases: Chain, trimmed?: number): void
   /** The records below `before` are trimmed, or are now read from the object store. */
   trim(before: number): void
@@ -27,7 +27,7 @@ export interface ReplicaInlet {
   submit(call: number, firsts: boolean[], batches: Uint8Array): void
 }
 
-/** A node's replica of a partition. It shares its thread with others. */
+/** A node's replica of a partition. Several replicas share one thread. */
 export interface ReplicaProtocol extends ReplicaInlet {
   /** The end of the committed records in the files; undefined if this node does not hold the lease. Also schedules a retention check. */
   openPlace(): OpenPlace | undefined
@@ -69,11 +69,11 @@ export interface ReplicaStatus {
   isPinned?: true
   /** Where the partition begins. */
   first: number
-  /** Where this replica begins, which is later if it was trimmed manually. Earlier versions omit this. */
+  /** Where this replica begins. It is later than `first` if the replica was trimmed manually. Earlier versions omit this field. */
   firstHere?: number
-  /** See `Replica.keptFrom`. Earlier versions omit this, and cannot undo a trim. */
+  /** See `Replica.keptFrom`. Earlier versions omit this field, and they cannot undo a trim. */
   keptFrom?: number | null
-  /** See `ReplicaLog`. If the log is copied forward, the replica may have neither the originals nor their copies. */
+  /** See `ReplicaLog`. If the log is copied forward, such a replica may lack both the original records and their copies. */
   hasStartedOver?: boolean
   /** The offset after the last record that is known to be committed. */
   committed: number
@@ -107,7 +107,7 @@ export interface ReplicaUser {
   maintenanceFailed(partition: string, message: string): void
   /** Where the replica publishes its high watermark, for applications that read the node's files. */
   watermarkPlace(topic: string, createdMs: number, partition: number): WatermarkPlace
-  /** Reports that the replica's files have failed, or with null, that they were repaired. */
+  /** Reports that the replica's files have failed. A null message reports that they have been repaired. */
   failed(partition: string, message: string | null): void
 }
 
@@ -118,7 +118,7 @@ export interface MaintenanceUser {
   stop(partition: string): void
 }
 
-/** What the replicas of one data thread share. */
+/** The resources that the replicas of one data thread share. */
 export interface ReplicaThread {
   machine: Machine
   /** The directory of the node's log. */

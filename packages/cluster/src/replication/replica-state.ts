@@ -10,7 +10,7 @@ export interface NodeView {
   generation: number
   /** Whether the two nodes have heard from each other recently. This is only a hint, and safety never depends on it. */
   isAlive: boolean
-  /** The nodes that it reports having heard from recently; undefined if it does not report them, or is itself unreachable. */
+  /** The nodes that this node has recently heard from, by its own report. Undefined if it sends no such report, or is unreachable. */
   hears?: readonly number[] | undefined
   /** The node is about to stop: it hands over its leases, and gets no new ones. */
   isLeaving: boolean
@@ -32,15 +32,15 @@ export interface PartitionLimits {
   syncMsMax: number
   /** The interval of a writer's heartbeats and retransmissions. */
   beatMs: number
-  /** The failover delay per rank: the first replica waits up to this long after losing its leader, and each later one this much longer. */
+  /** The failover delay per rank. The first replica waits up to this long after losing its leader, and each later rank adds this much. */
   recoverMs: number
 }
 
 /** The services that the node provides to a replica. None of them blocks: results arrive through the methods of `Replica`. */
 export interface ReplicaServices {
-  /** To use the message's batches after the call, hold them (`holdBytes`). */
+  /** To use the message's batches after the call returns, retain them with `holdBytes`. */
   send(node: number, message: ReplicaMessage): void
-  /** Asks the metadata for the next lease; the resulting chain, from this request or a rival one, arrives by `addLeases`. */
+  /** Asks the metadata for the next lease. The resulting chain arrives through `addLeases`, whether this request or a rival one wins. */
   propose(lease: Lease): void
   /** Asks the metadata to move the partition's beginning. The result arrives through `Replica.trim`. The request may be lost. */
   trim?(before: number): void
@@ -49,7 +49,7 @@ export interface ReplicaServices {
   /** Logs a warning for the operator. */
   warn?(message: string): void
   random(): number
-  /** Stops the replica after a bug, such as a failed assertion, that has no caller to catch it. */
+  /** Stops the replica after a bug, such as a failed assertion, when there is no caller to catch the error. */
   fail(error: unknown): void
 }
 
@@ -67,7 +67,7 @@ export interface ReplicaState {
   readonly trimmed: number
   /** See `copied-forward.ts`. */
   readonly isCopiedForward: boolean
-  /** The error from reading records that no other replica has. */
+  /** The error that occurred when reading records that exist on no other replica. */
   unreadable: unknown
   /**
    * Until this time the node keeps the lease if it can, because a Kafka producer without idempotence has written. Such a producer may

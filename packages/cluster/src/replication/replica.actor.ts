@@ -15,7 +15,7 @@ import { WaitingCalls } from './waiting-calls.js'
 
 /** After this many idle turns, a replica wakes less often, so that an idle node sleeps. */
 const IDLE_TURNS_MAX = 8
-/** The default read size is small, because such readers usually take one entry at a time. */
+/** The default read size. It is small, because readers that use the default usually take one entry at a time. */
 const READ_BYTES = 64 * 1024
 /** Added to each call's measured time, to account for receiving its frame. */
 const CALL_MS = 0.005
@@ -124,7 +124,7 @@ function runReplica(
     const { message } = failure as Error
     const copies = partition.lease?.copies.length ?? limits.copiesWanted
     if (systemErrorCode(failure) !== 'SEGMENT_CORRUPT' || copies === 1) return message
-    // The log's advice is for unreplicated files, and would lose records here.
+    // Remove the error's advice, which is meant for unreplicated files. Following it here would lose records.
     const [damage] = message.split(/ \(if it was restored|; /)
     return `${damage}; leave the files as they are: they will be kept as *.damaged-<time>, and the records fetched from the other replicas once one of them is the leader`
   }
@@ -222,7 +222,7 @@ function runReplica(
       try {
         store.follow(config)
       } catch {
-        // The metadata has the settings, and the file is updated at the replica's next start.
+        // The settings are safe in the metadata, and the file is updated when the replica next starts.
       }
       turnLater()
     },
@@ -233,7 +233,7 @@ function runReplica(
       machine.soon(() => isOver || scheduleTick())
     },
     receive(from, message) {
-      // A dropped message is resent.
+      // It is safe to drop a message here, because the sender resends it.
       if (watermark !== undefined && !(isPaused && message.type === 'feed')) partition.receive(from, message)
       if (message.type === 'feed' && message.batches !== undefined) {
         freeBytes(message.batches)

@@ -17,23 +17,23 @@ import { agreedEnd, hasStale } from './truncation.js'
 
 /** The minimum interval between attempts to repair failed files. */
 const REPAIR_MS = 1000
-/** Opening the files can block the thread for a long time, so the repair interval grows by this many times the last open's duration. */
+/** The repair interval grows by this multiple of the time that the last open took, because opening can block the thread for a long time. */
 const REPAIR_OPENINGS = 20
 const REPAIR_MS_MAX = 30_000
-/** A replica with a full disk lets the others fail over first. */
+/** How long a replica with a full disk delays its failover, so that the other replicas go first. */
 const SHORTAGE_WAIT_MS = 2000
 /**
  * If no other replica takes over, a replica with a full disk leads anyway, to serve reads and trims. It refuses appends for this long,
  * because each failed write ends a lease.
  */
 const SHORTAGE_LEAD_MS = 30_000
-/** Space for one batch would soon run out, so a shortage ends only when this much more is free. */
+/** The extra free space needed to end a shortage. Space for just one batch would soon run out again. */
 const ROOM_BYTES_MIN = 4096
 
 /** The disk was full, and the files have been repaired since. */
 interface Shortage {
   error: unknown
-  /** The free space that ends the shortage. A sync beyond `synced` also ends it. */
+  /** How much space must be free for the shortage to end. It also ends when a sync gets past `synced`. */
   bytes: number
   synced: number
   refusesUntilMs: number
@@ -65,7 +65,7 @@ export class Replica implements ReplicaState {
   #session: number
   #committed = 0
   #delayedTrim = new DelayedTrim()
-  /** Where a foreign tail was truncated. Its writer had marked it as committed in the node's watermarks. */
+  /** The offset at which a foreign tail was truncated. The tail's writer had marked it as committed in the node's watermarks. */
   #foreignFrom = Number.POSITIVE_INFINITY
   readonly #failoverTimer = new FailoverTimer(this)
   /** The number of the last lease that this node resigned. */
@@ -148,7 +148,7 @@ export class Replica implements ReplicaState {
     return this.#failure === undefined ? Math.min(agreedEnd(this.chain, this.log), this.log.synced) : undefined
   }
 
-  /** For a log that is copied forward: where its files begin, ignoring trims. Undefined if they have no record that a rescue can use. */
+  /** The first offset in the files of a log that is copied forward, ignoring trims. Undefined if a rescue could use none of their records. */
   get keptFrom(): number | undefined {
     const { log, chain, end = 0 } = this
     return this.isCopiedForward && end > log.first && !isEndForgotten(chain, log.epochLast) ? log.first : undefined
@@ -185,7 +185,7 @@ export class Replica implements ReplicaState {
       this.#delayedTrim = new DelayedTrim()
     }
     this.#failoverTimer.leased()
-    // If the lease is handed to this replica, it tries writing again at once.
+    // If the lease was handed to this replica, try writing again at once despite the shortage.
     if (this.#shortage !== undefined && !(this.#role instanceof Failover)) this.#shortage.refusesUntilMs = 0
     this.#follow()
     const lease = this.lease!
@@ -273,7 +273,7 @@ export class Replica implements ReplicaState {
 
   #takeTrim({ trimmed = 0, committed, epoch, lease }: Feed): void {
     if (!this.isCopiedForward) return this.trim(trimmed)
-    // Accept trims only from the current leader. An earlier one may send a trim that was undone, and a failover lacks the committed offset.
+    // Accept trims only from the current leader. An old leader may send a trim that was undone, and a failover lacks the committed offset.
     if (lease !== this.lease?.number || epoch !== lease) return
     this.#delayedTrim.announce(trimmed, committed)
     this.trim(trimmed)
@@ -290,7 +290,7 @@ export class Replica implements ReplicaState {
     return Math.min(isDelayed ? this.#delayedTrim.safeAt(committed) : this.trimmed, committed)
   }
 
-  /** Where the partition begins. Only the metadata moves it, which a leader requests when no replica has the earlier records. */
+  /** Where the partition begins. Only the metadata changes this. A leader requests a change when no replica has the earlier records. */
   get begin(): number {
     return this.#isPrefixGone ? this.first : this.trimmed
   }
@@ -370,7 +370,7 @@ export class Replica implements ReplicaState {
       if (!this.#role.yieldsTo(node, feed)) return
       this.#follow()
     }
-    // A failover with fewer records than this replica would lose some, so this replica takes it over.
+    // A failover that has fewer records than this replica would lose some of them, so this replica takes over the failover.
     if ((this.#role as Follower).feed(node, feed) === 'ahead') this.#startFailover()
   }
 
@@ -427,7 +427,7 @@ export class Replica implements ReplicaState {
     this.#checkFreeSpace()
     if (lease === undefined) return
     if (this.#role instanceof PartitionLeader && (this.#isDiskStuck || this.#role.isStuck)) this.#resign()
-    // Another replica's failover may succeed.
+    // Give up this failover, because a replica with a working disk may succeed.
     if (this.#role instanceof Failover && this.#isDiskStuck) this.#follow()
     if (this.#resigned === lease.number) {
       for (const replica of lease.copies) {
@@ -538,7 +538,7 @@ export class Replica implements ReplicaState {
     return !(this.#role instanceof PartitionLeader)
   }
 
-  /** Before a move to another thread: leaves this thread's write-ahead log. Returns false if the files have failed. */
+  /** Leaves this thread's write-ahead log before the replica moves to another thread. Returns false if the files have failed. */
   leaveWal(): boolean {
     this.#guard(() => this.log.leaveWal())
     return this.#failure === undefined

@@ -23,11 +23,11 @@ const PIECES_MAX = 8
  * many small writes, this saves most of its messages and syncs.
  */
 const SPARE_MS = 50
-/** A spare replica is also sent its batches once a commit takes this long, so another replica's failure delays one commit by this much. */
+/** If a commit takes this long, spare replicas get their batches too. A replica's failure therefore delays one commit by this much. */
 const SLOW_COMMIT_MS = 10
 const SPARE_BYTES = 256 * 1024
 
-/** With more producers than this, only each one's last batch is sent, so that the table fits in a message. */
+/** If there are more producers than this, the producer table is sent with only the last batch of each, so that it fits in a message. */
 const PRODUCERS_IN_FULL_MAX = 2000
 
 export interface Writer {
@@ -47,7 +47,7 @@ interface FollowerProgress {
   first: number | undefined
   /** The end offset in the replica's last reply, or -1. */
   next: number
-  /** Where the replica's log ended when it proved not to be a prefix of this one. */
+  /** The replica's end offset at the time when its log was found not to be a prefix of the writer's. */
   divergedAt: number | undefined
   /** The committed offset, as known to the replica. */
   committed: number
@@ -76,9 +76,9 @@ export class Replicator {
   readonly #writer: Writer
   readonly #followers = new Map<number, FollowerProgress>()
   readonly #recent = new RecentBatches()
-  /** The offsets at the last `pump`, and since when records have been waiting for a commit. */
+  /** The offsets at the last `pump`, and when the current wait for a commit began. */
   readonly #progress = { committed: 0, next: 0, waitingSinceMs: 0 }
-  /** When `pump` must next run, for a spare replica that it skipped. */
+  /** When `pump` must run again to serve a spare replica that it skipped. */
   dueMs = Number.POSITIVE_INFINITY
   /** Set by `MissingPrefix`: no other replica has the records that this one lacks. */
   isPrefixGone = false
@@ -144,7 +144,7 @@ export class Replicator {
   answered(node: number, { session, next, synced, committed, isGap, first = 0 }: Fed): boolean {
     const follower = this.#followers.get(node)
     if (session !== follower?.session) return false
-    // A failover may find a longer replica, but no replica can be ahead of a leader.
+    // A failover may find a replica with a longer log, but no replica can be ahead of a leader.
     const isLonger = next > this.#state.log.next && this.#writer.epoch === this.#writer.lease
     if (isLonger || next === follower.divergedAt) {
       this.#diverged(node, follower, next)
@@ -165,7 +165,7 @@ export class Replicator {
     return true
   }
 
-  /** Something else has appended to the replica's files. It does not count until it has been rebuilt. */
+  /** Something else has appended to the replica's files. The replica does not count toward a majority until it has been rebuilt. */
   #diverged(node: number, follower: FollowerProgress, next: number): void {
     Object.assign(follower, { sent: undefined, synced: -1, first: undefined, next: -1, inFlight: [], divergedAt: next })
     this.#state.services.send(node, { type: 'diverged', epoch: this.#writer.epoch, next })
@@ -270,13 +270,13 @@ export class Replicator {
     } catch (error) {
       if (systemErrorCode(error) !== 'SEGMENT_CORRUPT' || chain.at(-1)!.copies.length > 1) throw error
       this.#state.unreadable = error
-      // Retried after the next reply.
+      // The read is retried after the replica's next reply.
       follower.sent = undefined
       return undefined
     }
   }
 
-  /** Sends heartbeats, which carry the committed offset and detect lost messages. Skips replicas that have confirmed being up to date. */
+  /** Sends heartbeats, which carry the committed offset and detect lost messages. Skips replicas that are known to be up to date. */
   beat(committed: number): void {
     const { log, nodes, nowMs, limits, trimmed, isCopiedForward } = this.#state
     for (const [node, known] of this.#followers) {

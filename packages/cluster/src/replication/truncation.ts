@@ -13,7 +13,7 @@ export function agreedEnd(chain: Chain, { epochLast, next }: LogEnd): number {
   return epochLast === 0 ? next : Math.min(leaseEnd(chain, epochLast), next)
 }
 
-/** The replica was offline for so long that its stale tail cannot be distinguished from its trimmed records. */
+/** Whether the replica was offline for so long that its stale tail cannot be distinguished from its trimmed records. */
 const isOutdated = (chain: Chain, { epochLast }: LogEnd): boolean => epochLast > 0 && isEndForgotten(chain, epochLast)
 
 /** Whether `cutStale` would change the files. */

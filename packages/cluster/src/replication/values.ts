@@ -79,7 +79,7 @@ export const noValues = (first: number, next: number): Values => ({
   values: new Array(Math.min(next - first, SPAN_MAX)),
 })
 
-/** The next offset after `offset` that has a record, or the end of the values. They may span millions of empty offsets. */
+/** Returns the next offset after `offset` that has a record, or else the end offset. The values may span millions of empty offsets. */
 export function nextValue({ first, values }: Values, offset: number): number {
   if (values[offset + 1 - first] !== undefined) return offset + 1
   const index = Object.keys(values).find((index) => first + Number(index) > offset)

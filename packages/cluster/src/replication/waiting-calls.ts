@@ -3,7 +3,7 @@ import { encodeFence, fenceOf } from './producer-ids.js'
 import type { Replica } from './replica.js'
 import type { Refusal, Submission } from './submission.js'
 
-/** `epoch` is newer than any earlier epoch of the producer in this partition. */
+/** The result of opening a named producer. `epoch` is newer than any epoch that the producer had before in this partition. */
 export interface OpenedHere {
   refused?: Refusal | undefined
   epoch: number
@@ -30,7 +30,7 @@ interface WaitingReader {
   resolve: () => void
 }
 
-/** The local node's calls to a replica that must wait for a commit. */
+/** The calls from the local node to a replica that cannot be answered until records are committed. */
 export class WaitingCalls {
   readonly #partition: Replica
   readonly #machine: Pick<Machine, 'nowMs' | 'dateMs'>
@@ -59,7 +59,7 @@ export class WaitingCalls {
     })
   }
 
-  /** With `isResumed`, the producer already has `epochMin`, and keeps it unless a higher epoch is known here. */
+  /** If `isResumed` is set, the producer is already using `epochMin`, and keeps that epoch unless this replica knows a higher one. */
   async openProducer(producer: number, epochMin: number, isResumed = false): Promise<OpenedHere> {
     // A replica whose files cannot be opened has no producers.
     if (!this.#partition.isHolding) return { refused: 'not-holder', epoch: 0, lastSequence: -1 }

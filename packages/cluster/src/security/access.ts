@@ -8,7 +8,7 @@ export interface Rights {
   group: readonly string[]
   monitor: boolean
   operate: boolean
-  /** The entity types that the caller may message but not delete. Omitted if empty, because an earlier release rejects the field. */
+  /** The entity types whose entities the caller may message but not delete. Omitted if empty, because an earlier release rejects the field. */
   askOnly?: readonly string[] | undefined
 }
 
@@ -71,6 +71,6 @@ export interface Credentials {
   secret?: string | undefined
   secretFile?: string | undefined
   tls?: ClientTls | undefined
-  /** For the client of a node that is being secured: falls back to a plain connection if the other node has never used TLS. */
+  /** Falls back to a plain connection if the other node has never used TLS. Set for the client of a node that is being secured. */
   allowPlain?: boolean | undefined
 }

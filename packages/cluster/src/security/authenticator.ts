@@ -26,7 +26,7 @@ export interface AuthenticatorOptions {
 
 /** The minimum interval between refreshes, so that invalid tokens put little load on the Raft leader. */
 export const REFRESH_PAUSE_MS = 200
-/** Shorter than a client's timeout for the greeting. */
+/** How long to wait for a refresh. This is shorter than the time that a client waits for the greeting. */
 export const REFRESH_MS = 2000
 /** The wall clock may jump, so a distant expiry is rechecked at this interval. */
 const EXPIRY_CHECK_MS = 60_000
@@ -53,7 +53,7 @@ export class Authenticator {
   readonly #watches = new Set<Watch>()
   #state: AccessState
   #hasRefreshed = false
-  /** The next refresh, until it starts. A refresh in progress may miss a token that was created after it began. */
+  /** The refresh that is scheduled but has not started. A running refresh is not shared, because it may miss a token created since it began. */
   #nextRefresh: Promise<void> | undefined
   #refreshedMs = Number.NEGATIVE_INFINITY
   #expiry: { timer: Timer; dateMs: number } | undefined
@@ -63,7 +63,7 @@ export class Authenticator {
     this.#state = options.state
   }
 
-  /** Ends the watched callers that are no longer valid, and updates the rights of the others. */
+  /** Ends the watches of callers that are no longer valid, and updates the rights of the other callers. */
   update(state: AccessState): void {
     this.#state = state
     this.#review()
@@ -133,7 +133,7 @@ export class Authenticator {
           reason: `token ${name} was made with a secret that this node does not have; ${renew(`${name} --again`)}`,
         }
       tokens = tokens.filter(isSame)
-      // An unknown name gets the same message, so that it does not reveal which names exist.
+      // An unknown name gets the same message, so that the error does not reveal which names exist.
       if (tokens.length === 0)
         return { reason: `token ${name} is unknown or was revoked; ${renew(name)}`, mayBeNew: true }
     } else if (entry === undefined) {

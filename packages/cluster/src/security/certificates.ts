@@ -1,4 +1,4 @@
-// The certificates of the CA that is derived from a secret (X.509 v3, P-256). The CA signs nodes only, and nothing expires.
+// Builds the certificates of the CA that is derived from a secret (X.509 v3, P-256). The CA signs only for nodes. Nothing expires.
 
 import {
   createHash,
@@ -55,7 +55,7 @@ function signerOf(secret: string): (body: Buffer) => Buffer {
   return (body) => sign('sha256', body, createPrivateKey({ format: 'jwk', key }))
 }
 
-/** The CA as PEM, for other programs. The signature differs with each call, and all results are interchangeable. */
+/** Returns the CA certificate as PEM, for other programs. Each call gives a different signature, but the results are interchangeable. */
 export const caCertificateOf = (secret: string): string => authority(caKeyOf(secret), signerOf(secret))
 
 /** The CA as PEM, built from its public key alone. The signature is a placeholder, because OpenSSL does not verify a trust anchor's signature. */

@@ -11,7 +11,7 @@ export function tagged(tag: number, ...parts: Uint8Array[]): Buffer {
 }
 
 export const TRUE = tagged(0x01, Buffer.of(0xff))
-/** The bytes are big-endian, and the first is 1 to 127 unless it is the only one. */
+/** Encodes an integer from big-endian bytes. If there are several bytes, the first must be 1 to 127. */
 export const integer = (...bytes: number[]): Buffer => tagged(0x02, Buffer.from(bytes))
 export const bitString = (bytes: Uint8Array, unusedBits = 0): Buffer => tagged(0x03, Buffer.of(unusedBits), bytes)
 export const octetString = (bytes: Uint8Array): Buffer => tagged(0x04, bytes)

@@ -8,7 +8,7 @@ import type { ClientTls } from './access.js'
 import { bothNames } from './option-names.js'
 import { readSmallFile, shownPath } from './small-file.js'
 
-/** Files are polled, because SIGHUP stops a node and Kubernetes swaps mounted files behind symbolic links. */
+/** How often the files are polled. Polling is needed because SIGHUP stops a node, and Kubernetes swaps mounted files behind symbolic links. */
 export const COMPARE_MS = 10_000
 const PEM_BYTES_MAX = 512 * 1024
 const DAY_MS = 86_400_000
@@ -141,7 +141,7 @@ export interface OwnCertificateOptions {
   onWarning(message: string): void
 }
 
-/** Watches the files on one thread, which passes `current` to the others. */
+/** Watches the certificate files. It runs on one thread, which passes `current` to the other threads. */
 export class OwnCertificateFiles {
   /** Undefined if no file is configured. */
   current: OwnCertificates | undefined

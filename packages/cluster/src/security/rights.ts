@@ -1,4 +1,4 @@
-// Checks a token's rights, and builds the errors that name a missing one. Pure.
+// Pure functions that check a token's rights, and build the errors that name a missing right.
 
 import { checkName, isWalrusError, shown, type TopicOwner, WalrusError } from '@walrus-log/core'
 import { partitionOf } from '../metadata/catalog.js'
@@ -16,7 +16,7 @@ export type TopicRight = 'describe' | 'produce' | 'consume' | 'admin'
 /** `backup` is `operate` together with `consume` on all topics, so that no backup silently lacks a topic. */
 export type ClusterRight = 'monitor' | 'operate' | 'backup'
 
-/** The group of the text protocol's `GET`, in each topic. No client can join it. */
+/** The consumer group that the text protocol's `GET` uses in each topic. No client can join it. */
 export const GET_GROUP = '__get'
 /** The group that assigns the partitions of an entity type. */
 const ENTITIES_GROUP = 'entities'
@@ -54,7 +54,7 @@ export function askOnlyType({ askOnly }: Rights, topic: string, owner: 'inbox' |
 export const deletionForbidden = (caller: TokenCaller, type: string): WalrusError =>
   forbidden(caller, `may send messages to the entities ${type}, but not delete them`, `--ask ${type}`)
 
-/** A sender to an entity type uses only two of the type's four topics, but opens all four, and creates them if they do not exist. */
+/** A client that messages an entity type uses only two of the type's four topics. But it opens all four, and creates any that are missing. */
 function mayOpenForAsking(rights: Rights, topic: string, owner: TopicOwner | null | undefined): boolean {
   const kind = entityKindOf(topic, owner)
   if (kind === undefined) return false
@@ -87,7 +87,7 @@ export function requireTopicRight(
   if (caller.kind !== 'token' || hasTopicRight(caller.rights, right, topic)) return
   if (isOwnTopic(topic))
     throw new WalrusError('FORBIDDEN', `${topic} is the cluster's own topic, and no token may do this; use another one`)
-  // No right can be granted on an invalid name, and it must not appear in a command that people paste into a shell.
+  // Reject an invalid name first. It cannot be granted, and must not appear in a suggested command that people paste into a shell.
   checkName('topic', topic)
   const kind = entityKindOf(topic, owner)
   const lack =
@@ -163,7 +163,7 @@ export function mergeRights(one: Rights, other: Rights): Rights {
   return askOnly.length === 0 ? merged : { ...merged, askOnly }
 }
 
-/** Limits on all patterns of one name. Every node keeps them in memory, and matches each call against them. */
+/** Limits on the patterns of one name, in total. Every node keeps the patterns in memory, and matches each call against them. */
 export const PATTERNS_MAX = 256
 export const PATTERN_BYTES_MAX = 8 * 1024
 

@@ -51,7 +51,7 @@ export function caScalarOf(secret: string): Buffer {
   return Buffer.from(scalar.toString(16).padStart(64, '0'), 'hex')
 }
 
-/** Caches a costly function's results. A process sees few secrets, so a full cache simply starts over. */
+/** Caches a costly function's results. A process sees few secrets, so the cache is simply cleared when it is full. */
 export function remembered<T>(make: (key: string) => T): (key: string) => T {
   const results = new Map<string, T>()
   return (key) => {

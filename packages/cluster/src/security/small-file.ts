@@ -10,7 +10,7 @@ const CREDENTIAL = /w[st]k1\.|-----BEGIN|^[\w+/-]{43}=$|^[\w-]{32,}$/
 export const shownPath = (path: string): string =>
   CREDENTIAL.test(path) ? '(path not shown, because it looks like a credential)' : path
 
-/** Throws `INVALID_ARGUMENT` for the option `field`. The error has no cause, because that would repeat the path. */
+/** Throws `INVALID_ARGUMENT` for the option `field`. The error has no `cause`, because the underlying error would reveal the path. */
 export function readSmallFile(fs: FileSystem, path: string, bytesMax: number, field: string): string {
   const refusal = (reason: string): WalrusError =>
     new WalrusError('INVALID_ARGUMENT', `cannot read ${bothNames(field)} ${shownPath(path)}: ${reason}`, { field })

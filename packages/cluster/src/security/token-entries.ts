@@ -1,4 +1,4 @@
-// The `token/NAME` registers, and how creating, granting and revoking change them. Pure.
+// Pure functions that update the `token/NAME` registers when a token is created, granted rights or revoked.
 
 import { WalrusError } from '@walrus-log/core'
 import type { Registers } from '../metadata/registers.js'
@@ -19,11 +19,11 @@ import {
 
 export const TOKEN_PREFIX = 'token/'
 export const tokenKey = (name: string): string => TOKEN_PREFIX + name
-/** Set to null when a token is created, so that its version permanently records that the hash has been used. */
+/** This register is set to null when a token is created. Its version then permanently records that the hash has been used. */
 export const usedHashKey = (sha256: string): string => `used-hash/${sha256}`
 
 export const NAMES_MAX = 1000
-/** Per name. A rotation needs two. */
+/** The maximum number of tokens per name. A rotation needs two. */
 export const TOKENS_MAX = 4
 
 /** What a cluster needs to recognise a token. */
@@ -48,7 +48,7 @@ export interface NewToken {
   rights: Rights
   /** null if the name is for a client certificate, and gets no token. */
   keys: TokenKeys | null
-  /** Measured from the node's clock. null if the token never expires. */
+  /** How long the token is valid, by the node's clock. Null if the token never expires. */
   lifetimeMs: number | null
   /** Adds the token and the rights to an existing name. */
   isAgain: boolean
@@ -62,7 +62,7 @@ export interface TokenListing {
   tokens: { keyId: string; createdMs: number; expiresMs: number | null }[]
 }
 
-/** Takes a few milliseconds, so commands call this instead of nodes. */
+/** This takes a few milliseconds, so it runs in the command and not on a node. */
 export function tokenKeysOf(token: string): TokenKeys {
   const { name, caKey } = checkToken(token)
   return {
@@ -98,7 +98,7 @@ export function listingOf(name: string, { rights, createdMs, tokens }: TokenEntr
   return { name, rights, createdMs, tokens: listed }
 }
 
-/** `hasToken`: a token will be created for the name, so it must not contain dots. */
+/** Set `hasToken` if a token will be created for the name. Such a name must not contain dots. */
 export function checkTokenName(name: string, hasToken = false): void {
   // The name is not quoted, because it may be a token that was passed by mistake.
   if (!(hasToken ? isTokenName(name) : isCallerName(name)))
@@ -135,7 +135,7 @@ function isRepeated({ rights, tokens }: TokenEntry, { keys, rights: wanted }: Ne
 }
 
 export function withRights(entry: TokenEntry | undefined, added: Rights, nowMs: number): TokenEntry {
-  // Check before merging too, because the merge takes time for each pattern.
+  // Check the limits before merging as well, because merging a very long list of patterns would be slow.
   checkRights(added)
   const rights = mergeRights(entry?.rights ?? NO_RIGHTS, added)
   checkRights(rights)

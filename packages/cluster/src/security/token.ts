@@ -13,7 +13,7 @@ const NAME = /^[A-Za-z0-9][\w-]{0,63}$/
 const CERTIFICATE_NAME = /^[A-Za-z0-9][\w.-]{0,63}$/
 const TOKEN = /^wtk1\.([^.]+)\.([\w-]{44})\.[\w-]{43}$/
 const TOKEN_FILE_BYTES_MAX = 1024
-/** The minimum that Kafka's clients accept. More would add nothing to 256 random bits. */
+/** The lowest iteration count that Kafka clients accept. More would not make a token with 256 random bits any harder to guess. */
 export const SCRAM_ITERATIONS = 4096
 
 /** The public parts of a token. */
@@ -43,7 +43,7 @@ export function makeToken(name: string, caKey: string, random: RandomBytes = ran
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'name' })
 }
 
-/** This token cannot open a node link, and does not reveal the secret. */
+/** The token that a client derives from the secret. It cannot open a node link, and does not reveal the secret. */
 export const secretTokenOf = (secret: string): string =>
   makeToken(SECRET_NAME, caKeyOf(secret), (count) => derive(secret, 'token', count))
 
@@ -94,7 +94,7 @@ export function isSameHash(one: string, other: string): boolean {
 export const scramSaltOf = (name: string): Buffer =>
   createHash('sha256').update(`walrus scram ${name}`).digest().subarray(0, 16)
 
-/** The password is the whole token. Takes a few milliseconds, so commands call this instead of nodes. */
+/** The password is the whole token. This takes a few milliseconds, so it runs in the command and not on a node. */
 export function scramKeysOf(token: string, hash: 'sha256' | 'sha512', salt: Buffer): ScramKeys {
   const salted = pbkdf2Sync(token, salt, SCRAM_ITERATIONS, hash === 'sha256' ? 32 : 64, hash)
   const keyOf = (name: string): Buffer => createHmac(hash, salted).update(name).digest()

@@ -24,7 +24,7 @@ import { parseRequest, type Request } from './request.js'
 /** Limits on one client's requests in flight: those that were accepted but not yet answered. */
 export interface ConnectionLimits {
   requestsMax: number
-  /** Counts requests and answers. A pending answer is charged at the maximum size, unless it can only be `OK`. */
+  /** Covers both requests and answers. A pending answer counts as the largest possible answer, unless it can only be `OK`. */
   bytesMax: number
 }
 
@@ -53,7 +53,7 @@ interface Answer {
 const SKIP_BYTES_MAX = 16 * 1024 * 1024
 /** How long a client has to disconnect, or to read its last answers when the listener closes. */
 const FAREWELL_MS = 1000
-/** A client that has half-closed its connection is presumed gone after this long without an answer to send it. */
+/** A client that has half-closed its connection is presumed gone once there has been no answer to send for this long. */
 const HALF_OPEN_MS = 10_000
 
 const OK = frameOf('OK')
@@ -91,10 +91,10 @@ export class TextServerConnection {
   #caller: Caller | undefined
   #isAuthenticating = false
   #heldBytes = 0
-  /** The number of requests running in the handler, all of which are `#operation`. */
+  /** The number of requests that the handler is running. They all have the operation `#operation`. */
   #askedCount = 0
   #operation: Request['operation'] | undefined
-  /** A request that waits for those of another operation. No further request is accepted until it starts. */
+  /** A request that is waiting for requests of another operation to finish. No further request is accepted until it starts. */
   #next: { request: Request; answer: Answer } | undefined
   /** False once the connection must close after the answers in flight. */
   #isAccepting = true
@@ -182,7 +182,7 @@ export class TextServerConnection {
     )
   }
 
-  /** A first request other than `AUTH` is executed if the client needs no token. */
+  /** Authenticates the client on its first request. If that request is not `AUTH`, it is executed only if the client needs no token. */
   #authenticate(first: Buffer | 'refused'): void {
     const incoming = this.#incoming
     if (first === 'refused' && this.#frames.bytesMax === GREETING_BYTES_MAX) {
@@ -203,7 +203,7 @@ export class TextServerConnection {
         this.#proceed()
       },
       onRefused: (error) => {
-        // The client would mistake an error for the answer to a `PUT` that may have been stored.
+        // Send no error while answers are pending. The client would mistake it for the answer to a `PUT` that may have been stored.
         const isSafe = this.#answers.length === 0
         const advice = token === undefined && error.code === 'UNAUTHENTICATED' ? AUTH_ADVICE : ''
         this.#abandon()
@@ -309,7 +309,7 @@ export class TextServerConnection {
     this.#proceed()
   }
 
-  /** `isAlone`: no other answer could share the write. */
+  /** Set `isAlone` if no other answer could be sent in the same write. */
   #settle(answer: Answer, frame: Buffer, isAlone = false): void {
     answer.frame = frame
     this.#heldBytes += frame.length - answer.heldBytes
@@ -356,7 +356,7 @@ export class TextServerConnection {
     if (frames.length > 0) {
       this.#answers.splice(0, frames.length)
       if (this.#halfOpenTimer !== undefined) this.#restartHalfOpenTimer()
-      // Write a single buffer, because some clients expect one read to return an answer's whole length, and one its whole text.
+      // Write a single buffer, because some clients expect an answer's length and its text to arrive in one read each.
       this.#isBlocked = !this.#socket.write(frames.length === 1 ? frames[0] : Buffer.concat(frames))
     }
     this.#proceed()

@@ -1,4 +1,4 @@
-// The text protocol's operations that a listener needs from its node. They work whichever node leads the topic.
+// The operations that a text protocol listener needs from its node. They work no matter which node leads the topic.
 
 import type { Caller } from '../security/access.js'
 
@@ -7,7 +7,7 @@ import type { Caller } from '../security/access.js'
  * as do calls of `get`. `signal` is shared by a connection's requests, and aborts when their answers are no longer awaited.
  */
 export interface TextHandler {
-  /** Resolves once the topic exists, even if it already did. Creating it needs an additional right of `caller`. */
+  /** Resolves once the topic exists, whether or not this call created it. To create it, `caller` needs an additional right. */
   register(topic: string, caller?: Caller): Promise<void>
   /**
    * Resolves once the entry is on the disks of a majority. `payload` is validated UTF-8, and is stored unchanged.

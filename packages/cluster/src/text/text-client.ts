@@ -119,7 +119,7 @@ export class TextClient {
       const expected = this.#waiting[0]?.expected ?? ANY
       if (!expected.test(answer) && !answer.startsWith('ERR ')) return this.#fail('NOT_CONNECTED', FOREIGN)
       this.#waiting.shift()?.resolve(answer)
-      // The node closes the connection after this, and has executed no later request.
+      // The node closes the connection after this answer, and has not executed any later request.
       if (answer.startsWith(REFUSED))
         return this.#fail('UNAUTHENTICATED', `has refused this client: ${answer.slice(REFUSED.length)}`)
     }

@@ -14,7 +14,7 @@ export const BACKUP_FOLDER = '/data/default'
 /** Runs `walrus backup --cluster` against a bank, always into the same folder. */
 export class Backups {
   readonly disk = new SimulatedDisk()
-  /** The acknowledgements from before the last successful backup began. Undefined until a backup has succeeded. */
+  /** The acknowledgements that were received before the last successful backup began. Undefined until a backup has succeeded. */
   acknowledged: Acknowledgement[] | undefined
   readonly #bank: SimulatedBank
   #running: Program | undefined

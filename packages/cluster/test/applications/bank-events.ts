@@ -13,7 +13,7 @@ export interface BankScene extends Scene {
 /** Like `WorldEvent`. An event whose name begins with "application" targets `seat`; the others target `node`. */
 export type BankEvent = [name: string, weight: number, action: (scene: BankScene) => unknown]
 
-/** Stays below a host's limit of 8 restarts of its forwarding thread per minute. */
+/** How often a story may kill a forwarding thread. This stays below the host's limit of 8 restarts per minute. */
 const FORWARDER_DEATHS_MAX = 4
 const forwarderDeaths = new WeakMap<Seat, number>()
 

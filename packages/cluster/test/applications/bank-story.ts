@@ -9,12 +9,12 @@ import { SimulatedBank, type SimulatedBankOptions } from './simulated-bank.js'
 import { withProcesses } from './simulated-process.js'
 
 const HEALED_MS = 60_000
-/** A story's cost grows with its virtual time, so few are long. */
+/** The share of stories that are long. It is small, because a story's cost grows with its virtual time. */
 const LONG_SHARE = 1 / 40
 
-/** The share of stories with a backup that restore from it. The rest continue on a cluster that has adopted the backup. */
+/** The share of backups that a story restores from. Otherwise the story continues on a cluster that has adopted the backup. */
 const RESTORE_SHARE = 1 / 5
-/** A single node costs a third as much as three, and is enough for most application faults. */
+/** The cluster sizes to choose from. A single node costs a third as much to simulate as three, and is enough for most application faults. */
 const SIZES = [1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 4]
 
 function chooseOptions(random: Random): SimulatedBankOptions {
@@ -159,7 +159,7 @@ export class BankStory {
     if (this.#isLong || random() < 0.2) await world.pass(45_000, () => this.#activeFaults.size === 0)
   }
 
-  /** Returns the function that ends the fault, if it lasts. */
+  /** Injects a fault. If the fault is a lasting one, returns a function that ends it. */
   #inject([name, , action]: BankEvent): (() => void) | undefined {
     const { world } = this
     const { random, nodes } = world

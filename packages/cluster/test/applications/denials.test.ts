@@ -48,7 +48,7 @@ test(
 )
 
 test(
-  'a client reaches its cluster although one seed address belongs to another cluster',
+  'a client reaches its cluster even if one seed address belongs to another cluster',
   story(1, async (scene) => {
     const { world } = scene
     const token = await scene.createToken('app', {})
@@ -61,7 +61,7 @@ test(
 )
 
 test(
-  'a refusal by one leader is final for its partitions, while the client stays connected to the other nodes',
+  'if one leader refuses a client, calls to its partitions fail but the client stays connected to the other nodes',
   story(3, async (scene) => {
     const { world } = scene
     // Once the nodes are connected to each other, each gets one partition.
@@ -113,7 +113,7 @@ test(
 )
 
 test(
-  'the first refusal of a client that runs or messages entities names the one grant that it needs',
+  'if a client may not run or message entities, the first error names the one grant that it needs',
   story(1, async (scene) => {
     const run = await scene.application('app', {})
     const start = (walrus: Walrus) => walrus.entities(counter(), { topic: 'k', partitions: 1 })
@@ -134,7 +134,7 @@ test(
 )
 
 test(
-  'a token with --ask-only asks entities, but can neither delete them nor write anything else',
+  'a token with --ask-only can ask entities, but cannot delete them or write anything else',
   story(1, async (scene) => {
     await scene.client()((walrus) => walrus.entities(counter(), { topic: 'k' }))
     const run = await scene.application('app', entityRights({ askOnly: ['k'] }))
@@ -288,7 +288,7 @@ test(
 )
 
 test(
-  'every way of reading names the missing right when it is denied',
+  'every read method names the missing right when it is denied',
   story(3, async (scene) => {
     await scene.client()(async (walrus) => {
       // Enough records that a reader fetches from the followers.
@@ -320,7 +320,7 @@ test(
 )
 
 test(
-  'a record whose dead letter or redrive is forbidden is not skipped',
+  'a record is not skipped if writing its dead letter or redriving it is forbidden',
   story(1, async (scene) => {
     await scene.client()(async (walrus) => {
       await open(walrus, 'dead')
@@ -358,7 +358,7 @@ test(
 )
 
 test(
-  'a journaled actor stops at once when it is denied, and warns if it only lacks the right to trim',
+  'a journaled actor stops at once when access is denied, but only warns if it may not trim',
   story(1, async (scene) => {
     const run = await scene.application('app', { produce: ['journal.a'], consume: ['journal.a'] })
     const warnings: unknown[] = []
@@ -377,7 +377,7 @@ test(
 )
 
 test(
-  'entities need their rights to run, and a sender fails at once when its token is revoked',
+  'entities do not start without the required rights, and a sender fails at once when its token is revoked',
   story(1, async (scene) => {
     const run = await scene.application('app', { admin: ['k', 'k.*'] })
     const start = (walrus: Walrus) => walrus.entities(counter(), { topic: 'k', partitions: 1 })
@@ -402,7 +402,7 @@ test(
 )
 
 test(
-  'a subscription that may not send to its entities fails without writing a dead letter',
+  'a subscription fails without writing a dead letter if it may not send to its entities',
   story(1, async (scene) => {
     await scene.client()(async (walrus) => {
       await walrus.entities(counter(), { topic: 'k', partitions: 1 })

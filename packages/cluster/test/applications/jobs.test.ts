@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { addressOf, CLIENT_PORT, World } from '../world/world.js'
 import { SimulatedProcess, withProcesses } from './simulated-process.js'
 
-test('a job does not wait forever for records that a live consumer holds', () =>
+test('a consumer with follow: false does not wait forever for partitions that another live consumer holds', () =>
   withProcesses(async () => {
     const world = new World(1)
     await world.grow(1)

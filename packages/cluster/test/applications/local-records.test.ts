@@ -55,10 +55,10 @@ async function scene() {
   }
 }
 
-test('records for entities in the same thread skip the inbox, and are answered through the log only if they persist no event', () =>
+test('records for entities in the same thread bypass the inbox, and an answer is logged only if no event is persisted', () =>
   withProcesses(async () => {
     const { append, untilHandled, endOf, values } = await scene()
-    // The first message learns the shard's epoch through the log.
+    // The sender learns the shard's epoch from its first message, which goes through the log.
     await values()
     const [inbox, answers] = [await endOf('lists.inbox'), await endOf('lists.answers')]
     await append(numbers(0, 10))
@@ -71,7 +71,7 @@ test('records for entities in the same thread skip the inbox, and are answered t
     expect(await values()).toEqual(numbers(0, 10))
   }))
 
-test("a record does not overtake its thread's earlier messages to the key", () =>
+test('a record does not overtake earlier messages from the same thread to the same entity', () =>
   withProcesses(async () => {
     const { here, lists, append, untilHandled, values } = await scene()
     for (const round of numbers(0, 20)) {

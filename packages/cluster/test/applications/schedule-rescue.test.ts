@@ -24,7 +24,7 @@ const stateOf = (world: World) =>
     pending: (await mails.stats()).scheduled,
   }))
 
-test('a rescue of the schedule topic repeats no appended record, and pending records are appended when due', () =>
+test('after a rescue of the schedule topic, no record is appended twice and pending records are appended when due', () =>
   withProcesses(async () => {
     const world = new World(1)
     await world.grow(3)

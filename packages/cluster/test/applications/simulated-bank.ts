@@ -11,7 +11,7 @@ import { SimulatedProcess } from './simulated-process.js'
 
 /** How long the bank may take to finish its work after the last fault. */
 const FINISH_MS = 120_000
-/** Caps the pauses of tellers, which notice that trading has stopped only after a pause. */
+/** The longest pause of a teller while the bank is finishing. A teller notices that trading has stopped only after its pause. */
 const PAUSE_MS_FINISHING = 50
 
 export interface SimulatedBankOptions {

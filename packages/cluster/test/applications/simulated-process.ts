@@ -7,7 +7,7 @@ import type { World } from '../world/world.js'
 
 /** Large enough that a lane can have more batches in flight than the leader caches offsets for. */
 const LANE_BYTES_MAX = 64 * 1024 * 1024
-/** Rounds of timers that an actor system needs to close. */
+/** How many rounds of timers an actor system needs in order to close. */
 const RELEASE_ROUNDS = 3
 
 /** The processes of the running story, and the world in which the latest one was started. */

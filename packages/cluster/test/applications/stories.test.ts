@@ -11,7 +11,7 @@ import { trimByHand } from './stopped-node.js'
 
 const BANK: BankOptions = { accounts: 6, partitions: 1, segmentBytes: 1 << 20, askTimeoutMs: 5000, counts: false }
 
-/** Runs a story of a bank on three nodes. Its first application is running, and trades only when the story wakes it. */
+/** Runs a story with a bank on three nodes. The first application is already running, and trades only when the story wakes it. */
 function onBank(options: Partial<BankOptions>, story: (bank: SimulatedBank, world: World) => Promise<void>) {
   return withProcesses(async () => {
     const world = new World(1)
@@ -112,7 +112,7 @@ describe('the bank', () => {
       await bank.finish()
     }))
 
-  test('books all deposits when their leader was trimmed by hand while it was stopped', () =>
+  test('books all deposits after the partition leader was stopped and trimmed by hand', () =>
     onBank({ copies: 2 }, async (bank, world) => {
       await world.settled('the application has stopped', bank.stop(bank.seats.get(0)!))
       await depositForAll(bank, 'waiting')
@@ -165,7 +165,7 @@ describe('the bank', () => {
       }
     }))
 
-  test("can be backed up although a trim passes the backup's cut", () =>
+  test("can be backed up even if a topic is trimmed past the backup's cut", () =>
     onBank({}, async (bank, world) => {
       const scratch = await bank.inspect('there are records', async (walrus) => {
         const topic = await walrus.topic('scratch', { codec: 'utf8' })

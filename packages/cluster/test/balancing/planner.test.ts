@@ -113,7 +113,7 @@ test('replanning after each single move converges, with few extra moves', () => 
   })
 })
 
-test('without zones, nodes differ by at most one in their replicas, their leases, and their replicas of each topic', () => {
+test('without zones, the counts of replicas, leases and replicas per topic differ by at most one between nodes', () => {
   forSeeds((random) => {
     const nodes = nodesOf('-'.repeat(3 + below(random, 4)))
     const before = randomPartitions(random, nodes.size, () => 3)

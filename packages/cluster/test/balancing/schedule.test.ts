@@ -54,7 +54,7 @@ function clusterOf(nodeCount: number, holders: readonly number[]) {
 
 const inTurn = (count: number): number[] => Array.from({ length: count }, (_, index) => (index % 3) + 1)
 
-test('a new node gets nothing until it has been up for a moment, and then a few replicas at a time', () => {
+test('a new node receives replicas only after it has been up for a while, and only a few at a time', () => {
   const { after, lease, status } = clusterOf(4, inTurn(24))
   expect(after(UP_MS - 1)).toEqual([])
   expect(status().waitingFor).toContain('node 4 has just come up')
@@ -69,7 +69,7 @@ test('a new node gets nothing until it has been up for a moment, and then a few 
   expect(status().movesDone).toBeGreaterThanOrEqual(18)
 })
 
-test('a cluster whose leaders decline their moves is unbalanced, unless other moves compensate', () => {
+test('a cluster is reported as unbalanced if its leaders decline their moves, unless other moves make up for them', () => {
   const held = clusterOf(3, [1, 1, 1])
   for (let moves = held.after(UP_MS); moves.length > 0; moves = held.after(750))
     for (const { partition } of moves) held.pin(partition)
@@ -115,7 +115,7 @@ test('a flapping node does not block other moves, and receives nothing until it 
   expect(after(1).map(({ to }) => to.holder)).toEqual([3])
 })
 
-test('a drain does not wait until the other nodes have been up for a while', () => {
+test('a drain starts at once, even if the other nodes have only just started', () => {
   const { after, catalog } = clusterOf(4, inTurn(3))
   catalog.nodes.get(2)!.isDraining = true
   expect(after(1).map(({ to }) => to.copies)).toEqual(Array(3).fill([1, 4, 3]))
@@ -167,7 +167,7 @@ test('moves to a node continue as long as any of its new replicas makes progress
   expect([90, 89, 88, 88].map(movesAfterReports)).toEqual([2, 2, 2, 0])
 })
 
-test('partitions led by an earlier version do not move, and do not block the others', () => {
+test('partitions whose leader runs an earlier version do not move, and do not block other moves', () => {
   const { after, catalog } = clusterOf(3, [1, 1, 1, 1, 2, 2, 2, 2])
   delete catalog.nodes.get(1)!.canBalance
   catalog.nodes.get(1)!.generation++

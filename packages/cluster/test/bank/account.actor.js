@@ -46,7 +46,7 @@ const account = {
   }),
   commands({ args }, journal) {
     const { state, persist } = journal
-    // Accessing these functions changes how an entity tracks its commands, so a bank without holds does not access them.
+    // Accessing these functions changes how an entity tracks its commands, so only a bank with holds accesses them.
     const { remind, cancelReminder } = args.hasHolds ? journal : /** @type {typeof journal} */ ({})
     /** @param {Movement} movement */
     const book = (movement) =>

@@ -30,7 +30,7 @@ const CALM_MS_MAX = 8_000
 const DOWN_MS_MAX = 8_000
 /** The probability that a signal goes to all nodes, or all applications, at once. */
 const ALL_AT_ONCE = 0.08
-/** Only a guard against hangs. */
+/** This timeout only guards against hangs. */
 const WAIT_MS_MAX = 150_000
 
 const COMMAND = fileURLToPath(new URL('../../../command/dist/main.js', import.meta.url))
@@ -204,7 +204,7 @@ export class Chaos {
         const before = books
         const answers = await this.#ask()
         books = await readBooks(walrus)
-        // Messages from killed applications may still be processed.
+        // The bank may still be processing messages from killed applications.
         return (
           unfinished(books, answers, this.#acknowledged) ??
           (isDeepStrictEqual(before, books) ? undefined : 'the bank is still busy')

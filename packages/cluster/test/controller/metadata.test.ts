@@ -98,7 +98,7 @@ describe('Metadata replicated on three nodes', () => {
     }
   })
 
-  it('holds a change until there is a majority, or until its signal is aborted', async () => {
+  it('keeps a change pending until there is a majority, or until its signal is aborted', async () => {
     const group = await NodeGroup.of(3)
     group.crash(2)
     group.crash(3)

@@ -19,7 +19,7 @@ describe('The metadata log', () => {
     expect(group.node(1).metadata.registers.get('a')?.value).toBe(1099)
   })
 
-  it('reaches a node that joins after compaction as a snapshot and the following entries', async () => {
+  it('is sent as a snapshot plus the later entries to a node that joins after compaction', async () => {
     const group = new NodeGroup()
     await group.set(1, 'a', ...numbers(2100))
     group.sent.length = 0

@@ -52,7 +52,7 @@ describe('RaftStore', () => {
       store.write(writeOf(index, index % 100 === 1))
       filesMax = Math.max(filesMax, disk.list('/raft').filter((name) => name.endsWith('.log')).length)
     }
-    // All entries fill over 100 segments, and those after a snapshot fill 6. Up to two earlier segments remain.
+    // Without deletion there would be over 100 segments. The entries after a snapshot fill 6, and up to two earlier segments remain.
     expect(filesMax).toBeLessThan(10)
     disk.losePower(() => 0.5)
     const { snapshot, entries } = open(disk).store.stored()

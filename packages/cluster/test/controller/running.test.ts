@@ -126,7 +126,7 @@ async function loneNode(onEvent: NonNullable<FilledNodeOptions['onEvent']>): Pro
 }
 
 test.each(['submit', 'synced'] as const)(
-  "a bug in a leader's %s fails only that replica, which stores the entry once after its restart",
+  "a bug in a leader's %s fails only that replica, and the entry is stored once after the replica restarts",
   async (method) => {
     const failures: unknown[] = []
     const { parts } = await loneNode((event) => event.type === 'copy-failed' && failures.push(event.message))

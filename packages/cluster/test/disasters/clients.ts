@@ -49,7 +49,7 @@ class EpochlessClient extends Client {
   }
 }
 
-/** Each of Kafka's groups: its name, its protocol, and its kind of client. */
+/** The name, protocol and client class of each Kafka group. */
 const KAFKA_GROUPS = [
   ['classic', ClassicConsumer, Client],
   ['heartbeat', HeartbeatConsumer, Client],

@@ -166,7 +166,7 @@ export class ClusterStory {
     return this.#adopt(disk, checkpoint, {})
   }
 
-  /** The runbook's procedure for two lost nodes of three. */
+  /** Follows the runbook's procedure for losing two of three nodes. */
   async #adoptSurvivor(): Promise<() => void> {
     const { late, checkpoint } = await this.#leaveBehind()
     const { disk } = late

@@ -15,7 +15,7 @@ import { type Computer, MirroredProcess, type Surroundings } from './mirrored-pr
 const DISASTERS = ['lost host', 'fenced writer', 'restored backup', 'power failure', 'kill'] as const
 /** Roughly the number of disk calls that a process makes before it serves. */
 const OPENING_CALLS = 600
-/** The store stops failing once opening the log has taken this long. */
+/** If opening the log takes this long, the store's faults are switched off. */
 const FAULTY_OPENING_MS = 20_000
 type HostDisaster = (typeof DISASTERS)[number]
 
@@ -159,7 +159,7 @@ export class HostStory {
 
   async #start(computer: Computer, recovery?: 'tail'): Promise<void> {
     const process = new MirroredProcess(this.#around, computer)
-    // Stop the store's faults eventually. Failed requests are not retried here, and each one makes opening wait for the lease again.
+    // End the store's faults eventually. Failed requests are not retried here, and after each failure the log waits for its lease again.
     const healing = this.world.clock.after(FAULTY_OPENING_MS, () => this.#around.bucket.heal())
     await this.world.settled('the log opens', process.start(recovery), 2 * FAULTY_OPENING_MS)
     healing.cancel()

@@ -5,7 +5,7 @@ import { GroupLedger, RecordLedger, type Sent, type Values } from '../kafka/simu
 /** The outcomes known at one moment. Any history that includes that moment must preserve them. */
 export type Checkpoint = ReadonlyMap<Sent, Sent['outcome']>
 
-/** What a disaster may lose in addition to the records written after its checkpoint. */
+/** What a disaster may lose, besides the records that were written after its checkpoint. */
 export interface Loss {
   /** Partitions were cut at different moments, so the schedule may list a record as appended although its topic has lost it. */
   isTorn?: boolean

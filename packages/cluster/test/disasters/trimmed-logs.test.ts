@@ -117,7 +117,7 @@ async function previewAtEarlierVersion(world: World, node: WorldNode) {
   return plan
 }
 
-test("a rescue of the cursor topic keeps the replica's cursors, although the log was trimmed past its end", () =>
+test("a rescue of the cursor topic keeps the replica's cursors, even if the log was trimmed past the replica's end", () =>
   withProcesses(async () => {
     const cluster = await clusterFor(CURSOR_TOPIC)
     await cluster.run((mails) => takeOne(mails, 'idle', 1))
@@ -139,7 +139,7 @@ test("a rescue of the cursor topic keeps the replica's cursors, although the log
     expect(await cluster.run((mails) => takeOne(mails, 'new', 3))).toBe(3)
   }))
 
-test('a rescue from a replica that was being refilled warns, and a group without a cursor skips nothing', () =>
+test('a rescue warns if the replica was being refilled, and a group that lost its cursor skips nothing', () =>
   withProcesses(async () => {
     const cluster = await clusterFor(CURSOR_TOPIC)
     const { world, late } = cluster
@@ -273,7 +273,7 @@ test('with a store, the preview warns if the replica of a journal was being refi
     expect(await cluster.rescue(null)).toMatchObject({ mayLoseOlder: true })
   }))
 
-test('with a store, a journal is trimmed although one replica always lags', () =>
+test('with a store, a journal is trimmed even if one replica always lags', () =>
   withProcesses(async () => {
     const cluster = await clusterFor('journal.counter', { hasStore: true })
     await cluster.untilWell()

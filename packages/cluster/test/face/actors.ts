@@ -63,7 +63,7 @@ export function actorTests(host: Host): void {
     expect(sorted(seen)).toEqual(numbers(0, 100))
   })
 
-  test('a subscription with an aborted signal is stopped, and an invalid signal is rejected', async () => {
+  test('a subscription stops if its signal is already aborted, and is rejected if the signal is invalid', async () => {
     const walrus = await host.walrus({
       produce: ['late', 'unfed.inbox'],
       consume: ['late', 'unfed.answers'],

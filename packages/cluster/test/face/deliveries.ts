@@ -75,7 +75,7 @@ export function deliveryTests(host: Host): void {
     expect(await lagOf(walrus, 'phone')).toMatchObject({ lag: 1, deliveries: { waiting: 1, retrying: 1 } })
   })
 
-  test('selected dead letters can be redriven or discarded, even after more than 10,000 pending ones', async () => {
+  test('selected dead letters can be redriven or discarded, even if more than 10,000 others precede them', async () => {
     const topics = ['refunds', 'refunds.dead']
     const walrus = await host.walrus({ produce: topics, consume: topics, group: ['pay', 'walrus-redrive'] })
     const refunds = await walrus.topic<number>('refunds', { codec: 'json' })

@@ -29,7 +29,7 @@ export function groupAdminTests(host: Host): void {
     return topic
   }
 
-  test('a group is reset to the start, the end, an offset, offsets by partition, or a time', async () => {
+  test('a group can be reset to the start, the end, an offset, per-partition offsets, or a time', async () => {
     const topic = await handled('resets')
     const plan = {
       topic: 'resets',

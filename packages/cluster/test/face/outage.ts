@@ -21,7 +21,7 @@ async function followUntil(topic: Topic<number>, count: number): Promise<number[
   return values
 }
 
-/** Pauses each kind of tailing reader just before its next cluster call. The returned function lets each read on to ten values. */
+/** Pauses each kind of tailing reader just before its next cluster call. The returned function resumes them until each has ten values. */
 async function prepareFollowers(walrus: Walrus, topic: Topic<number>): Promise<() => Promise<number[]>[]> {
   const [fetching, committing] = ['fetching', 'committing'].map((group) => topic.consumer(group))
   await retry(() => fetching.lag())
@@ -129,7 +129,7 @@ export function outageTests(host: ClusterHost): void {
       patient.inspect({ signal }),
     ])
     const cutOff = Promise.allSettled([readers[1].next(), left.consumer('left').read({ wait: true })])
-    // These two calls time out in turn, so the earlier calls wait for twice the timeout.
+    // These two calls time out one after the other, so by then the earlier calls have waited for twice the timeout.
     await expect(valuesOf(followed)).rejects.toMatchObject({ code: 'NO_QUORUM' })
     await expect(followed.consumer('hasty').read()).rejects.toMatchObject({ code: 'NO_QUORUM' })
     const reason = new Error('enough')

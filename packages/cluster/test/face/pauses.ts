@@ -61,7 +61,7 @@ export function pauseTests(host: Host): void {
     },
   )
 
-  test('a member with manual checkpoints keeps its partition through a pause until it commits', async () => {
+  test('a member with manual checkpoints keeps its partition during a pause until it has committed', async () => {
     const { topic } = await open('paused-manual', 1)
     await appendNumbers(topic, 0, 5)
     await using consumer = topic.consumer('g', { checkpoint: 'manual' })

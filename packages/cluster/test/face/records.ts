@@ -159,7 +159,7 @@ export function recordTests(host: Host): void {
     expect((await topic.describeGroup('g')).partitions).toMatchObject([{ cursor: 4 }, { cursor: 4 }])
   })
 
-  test('clusterState shows the nodes and replicas of a cluster, and is undefined for a log', async () => {
+  test('clusterState shows the nodes and replicas of a cluster, and is undefined for an embedded log', async () => {
     const walrus = await host.walrus({ ...uses('placed'), monitor: true })
     await appendNumbers(await walrus.topic<number>('placed', { codec: 'json' }), 0, 2)
     const state = await walrus.clusterState()

@@ -41,7 +41,7 @@ export function retentionTests(host: Host): void {
     expect(await valuesOf(topic)).toEqual([8, 9])
   })
 
-  test('retention added to an existing topic removes old segments, and stats show the remainder', async () => {
+  test('adding retention to an existing topic removes old segments, and the stats show what remains', async () => {
     const walrus = await host.walrus({ admin: ['retained'], group: ['late'] })
     const topic = await walrus.topic<number>('retained', SMALL)
     await appendTens(topic, 0, 100)

@@ -129,7 +129,7 @@ export function schedulingTests(host: Host): void {
   })
 
   if (host.kind !== 'secured cluster') return
-  test('scheduling needs the right to produce to that topic', async () => {
+  test('scheduling a record needs the right to produce to its topic', async () => {
     const { id } = await (await (await host.walrus(uses('theirs'))).topic('theirs', JSON_CODEC)).schedule(1, {
       afterMs: HOUR_MS,
     })

@@ -35,7 +35,7 @@ async function listed(stored: StoredEntities, prefix?: string): Promise<ListedEn
 }
 
 export function storedEntityTests(host: Host): void {
-  test('entities of two versions are listed and read without their code', async () => {
+  test('entities of two versions can be listed and read without their code', async () => {
     const walrus = await host.walrus(entityRights({ entities: ['tabs'] }))
     const options = { topic: 'tabs', partitions: 1 }
     const old = await walrus.entities(euros, options)
@@ -61,7 +61,7 @@ export function storedEntityTests(host: Host): void {
     await expect(walrus.storedEntities('tabs.inbox')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
 
-  test("a client without the entities' code runs a reminder and deletes an entity", async () => {
+  test("a client can run a reminder and delete an entity without having the entities' code", async () => {
     const walrus = await host.walrus(entityRights({ entities: ['charges'] }))
     const bill = defineJournaledActor<{ open(): void; charge(): void; total(): number }, number, number>({
       initial: 0,
@@ -113,7 +113,7 @@ export function storedEntityTests(host: Host): void {
 }
 
 export function clusterEntityTests(host: ClusterHost): void {
-  test('a process with old code that starts during a rollout only sends messages, and the command shows the stored entity', async () => {
+  test('a process that starts with old code during a rollout sends messages but runs no entities', async () => {
     const options = { topic: 'invoices', partitions: 2 }
     const keys = ['a', 'b', 'c', 'd', 'e', 'f']
     await using next = await (await host.walrus()).entities(cents, options)

@@ -69,7 +69,7 @@ export function topicAdminTests(host: Host): void {
     expect(await codeOf(topic.alter({ retention: { ms: 1 } }))).toBe('INVALID_ARGUMENT')
   })
 
-  test('running producers, groups and readers use added partitions from their first record', async () => {
+  test('running producers, groups and readers pick up added partitions without missing a record', async () => {
     const walrus = await host.walrus(administers('growing', 'g*'))
     const topic = await walrus.topic<number>('growing', { codec: 'json' })
     const stopped = topic.consumer('g-stopped', { from: 'end' })
@@ -127,7 +127,7 @@ export function topicAdminTests(host: Host): void {
 }
 
 export function clusterTopicAdminTests(host: ClusterHost): void {
-  test('other processes follow added partitions without reopening the topic', async () => {
+  test('other processes pick up added partitions without reopening the topic', async () => {
     const topic = await (await host.walrus()).topic<number>('widened', { codec: 'json' })
     const [read, tailed, consumed, written] = await Promise.all(
       numbers(0, 4).map(async () => (await host.connect()).topic<number>('widened')),

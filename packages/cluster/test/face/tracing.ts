@@ -43,7 +43,7 @@ export function tracingTests(host: Host): void {
     }
   })
 
-  test('a scheduled record continues the trace that scheduled it, and no other', async () => {
+  test('a scheduled record continues only the trace in which it was scheduled', async () => {
     const sdk = new Sdk()
     const topic = await (await host.walrus(rights)).topic<number>('traced-later', { codec: 'json' })
     const schedule = async (value: number): Promise<undefined> => void (await topic.schedule(value, { afterMs: 1 }))
@@ -57,7 +57,7 @@ export function tracingTests(host: Host): void {
     expect(sdk.named('schedule traced-later').map((span) => sdk.pathOf(span)[0])).toEqual(['one', 'two'])
   })
 
-  test('each entity command keeps the trace of its ask or subscribed record, even after its events are durable', async () => {
+  test('an entity command keeps the trace of the ask or record that caused it, even after its events are durable', async () => {
     const sdk = new Sdk()
     const walrus = await host.walrus(rights)
     const seen: unknown[] = []
@@ -105,7 +105,7 @@ export function tracingTests(host: Host): void {
     ])
   })
 
-  test('a trace reaches the events of an entity in a thread without an SDK', async () => {
+  test("an entity's events carry the trace even if its thread has no SDK", async () => {
     const sdk = new Sdk()
     const walrus = await host.walrus(rights)
     await using accounts = await walrus.entities<typeof import('./programs/account.js')>(programUrl('account'), {

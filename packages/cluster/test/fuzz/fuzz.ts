@@ -9,7 +9,7 @@ export interface Fuzzer<Input> {
   make(random: Random): Input
   /** Throws if a property is violated. Otherwise returns the input's outcome. */
   check(input: Input, random: Random): string
-  /** Each of these outcomes must occur, so that a fuzzer cannot pass if all its inputs fail the first check. */
+  /** The outcomes that must each occur at least once. This keeps a fuzzer from passing if all its inputs fail the first check. */
   outcomes: readonly string[]
 }
 

@@ -116,7 +116,7 @@ describe('a group coordinator', () => {
   })
 
   test.each([1, 4])(
-    'reports a member as assigned only once it has the %i partitions of a member that just died',
+    'reports a member as assigned only after it has taken over the %i partitions of a member that just died',
     async (count) => {
       const group = new Group(count)
       const crashed = await group.join(1)
@@ -135,7 +135,7 @@ describe('a group coordinator', () => {
     [1, []],
     [4, [2, 3]],
   ])(
-    'reports a member that joins a live one as assigned after two heartbeats, with %i partitions',
+    'reports a second member as assigned within two heartbeats if the first is alive (%i partitions)',
     async (count, partitions) => {
       const group = new Group(count)
       await group.join(1)

@@ -34,7 +34,7 @@ async function scene() {
   return { access, server, ask: askerOf(server.name, access) }
 }
 
-test('probes need no token, but give a reason only to tokens with the monitor right', async () => {
+test('probes need no token, but include a reason only for a token with the monitor right', async () => {
   const { access, ask } = await scene()
   for (const scheme of ['http', 'https'] as const) {
     expect(await ask(scheme, '/health')).toEqual([200, 'healthy'])
@@ -78,7 +78,7 @@ test('idle sockets do not make a probe fail', async () => {
   expect(await ask('http', '/health')).toEqual([200, 'healthy'])
 })
 
-test('while a node starts, metrics are served to the secret, and tokens are asked to retry', async () => {
+test('while a node starts, a client with the secret gets metrics, and a client with a token is asked to retry', async () => {
   const system = await ActorSystem.start({ polling: false })
   onTestFinished(() => system.close())
   const access = new TestAccess(thisMachine)

@@ -88,7 +88,7 @@ test('only the first request on a connection is parsed', async () => {
   expect(parsed - asked).toBe(1)
 })
 
-test('a request ends at its empty line however it is split, and may be as long as the limit', async () => {
+test('a request up to the size limit is read up to its empty line, however its bytes are split', async () => {
   const head = 'GET / HTTP/1.1\r\nHost:a\r\n\r\n'
   const sent = Buffer.from(head + head)
   for (let at = 1; at < sent.length; at++) {

@@ -59,7 +59,7 @@ export class AlternatingGroup implements Load {
     }
   }
 
-  /** `floor` is the lower bound from before the consumer's request. */
+  /** `floor` is the lower bound that applied before the consumer sent its request. */
   #begins(who: string, offset: number, floor: number): void {
     if (offset < floor || offset > this.#handled)
       throw new Error(`${who} starts at ${offset}, but should start between ${floor} and ${this.#handled}`)

@@ -66,7 +66,7 @@ test.each([1, 3])(
     expect(restored).toBeGreaterThan(lost)
     expect([await endOfEpoch(first), await endOfEpoch(lost), await endOfEpoch(restored)]).toEqual([10, 10, 90])
 
-    // After another restart, a client with the lost epoch still detects the truncation, and other clients do not see one.
+    // After another restart, a client with the lost epoch still detects the truncation, and other clients see no truncation.
     await restart()
     expect([await endOfEpoch(lost), await endOfEpoch(restored)]).toEqual([10, 90])
   },

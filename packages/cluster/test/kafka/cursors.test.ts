@@ -89,7 +89,7 @@ test('a Kafka member keeps its group through a failover, even before it contacts
   expect((await done(topic.consumer('g').read())).map(({ value }) => value)).toEqual(['c'])
 })
 
-test('a Kafka member that does not reconnect after a failover permanently loses its group', async () => {
+test('a Kafka member loses its group permanently if it does not reconnect after a failover', async () => {
   const { world, done, topic, first, coordinator, at } = await scene()
   const member = (await done(at(first).join())) as Member
   world.kill(first, false)
@@ -206,7 +206,7 @@ test('a cluster that adopts a log keeps the cursors of its Kafka clients', async
   expect(fetched).toEqual({ offset: 1, metadata: 'kept' })
 })
 
-test('a Kafka member that leaves while the coordinator has no quorum loses its group', async () => {
+test('a Kafka member loses its group if it leaves while the coordinator has no quorum', async () => {
   const { world, done, topic, first, at } = await scene()
   const client = at(first)
   const member = (await done(client.join())) as Member

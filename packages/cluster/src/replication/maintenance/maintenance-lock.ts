@@ -1,4 +1,4 @@
-// The lock by which a replica lends its files to a maintenance thread, and asks for them back. Owned by the replica's thread.
+// The lock through which a replica lends its files to a maintenance thread and reclaims them. Owned by the replica's thread.
 
 export class MaintenanceLock {
   #isHeld = false
@@ -17,7 +17,7 @@ export class MaintenanceLock {
     this.#isHeld = false
   }
 
-  /** Returns true if no other thread is using the files. Otherwise it requests a stop, and the caller retries at a later beat. */
+  /** Returns true if no other thread is using the files. Otherwise asks that thread to stop, and the caller retries on a later beat. */
   reclaim(): boolean {
     if (this.#isHeld) this.isWanted = true
     return !this.#isHeld

@@ -25,14 +25,14 @@ export interface MaintenanceServices {
 }
 
 const CHECK_MS = 50
-/** Maintenance pauses for a few beats after the replica has reclaimed its files. */
+/** How long maintenance pauses after the replica has reclaimed its files. */
 const RECLAIMED_MS = 1000
-/** Retry delay after a failed task, a seal that ran out of space, or a trim that the metadata has not confirmed. */
+/** The retry delay after a task fails, a seal runs out of space, or the metadata does not confirm a trim. */
 const RETRY_MS = 2000
 const REWRITE_RETRY_MS = 30_000
-/** Limit on the segments that one task seals. */
+/** The maximum number of segments that one task seals. */
 const SEALS_MAX = 16
-/** An unnamed producer is forgotten this long after its last batch. A batch that it resends later is stored twice. */
+/** How long an unnamed producer is remembered after its last batch. If it resends a batch after that, the batch is stored twice. */
 export const NAMELESS_MS = 3 * 3600 * 1000
 /** How often the committed offset is sampled, to estimate the age of batches. */
 const MARK_MS = NAMELESS_MS / 12
@@ -49,7 +49,7 @@ export class ReplicaMaintenance {
   #config: TopicConfig
   /** The state at the last check. A change may make another task due. */
   #seen = { first: 0, openBase: -1, isHolding: false }
-  /** When `#seen.openBase` was first seen to be the open segment. */
+  /** When this replica first saw that the segment at `#seen.openBase` was the open one. */
   #openSinceMs = 0
   #checkAtMs = 0
   #cleanupAtMs = Number.POSITIVE_INFINITY

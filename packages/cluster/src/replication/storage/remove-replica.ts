@@ -17,7 +17,7 @@ export interface RemovalRequest {
   partition: number
   markFile: string
   watermark: WatermarkEntry
-  /** The files are kept if they have records from this offset on. */
+  /** If the replica has any record at or after this offset, its files are kept. */
   keptFrom: number | null
 }
 
@@ -41,7 +41,7 @@ export function removeReplica(fs: FileSystem, directory: string, request: Remova
   beginPartition(fs, directory, { offset: 0, producers: [], offsetPurged: 0 })
 }
 
-/** Infinite for corrupt files, which could contain any offset. */
+/** Returns the replica's end offset, or infinity if the files are corrupt, because they could then contain any offset. */
 function endOf(fs: FileSystem, directory: string, partition: number): number {
   try {
     return findReadable({ fs, directory, partition, watermark: undefined, isLive: false, skip: false }).offset

@@ -15,13 +15,13 @@ import type { ReplicaLogOptions } from './replica-log-options.js'
 import type { Batches, ReplicaReader } from './replica-reader.js'
 import { StagedBatches } from './staged-batches.js'
 
-/** New segments double in length each time this many more full ones are waiting to be sealed. */
+/** New segments double in length whenever the backlog of unsealed full segments grows by this many. */
 const ROLLED_OF_A_LENGTH = 64
 
-/** Limit on the write ends that are remembered until they are committed. */
+/** The maximum number of uncommitted writes whose end positions are remembered. */
 const POINTS_MAX = 1000
 
-/** After a run of small writes, blocks are allocated ahead of them, which shortens their syncs. For larger writes that costs more than it saves. */
+/** The size limit of a small write. After several, blocks are preallocated to speed up syncs. That does not pay off for larger writes. */
 const SMALL_BYTES_MAX = 8 * 1024
 const SMALL_WRITES_MIN = 4
 
@@ -40,7 +40,7 @@ export class ReplicaAppender {
   readonly #staged = new StagedBatches()
   /** The batches written during `writeTogether`. */
   #together: Batches[] | undefined
-  /** Where writes ended, in order. The first is the one that `pointBelow` has reached. */
+  /** The end positions of recent writes, in order. The first is the one that `pointBelow` has reached. */
   #points: KnownGood[] = []
   #smallWrites = SMALL_WRITES_MIN
 
@@ -55,7 +55,7 @@ export class ReplicaAppender {
     this.#staged.take()
   }
 
-  /** Call after the files were opened, with their end. */
+  /** Call after opening the files, and pass the position at which they end. */
   restartAt(end: KnownGood): void {
     this.#points = [end]
   }
@@ -77,7 +77,7 @@ export class ReplicaAppender {
     }
   }
 
-  /** Writes what is staged, unless `writeTogether` will. */
+  /** Writes the staged batches, unless `writeTogether` is going to write them. */
   maybeWrite(log: PartitionLog): void {
     if (this.#together === undefined) this.#write(log)
   }

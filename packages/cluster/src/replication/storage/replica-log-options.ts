@@ -17,6 +17,6 @@ export interface ReplicaLogOptions {
   isNameless?: boolean
   /** Another thread seals the segments in `rolled`, and removes trimmed ones: see `ReplicaMaintenance`. */
   hasMaintenance?: boolean
-  /** What the replicas of this thread share. Without it, the log syncs by itself. */
+  /** The storage shared by the replicas of this thread. If it is omitted, the log syncs its own files. */
   storage?: ReplicaStorage
 }

@@ -62,9 +62,9 @@ export class ReplicaLog {
   openingMs = 0
   /** The size of the last append, even if it failed. */
   appendBytesLast = 0
-  /** As of the last `open`. */
+  /** The foreign tail that the last `open` found, if any. */
   foreignTail: ForeignTail | undefined
-  /** Called when a sync fails that no caller of `sync` waits for, such as a checkpoint's. Treat it as a failed `sync`. */
+  /** Called when a background sync fails, such as a checkpoint's. Treat this like a failed call of `sync`. */
   onFailure: (error: unknown) => void = () => {}
   readonly #options: ReplicaLogOptions
   readonly #mark: SyncedOffset | undefined
@@ -177,7 +177,7 @@ export class ReplicaLog {
     return this.#appender.epochLast
   }
 
-  /** The replica refuses writers of a lower epoch; durable. */
+  /** The replica refuses writers whose epoch is lower than this. The value is durable. */
   get epochFenced(): number {
     return this.#epochFenced
   }
@@ -213,7 +213,7 @@ export class ReplicaLog {
     return this.#appender.writeTogether(this.#log, appends)
   }
 
-  /** The last end of a write at or before `offset`, if any. Earlier ends are forgotten. */
+  /** Returns the end position of the last write that ends at or before `offset`, if any. Earlier positions are forgotten. */
   pointBelow(offset: number): KnownGood | undefined {
     return this.#appender.pointBelow(offset)
   }
@@ -241,12 +241,12 @@ export class ReplicaLog {
     return this.#syncer.sharedSyncs
   }
 
-  /** Whether a full segment still depends on the write-ahead log. Replay skips sealed segments, so maintenance must wait. */
+  /** Whether a full segment still depends on the write-ahead log. If so, it must not be sealed yet, because replay skips sealed segments. */
   get hasUnsyncedRoll(): boolean {
     return this.rolled.some(({ offsetEnd }) => offsetEnd > this.#syncer.inSegments && offsetEnd <= this.synced)
   }
 
-  /** Makes the segments independent of the write-ahead log, blocking for a few syncs if they are not. */
+  /** Makes the segments independent of the write-ahead log. If they still depend on it, this blocks for a few syncs. */
   leaveWal(): void {
     this.#syncer.leaveWal()
   }
@@ -260,7 +260,7 @@ export class ReplicaLog {
     this.#hasSyncFailed = true
   }
 
-  /** After `fail`: truncates unsynced records, and reopens the files. If this throws, call it again later. */
+  /** Call after `fail`. Truncates unsynced records, and reopens the files. If this throws, call it again later. */
   repair(): void {
     const { fs, directory, now } = this.#options
     this.#release()
@@ -272,7 +272,7 @@ export class ReplicaLog {
     this.open()
   }
 
-  /** After `fail`: moves the files aside and starts empty, refusing writers below that epoch. */
+  /** Call after `fail`. Moves the files aside and starts an empty log that refuses writers below `epochFenced`. */
   replace(epochFenced: number): void {
     const { fs, directory, now } = this.#options
     this.#release()
@@ -285,7 +285,7 @@ export class ReplicaLog {
 
   #release(): void {
     assert(!this.maintenanceLock.isHeld, 'files do not change while maintenance holds the lock')
-    // Otherwise a truncation would have to read the whole write-ahead log.
+    // Leave the write-ahead log first, or a truncation would have to read all of it.
     this.#syncer.leaveWal()
     this.#syncer.invalidate()
     if (this.#syncer.durable === undefined) return
@@ -298,7 +298,7 @@ export class ReplicaLog {
     if (offset >= this.next) return
     const { fs, directory, now } = this.#options
     const point = offset < this.first ? undefined : batchEndBelow(fs, directory, this.#baseOf(offset), offset)
-    // Records that an operator has discarded were already trimmed or compacted here, so the log cannot be truncated at that offset.
+    // The log cannot be truncated at this offset if it has already trimmed or compacted the records that an operator discarded.
     if (point?.offset !== offset || offset < this.#purged) {
       const message = `${directory} cannot be truncated at offset ${offset}, where the other replicas end; keep the files`
       throw new WalrusError('SEGMENT_CORRUPT', message, { offset })
@@ -348,7 +348,7 @@ export class ReplicaLog {
     if (!hasMaintenance) removeTrimmed(fs, directory, this.#log.openBaseOffset)
   }
 
-  /** After `fail`: trims, and removes the files at once, because a repair on a full disk may need the space. */
+  /** Call after `fail`. Trims the log and removes the trimmed files at once, because a repair on a full disk may need the space. */
   makeRoom(offset: number): void {
     if (this.#syncer.durable === undefined || this.#beginning !== undefined) return
     const { fs, directory } = this.#options
@@ -388,7 +388,7 @@ export class ReplicaLog {
     if (this.hasUnsyncedRoll) this.#syncer.syncSegments()
   }
 
-  /** The segment that contains `committed`. No earlier one is ever truncated. */
+  /** Locates the segment that contains `committed`. Earlier segments are never truncated. */
   openPlace(committed: number): OpenPlace {
     const baseOffset = this.#baseOf(committed)
     const isOpen = baseOffset === this.#log.openBaseOffset
@@ -401,7 +401,7 @@ export class ReplicaLog {
     this.maintenanceLock.begin()
   }
 
-  /** Reads at least one batch, and up to `bytesMax`, from the batch that contains `offset` to `end`. Undefined if there are none. */
+  /** Reads whole batches, starting with the one that contains `offset` and stopping at `end` or `bytesMax`. Returns at least one, if any. */
   read(offset: number, end = this.next, bytesMax = PIECE_BYTES): Batches | undefined {
     const batches = this.readView(offset, end, bytesMax)
     return batches && { ...batches, bytes: batches.bytes.slice() }

@@ -35,9 +35,9 @@ export interface Batches {
 /** Limit on one read, unless a single batch is larger. With 64 KiB, throughput between two nodes drops by a fifth. */
 export const PIECE_BYTES = 1024 * 1024
 
-/** Limit on remembered read positions. It exceeds the number of a partition's replicas. */
+/** The maximum number of remembered read positions. It is larger than the number of replicas in a partition. */
 const POSITIONS_MAX = 16
-/** Recent write ends are remembered, because a follower that was just served from memory continues at one of them. */
+/** How many write end positions are remembered. A follower that was just served from memory continues reading at one of them. */
 const ENDS_MAX = 64
 
 /** Shared by all replicas of a thread, because each such region reserves gigabytes of address space. */

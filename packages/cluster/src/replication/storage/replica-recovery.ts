@@ -17,7 +17,7 @@ interface Recovery {
   /** The offset that the replica is known to have synced. Files that end earlier are damaged. */
   acknowledged: number | undefined
   hasSyncFailed: boolean
-  /** Receives the full segments, if maintenance seals them. */
+  /** Recovery adds the full segments to this list, if sealing is left to maintenance. */
   rolled: RolledSegment[]
   /** Receives the callbacks of the thread's write-ahead log, if there is one. */
   walOwner: WalOwner

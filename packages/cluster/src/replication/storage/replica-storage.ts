@@ -19,14 +19,14 @@ import { ReplicaWatermark, WatermarkFile } from './replica-watermark.js'
 /** After this much time in blocking syncs, the thread yields to its event loop. */
 const BLOCKING_MS_MAX = 5
 
-/** A replica enters the WAL once this many of its syncs have overlapped with others. Entering and leaving cost about as many syncs. */
+/** A replica enters the WAL once this many of its syncs have overlapped with other replicas' syncs. Entering and leaving cost about as many. */
 const SCORE_TO_ENTER = 4
 /** A nominal value that a simulation lowers through `Machine.sooner`. */
 const WAL_PACE = 1000
 
-/** After this many turns in a row with a single write each, waiting for others only delays the writer. */
+/** After this many consecutive turns with one write each, the thread stops waiting for more writes, since that only delays the writer. */
 const LONE_TURNS_MAX = 16
-/** This many writes then get their turn in a microtask, before the thread tries waiting again. */
+/** How many writes then get their turn in a microtask, before the thread tries waiting for more writes again. */
 const PROMPT_WRITES = 256
 
 /** `RESOLVED.then` is cheaper than `queueMicrotask`, which creates an async resource. */
@@ -39,11 +39,11 @@ export interface ReplicaStorageOptions {
   thread: number
   /** Limit on this thread's open files: see `filesMaxOfThread`. */
   filesMax: number
-  /** The WAL could not be written. Nothing is lost, but replicas sync their own segments for a while. */
+  /** Called if the WAL cannot be written. Nothing is lost, but replicas sync their own segments for a while. */
   onWalError?: (error: unknown) => void
 }
 
-/** Owned by one data thread. Call `replayWals` before the first one is made. */
+/** Owned by one data thread. Call `replayWals` before creating the first instance. */
 export class ReplicaStorage {
   readonly fs: FileSystem
   readonly wal: Wal
@@ -61,7 +61,7 @@ export class ReplicaStorage {
   #writes = 0
   #loneTurns = 0
   #promptLeft = 0
-  /** Whether the WAL's turn is about to run, after those of the replicas. */
+  /** Whether the WAL's turn will run as soon as the replicas have had their turns. */
   #isWalNext = false
   #walTimer: { atMs: number; timer: Timer } | undefined
 
@@ -188,7 +188,7 @@ export class ReplicaStorage {
   /** Runs `answer` once the watermarks published so far are written. Answers keep their order, and must not throw. */
   afterWatermarks(answer: () => void): void {
     if (this.#answers.length === 0 && !this.#watermarks.hasChanges) return answer()
-    // By the next microtask, the current sync or socket read has committed its other records too, so they share one write.
+    // Wait for a microtask, so that all records committed by the current sync or socket read share one watermark write.
     if (this.#answers.push(answer) === 1) void RESOLVED.then(this.#answer)
   }
 
@@ -228,7 +228,7 @@ export function replayWals(machine: Machine, directory: string, thread?: number)
   replayWal(machine.fs, directory, machine.dateMs(), thread)
 }
 
-/** A data thread's share of the node's open files. Thread 0 gets most, because only busy replicas move to the others. */
+/** A data thread's share of the node's open files. Thread 0 gets the largest share, because only busy replicas move to other threads. */
 export function filesMaxOfThread(nodeFilesMax: number, thread: number, threads: number): number {
   if (threads === 1) return nodeFilesMax
   const share = thread === 0 ? 3 / 4 : 1 / 4 / (threads - 1)

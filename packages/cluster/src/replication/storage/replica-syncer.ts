@@ -19,7 +19,7 @@ interface SyncerParts {
   /** The full segments that are not sealed yet. */
   rolled: readonly RolledSegment[]
   counted: { syncs: number; syncMs: number }
-  /** A sync that no caller waits for, such as a checkpoint's, has failed. */
+  /** Called when a background sync fails, such as a checkpoint's. */
   onFailure(error: unknown): void
 }
 
@@ -48,7 +48,7 @@ export class ReplicaSyncer implements WalOwner {
   sharedSyncs = 0
   readonly #options: ReplicaLogOptions
   readonly #parts: SyncerParts
-  /** Undefined after `invalidate`. Each opening of the files has a new one. */
+  /** The open log, which is replaced each time the files are opened. Undefined after `invalidate`. */
   #log: PartitionLog | undefined
   #request: SyncRequest | undefined
   #isSyncingSegments = false
@@ -68,7 +68,7 @@ export class ReplicaSyncer implements WalOwner {
     return this.#request !== undefined
   }
 
-  /** Call after opening the files, which syncs them. Returns their end. */
+  /** Call after the files have been opened, and therefore synced. Returns the position at which they end. */
   start(log: PartitionLog): KnownGood {
     this.#log = log
     if (log.wal !== undefined) this.#options.storage?.members.set(this.#options.directory, log.wal)
@@ -183,7 +183,7 @@ export class ReplicaSyncer implements WalOwner {
     return request
   }
 
-  /** Syncs the segments and gives up the WAL's ticket, blocking. Does nothing without a ticket, or after `invalidate`. */
+  /** Blocks while it syncs the segments, and then releases the WAL ticket. Does nothing if there is no ticket, or after `invalidate`. */
   leaveWal(): void {
     const member = this.#log?.wal
     if (member?.hasTicket !== true) return
@@ -213,7 +213,7 @@ function syncSegments(
         else file.startSync((error) => (error === undefined ? syncFrom(index + 1) : done(error)))
         isStarted = file.startSync !== undefined
       } finally {
-        // A sync that has begun continues without the handle.
+        // A sync that has already begun continues after the handle is closed.
         file.close()
       }
     } catch (error) {

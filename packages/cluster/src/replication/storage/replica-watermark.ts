@@ -12,9 +12,9 @@ import {
   type WatermarkPlace,
 } from '@walrus-log/core'
 
-/** A follower publishes at most this often, because it learns the committed offset late anyway. */
+/** The minimum interval between a follower's watermark updates. A follower learns the committed offset late anyway. */
 const FOLLOWING_MS = 20
-/** Writing this many unchanged bytes between two changed entries costs less than a second write. */
+/** The largest gap of unchanged bytes that one write may span. Rewriting such a gap is cheaper than a second write. */
 const GAP_BYTES_MAX = 8 * 1024
 
 /** The part of a `Replica` that its watermark depends on. */
@@ -137,7 +137,7 @@ export class WatermarkFile {
       }
       this.#changed.clear()
     } catch {
-      // A stale watermark is safe, because it is lower.
+      // A stale watermark is safe, because it is lower than the true one.
     }
   }
 

@@ -74,7 +74,7 @@ export class SyncedOffset {
       for (const directory of this.#directories) this.#fs.syncDirectory(directory)
       this.#isDurable = true
     } catch {
-      // The older mark is lower, which is safe, and the next `raise` tries again.
+      // The file keeps the older, lower mark, which is safe. The next `raise` tries again.
     }
   }
 
