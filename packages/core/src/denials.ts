@@ -1,4 +1,4 @@
-// A denial is a secured cluster's refusal of a client, or a client's refusal of a node. The denied call did nothing, and repeating it is futile.
+// A denial occurs when a secured cluster rejects a client, or a client rejects a node. The call has no effect, and retrying is futile.
 
 import { systemErrorCode, WalrusError } from './errors.js'
 

@@ -13,7 +13,7 @@ export interface EncodedError {
   errors?: EncodedError[]
 }
 
-/** Limits the chain of causes, which may be cyclic. */
+/** The maximum depth of a chain of causes. A limit is needed because the chain may be cyclic. */
 const DEPTH_MAX = 8
 
 /** Encodes an error with its code, own fields and causes. */

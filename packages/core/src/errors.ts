@@ -49,7 +49,7 @@ export type WalrusErrorCode =
 export interface WalrusErrorDetails {
   /** The id of the process that holds the lock, with `LOCKED`. */
   pid?: number | undefined
-  /** The name of the option or argument, with `INVALID_ARGUMENT`. With `ACTOR_FAILED`, it is 'answer' if the reply cannot be sent. */
+  /** The name of the option or argument, with `INVALID_ARGUMENT`. With `ACTOR_FAILED`, it is 'answer' if the reply could not be sent. */
   field?: string | undefined
   /** First offset that exists, with `OFFSET_OUT_OF_RANGE`. */
   first?: number | undefined
@@ -65,11 +65,11 @@ export interface WalrusErrorDetails {
   topic?: string | undefined
   /** The partition, with `LOG_DIVERGED`. */
   partition?: number | undefined
-  /** The position at `offset`, from which a read can continue, with `LOG_DIVERGED`. */
+  /** With `LOG_DIVERGED`: the position that corresponds to `offset`. A read can continue from there. */
   resumeAt?: string | undefined
   /** The sequence number expected for the producer's next record, with `OUT_OF_SEQUENCE`. */
   expected?: number | undefined
-  /** How many records of a `flush` or `close` were not acknowledged. */
+  /** How many records were not acknowledged when `flush` or `close` failed. */
   unacknowledged?: number | undefined
   /** Paths of the actors that had not stopped, with `STOP_TIMEOUT`. */
   actors?: readonly string[] | undefined
@@ -133,7 +133,7 @@ export function isDiskFull(error: unknown): boolean {
 
 const FILES_NEEDED = 'too many files are open; raise the limit (`ulimit -n`) or close some'
 
-/** Matched against a system error's code and message. A worker that fails to start has the code only in its message. */
+/** Advice, matched against a system error's code and message. If a worker fails to start, the code appears only in the message. */
 const REMEDIES: readonly [RegExp, string][] = [
   [/EMFILE|ENFILE/, FILES_NEEDED],
   [

@@ -1,4 +1,4 @@
-// A background task has no caller to reject. If the application has no listener either, its failure becomes a process warning.
+// A background task has no caller to report to. If the application has no listener either, a failure becomes a process warning.
 
 import { isError } from './is-error.js'
 import { printableLines } from './shown.js'
@@ -6,7 +6,7 @@ import { printableLines } from './shown.js'
 const WINDOW_MS = 60_000
 /** The limit for each kind of warning in one time window. A full disk fails every partition, and a few warnings are enough. */
 const WARNINGS_MAX = 5
-/** A chain of causes may be a cycle. */
+/** The maximum number of causes in a warning. A limit is needed because the chain may be cyclic. */
 const CAUSES_MAX = 5
 
 export interface FailureWarning {
@@ -39,7 +39,7 @@ export class FailureWarnings {
     this.#options = { code, emit, now }
   }
 
-  /** `kind` is one of a fixed set of names, such as an event's type. `cause` and its own causes follow `what` in the message. */
+  /** `kind` is one of a fixed set of names, such as an event's type. The message consists of `what`, followed by the chain of causes. */
   warn(kind: string, what: string, cause?: unknown): void {
     const { code, emit, now } = this.#options
     const nowMs = now()
@@ -69,7 +69,7 @@ function withCauses(what: string, first: unknown): string {
   let cause = first
   for (let depth = 0; cause !== undefined && depth < CAUSES_MAX; depth++) {
     const message = isError(cause) ? cause.message : typeof cause === 'string' ? cause : ''
-    // An error's message often quotes its cause.
+    // Avoid repetition, since an error's message often quotes its cause.
     if (!words.includes(message)) words += `: ${message}`
     cause = isError(cause) ? cause.cause : undefined
   }

@@ -1,11 +1,11 @@
 import { types } from 'node:util'
 import { isUint8Array } from './realms.js'
 
-/** The size of a socket read. Shorter values may share their buffer with other values. */
+/** The minimum size to free. It equals the size of a socket read, because shorter values may share their buffer with others. */
 const BYTES_MIN = 64 * 1024
-/** The minimum for buffers known to be unshared. Smaller ones are cheaper to leave to the garbage collector. */
+/** The minimum size to free if the buffer is known to be unshared. Smaller buffers are cheaper to leave to the garbage collector. */
 const OWN_BYTES_MIN = 8 * 1024
-/** A message header may precede the bytes in their buffer. */
+/** How far into their buffer the bytes may start. A message header may precede them. */
 const HEAD_BYTES_MAX = 4096
 
 let closedPort: InstanceType<typeof MessageChannel>['port1'] | undefined
@@ -25,9 +25,9 @@ export function holdBytes({ buffer }: Uint8Array): () => void {
 }
 
 /**
- * Immediately frees the buffer of a large byte array that extends to the buffer's end, which empties all of its views. Ignores other
- * values. Only the last user of the bytes may call this. Left to the garbage collector, every 10 MiB that pass through a thread with a
- * small heap would cost a full collection and fresh pages.
+ * Immediately frees the buffer of a large byte array, provided that the array extends to the buffer's end. This empties all views of the
+ * buffer, so only the last user of the bytes may call it. Other values are ignored. Without it, a thread with a small heap would need a
+ * full garbage collection and fresh pages for every 10 MiB that pass through it.
  */
 export function freeBytes(bytes: unknown): void {
   if (!isUint8Array(bytes) || bytes.length < BYTES_MIN) return

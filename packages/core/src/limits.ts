@@ -7,7 +7,7 @@ import {
   SEGMENT_HEADER_BYTES,
 } from './format/layout.js'
 
-/** Large enough that rolling and sealing are rare at 2 GB/s, and small enough that retention frees space in useful steps. */
+/** The default is large enough that rolling and sealing are rare at 2 GB/s, and small enough that retention frees space in useful steps. */
 export const SEGMENT_BYTES_DEFAULT = 512 * 1024 * 1024
 export const SEGMENT_BYTES_MIN = 4 * 1024
 /** Keeps positions within a segment below 2^32, so that they fit in 32-bit tables. */
@@ -16,13 +16,13 @@ export const SEGMENT_BYTES_MAX = 4 * 1024 * 1024 * 1024 - 8
 /** The default of the original Walrus (`WALRUS_MAX_SEGMENT_ENTRIES`). */
 export const SEGMENT_ENTRIES_DEFAULT = 1_000_000
 
-/** Equal to the default segment size. Bounds the memory that a reader needs to verify a batch. */
+/** The maximum batch size, which equals the default segment size. It bounds the memory that a reader needs to verify a batch. */
 export const BATCH_BYTES_MAX = 512 * 1024 * 1024
 
-/** In a cluster, a batch and its enclosing message must fit in one frame, both to the leader and from there to each follower. */
+/** The maximum batch size in a cluster. A batch and its enclosing message must fit in one frame, both to the leader and to followers. */
 export const CLUSTER_BATCH_BYTES_MAX = 79 * 1024 * 1024
 
-/** The combined size of a record's value, key and headers. */
+/** The maximum combined size of a record's value, key and headers. */
 export const RECORD_BYTES_MAX = 64 * 1024 * 1024
 
 /** Offsets are JavaScript numbers, so they must be safe integers. */
@@ -60,7 +60,7 @@ export const READ_CHUNK_BYTES = 1024 * 1024
  */
 export const BLOCK_BYTES_MAX = 128 * 1024
 
-/** A per-topic limit. Each partition keeps its producer table in memory, and writes the entire table at every seal. */
+/** The limit applies per topic. Each partition keeps its producer table in memory, and writes the entire table at every seal. */
 export const NAMED_PRODUCERS_MAX = 10_000
 export const PRODUCER_NAME_BYTES_MAX = 1000
 

@@ -18,7 +18,7 @@ export class OpenRequests<Value, About = void> {
     return this.#open.size
   }
 
-  /** Calls `send` with the request's id. Its return value is kept with the request until the response arrives. */
+  /** Calls `send` with a new request id. The value that `send` returns is kept with the request until the response arrives. */
   ask(send: (id: number) => About): Promise<Value> {
     return new Promise((resolve, reject) => {
       const id = ++this.#last
@@ -41,7 +41,7 @@ export class OpenRequests<Value, About = void> {
     this.#take(id)?.reject(error)
   }
 
-  /** Rejects the requests that match `isGone`, for when their receiver has disappeared. */
+  /** Rejects the requests that match `isGone`. Call it when their receiver has disappeared. */
   rejectAll(error: unknown, isGone: (about: About) => boolean = () => true): void {
     for (const [id, about] of this.entries()) if (isGone(about)) this.reject(id, error)
   }

@@ -16,15 +16,15 @@ export interface CursorKey {
 
 /** One record of the cursor log. */
 export interface CursorEntry extends CursorKey, Cursor {
-  /** Incremented with each grant of the partition, which fences the commits of former owners. */
+  /** Incremented each time the partition is granted to a member. Commits from earlier generations are ignored. */
   generation: number
   /** The offset of the original record in the cursor log. A copy keeps the original's version. */
   version: number
-  /** Marks a tombstone. It is kept for its generation, which fences the group's former members. */
+  /** Marks a tombstone. Tombstones are kept because their generation fences the group's former members. */
   isDeleted?: boolean
   /** The text that a Kafka client committed with the offset. */
   metadata?: string
-  /** A negative offset that a Kafka client committed, in which case `offset` is 0. -2 means the start of the partition. */
+  /** Set if a Kafka client committed a negative offset, in which case `offset` is 0. A value of -2 means the start of the partition. */
   negativeOffset?: number
   /** The content of a group data entry. See `groupDataKey`. */
   data?: Uint8Array
@@ -43,7 +43,7 @@ export const groupDataKey = (group: string, kind: keyof typeof DATA_KINDS): Curs
   partition: DATA_KINDS[kind],
 })
 
-/** Only the coordinator writes these entries, so the latest one wins and no generation is needed. null deletes the data. */
+/** Builds a group data entry, or a tombstone for null. Only the coordinator writes these, so the latest wins without a generation. */
 export function groupDataEntry(
   group: string,
   kind: keyof typeof DATA_KINDS,
@@ -52,7 +52,7 @@ export function groupDataEntry(
   return { ...groupDataKey(group, kind), offset: 0, generation: 0, ...(data === null ? { isDeleted: true } : { data }) }
 }
 
-/** The key of a group's pause state in one topic. Its group id combines both names, and its entry has data while paused. */
+/** The key of a group's pause state in one topic. Its group id combines the group and topic names. The entry has data while paused. */
 export const pauseKey = (key: Omit<CursorKey, 'partition'>): CursorKey => groupDataKey(groupKeyText(key), 'pause')
 
 export const isPaused = (table: CursorTable, key: Omit<CursorKey, 'partition'>): boolean =>
@@ -129,7 +129,7 @@ function bodyOf(cursor: Omit<CursorEntry, 'version'>, form: number): Uint8Array 
   return Buffer.concat([Uint8Array.of(cursor.negativeOffset === undefined ? 0 : 1), Buffer.from(cursor.metadata ?? '')])
 }
 
-/** A tombstone has only the group's id. */
+/** Encodes the group's id and data as text. A tombstone has no data. */
 function dataText({ group, data }: Pick<CursorEntry, 'group' | 'data'>): string {
   const parts = data === undefined ? [Buffer.from(group)] : [Buffer.from(group), Buffer.from(data)]
   return parts.map((part) => part.toString('base64url')).join(':')
@@ -144,7 +144,7 @@ function withData(entry: CursorEntry): CursorEntry {
   }
 }
 
-/** Reads the value of the cursor log's record at `recordOffset`. Throws `SEGMENT_CORRUPT`, `FORMAT_VERSION`. */
+/** Decodes the cursor log record at `recordOffset`. Throws `SEGMENT_CORRUPT` or `FORMAT_VERSION`. */
 export function decodeCursor(value: Uint8Array | null, recordOffset: number): CursorEntry {
   if (value === null || value.length <= FIXED_BYTES) throw notACursor(recordOffset)
   const region = Region.allocate(value.length)
@@ -198,7 +198,7 @@ function notACursor(offset: number): WalrusError {
  * tombstone together with any late commit or copy that it overrides.
  */
 export const TOMBSTONE_RECORDS = 65_536
-/** The key of the entry that replaces dropped tombstones. Its topic cannot exist, so earlier releases discard the entry. */
+/** The key of the entry that replaces dropped tombstones. No topic can have this name, so earlier releases discard the entry. */
 const DROPPED: CursorKey = { group: 'tombstones', topic: '.dropped', createdMs: 0, partition: 0 }
 
 /**
@@ -233,7 +233,7 @@ export class CursorTable {
     return entry?.isDeleted ? undefined : entry
   }
 
-  /** The key's latest generation, even if its cursor was deleted. For an unknown key, the highest generation of any dropped tombstone, or 0. */
+  /** The key's latest generation, even if its cursor was deleted. An unknown key gets the highest generation of any dropped tombstone, or 0. */
   generationOf(key: CursorKey): number {
     return (this.#entries.get(cursorKeyText(key)) ?? this.#entries.get(cursorKeyText(DROPPED)))?.generation ?? 0
   }
@@ -243,17 +243,17 @@ export class CursorTable {
     return this.#entries.has(cursorKeyText(key))
   }
 
-  /** Includes tombstones. */
+  /** All entries, including tombstones. */
   entries(): IterableIterator<CursorEntry> {
     return this.#entries.values()
   }
 
-  /** Includes groups that have only tombstones. */
+  /** The names of all groups, including those that have only tombstones. */
   groups(): string[] {
     return [...this.#keysByGroup.keys()]
   }
 
-  /** Includes tombstones and group data. */
+  /** The group's entries, including tombstones and group data. */
   entriesOf(group: string): CursorEntry[] {
     return Array.from(this.#keysByGroup.get(group) ?? [], (key) => this.#entries.get(key)!)
   }
@@ -298,8 +298,8 @@ function supersedes(entry: CursorEntry, known: CursorEntry): boolean {
 export type CursorMove = 'trimmed' | 'data-loss'
 
 /**
- * Clamps a cursor to a partition with the offsets [first, next). Its record may have been trimmed, or lost in a crash if the topic's
- * durability allows that.
+ * Clamps a cursor to the partition's offsets [first, next). The record that it points to may have been trimmed, or lost in a crash if the
+ * topic's durability allows that.
  */
 export function placeCursor(offset: number, first: number, next: number): { offset: number; move?: CursorMove } {
   if (offset > next) return { offset: next, move: 'data-loss' }

@@ -28,7 +28,7 @@ export class Drain<Call> {
   #overdueNumberMax = 0
   /** Calls that have ended since the last halt began. */
   #ended = 0
-  /** Whether all overdue calls have ended since the last `maybeResume`. */
+  /** Whether the last overdue call ended after the most recent `maybeResume`. */
   #isRoundOver = false
 
   get isHalted(): boolean {
@@ -42,7 +42,7 @@ export class Drain<Call> {
       : Number.POSITIVE_INFINITY
   }
 
-  /** Returns true if this halts the partition. */
+  /** Sets whether the halt is permanent. Returns true if this halts the partition. */
   setFinal(isFinal: boolean): boolean {
     const wasHalted = this.isHalted
     this.#isFinal = isFinal
@@ -50,7 +50,7 @@ export class Drain<Call> {
     return isFinal && !wasHalted
   }
 
-  /** Ends the halt if it has expired, and returns whether it did. `running` calls are in progress, with numbers up to `numberMax`. */
+  /** Ends the halt if it has expired, and returns whether it did. `running` counts the calls in progress, numbered up to `numberMax`. */
   maybeResume(nowMs: number, running: number, numberMax: number): boolean {
     this.#sinceMs ??= nowMs
     if (this.#isRoundOver) {

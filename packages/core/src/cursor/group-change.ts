@@ -14,9 +14,9 @@ const ENTITIES_GROUP = 'entities'
 export interface GroupChange extends Omit<CursorKey, 'partition'> {
   /** At most one for each partition. */
   cursors: readonly CursorChange[]
-  /** The change must cover all of the group's cursors, and is refused if it omits one. */
+  /** If true, the change is refused unless it covers all of the group's cursors. */
   isWhole: boolean
-  /** Set instead of `cursors`. */
+  /** Set for a pause or resume, which changes no cursors. */
   pause?: PauseChange | undefined
 }
 
@@ -46,7 +46,7 @@ export function changedCursors(table: CursorTable, change: GroupChange): Omit<Cu
   const existing = [...table.entries()].filter(
     (entry) => !entry.isDeleted && entry.group === group && entry.topic === topic && entry.createdMs === createdMs,
   )
-  // A reset must not create a group. Any partition that it omits would look newly added, so `from` would not apply to it.
+  // A reset must not create a group. Partitions that the reset omits would look newly added, so `from` would not apply to them.
   if (existing.length === 0 && cursors.some(({ offset }) => offset !== null)) throw unknownGroup(change)
   if (isWhole && existing.some(({ partition }) => !named.has(partition))) throw changedConcurrently(change)
   const entries = cursors.map(({ partition, generation, offset }) => {

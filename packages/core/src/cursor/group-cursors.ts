@@ -15,11 +15,11 @@ export interface GroupCursors extends Omit<CursorKey, 'partition'> {
   members: number
   /** The partitions of each member. Omitted by older nodes. */
   assignments?: Assignment[] | undefined
-  /** Kafka clients are the group's current or most recent readers of the topic. Omitted by older nodes. */
+  /** Whether Kafka clients are the group's current or most recent readers of the topic. Omitted by older nodes. */
   isKafka?: boolean
   /** While the group is paused, its members get no partitions. */
   isPaused?: boolean
-  /** Incremented with each pause and resume. Omitted while it is 0, and by older nodes. */
+  /** Incremented with each pause and resume. Omitted if it is 0. Older nodes always omit it. */
   pauseGeneration?: number
   /** Sorted by partition. */
   cursors: CursorEntry[]

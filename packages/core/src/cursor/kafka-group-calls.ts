@@ -3,11 +3,11 @@
 
 import type { CursorKey } from './cursor.js'
 
-/** In bytes of UTF-8. Every cursor repeats its group's id. */
+/** The maximum length of a group id, in UTF-8 bytes. The id is stored in each of the group's cursors. */
 export const GROUP_ID_BYTES_MAX = 1024
-/** In characters, as Kafka's `offset.metadata.max.bytes` counts them. */
+/** The maximum length of a cursor's metadata. It is counted in characters, like Kafka's `offset.metadata.max.bytes`. */
 export const CURSOR_METADATA_MAX = 4096
-/** As in Kafka, where a group's record has to fit into a batch. */
+/** The maximum size of a group's record. It matches Kafka, where the record has to fit into a batch. */
 export const GROUP_RECORD_BYTES_MAX = 1024 * 1024
 
 /** The offset of a cursor that does not exist. */
@@ -28,7 +28,7 @@ export interface KafkaCursor extends PartitionKey {
   metadata: string
 }
 
-/** The topics that one member subscribes to, each with the partitions that it is assigned now. */
+/** The topics that one member subscribes to, and its currently assigned partitions in each. */
 export type KafkaMember = readonly { topic: string; partitions: readonly number[] }[]
 
 /**
@@ -41,14 +41,14 @@ export type KafkaMember = readonly { topic: string; partitions: readonly number[
  */
 export type GroupRefusal = 'active' | 'busy' | 'reserved' | 'invalid'
 
-/** `unchecked`: native consumers last read the topic, and the caller has not checked for redriven dead letters that await them. */
+/** `unchecked` means that native consumers were the topic's last readers, and the caller has not checked for redriven dead letters. */
 export type CommitRefusal = GroupRefusal | 'unchecked'
 
 export interface GroupListing {
   group: string
   /** The topics in which the group has cursors. */
   topics: string[]
-  /** A native consumer reads one topic, and `id` is its number there. */
+  /** The group's native consumers. Each reads one topic, and `id` is its member number in that topic. */
   nativeMembers: { id: number; topic: string; partitions: number[] }[]
 }
 
@@ -57,9 +57,9 @@ export interface KafkaGroupCalls {
   recorded(): Promise<string[]>
   /** The group's last saved record, or null. */
   load(group: string): Promise<Uint8Array | null>
-  /** Whether the group's record predates this open of the log (or start of the cluster). If so, the log may have been rolled back. */
+  /** Whether the group's record was saved before the log was opened (or the cluster started). If so, the log may have been rolled back. */
   isFromEarlierRun(group: string): Promise<boolean>
-  /** Resolves once the record is durable. null deletes it, but keeps the cursors. Rejects if a limit above is exceeded. */
+  /** Saves the group's record durably. Passing null deletes the record but keeps the cursors. Rejects if a size limit is exceeded. */
   save(group: string, record: Uint8Array | null): Promise<void>
   /**
    * Declares all Kafka members of the group. Their topics are closed to native consumers, resets and deletions until a later call omits
@@ -83,7 +83,7 @@ export interface KafkaGroupCalls {
    * claiming the topics and finding no redriven dead letters after the cursors from `beforeRedriven`.
    */
   commit(group: string, cursors: readonly KafkaCursor[], isChecked?: boolean): Promise<(CommitRefusal | null)[]>
-  /** The native consumers' cursors in these topics. Redriven dead letters may follow them. Empty if none were ever redriven. */
+  /** The native consumers' cursors in these topics, from which to search for redriven dead letters. Empty if no letter was ever redriven. */
   beforeRedriven(group: string, topics: readonly string[]): Promise<KafkaCursor[]>
   /** The cursors in these partitions, or in all if null. Reflects every commit that was acknowledged before the call. */
   fetch(group: string, partitions: readonly PartitionKey[] | null): Promise<KafkaCursor[]>

@@ -34,14 +34,14 @@ import {
 import { KafkaUsage } from './kafka-usage.js'
 import { type NewEntry, SharedWrites } from './shared-writes.js'
 
-/** The group that a cluster uses for the text protocol's `GET`. A single host reserves it too, in case a cluster adopts its log. */
+/** The group that a cluster uses for the text protocol's `GET`. A single host also reserves it, in case a cluster later adopts the log. */
 const GET_GROUP = '__get'
 
 type GroupName = Pick<CursorKey, 'group' | 'topic'>
 
 export interface KafkaGroupsOptions {
   log: Cursors
-  /** The group's native members. `unknown` if it has none now, but cursors are being written or earlier members may still reconnect. */
+  /** The group's native members. Returns `unknown` if there are none, but cursors are being written or earlier members may reconnect. */
   nativeMembers(name: GroupName): Assignment[] | 'unknown'
   /** Resolves to a predicate for the cursors of deleted topics. Rejects if another coordinator may have taken over before the call. */
   deadKeys(): Promise<(key: CursorKey) => boolean>
@@ -53,10 +53,10 @@ export interface KafkaGroupsOptions {
 }
 
 interface Claim {
-  /** Sorted. */
+  /** In sorted order. */
   topics: ReadonlySet<string>
   sessionMs: number
-  /** Undefined if the claim was made to an earlier coordinator. */
+  /** Undefined if the claim was inherited from an earlier coordinator. */
   members?: readonly KafkaMember[]
 }
 
@@ -85,8 +85,8 @@ export class KafkaGroups implements KafkaGroupCalls {
   }
 
   /**
-   * Runs a native consumer's join, a reset or a deletion, after the pending writes of Kafka clients. Their new calls for this group and
-   * topic are refused until it ends. Rejects with `GROUP_ACTIVE` if the group has Kafka members in the topic.
+   * Runs a native consumer's join, a reset or a deletion, once the pending writes of Kafka clients are done. Until the action ends, new
+   * Kafka calls for this group and topic are refused. Rejects with `GROUP_ACTIVE` if the group has Kafka members in the topic.
    */
   async enter<Result>({ group, topic }: GroupName, action: () => Promise<Result>): Promise<Result> {
     const name = { group, topic }
@@ -115,7 +115,7 @@ export class KafkaGroups implements KafkaGroupCalls {
   isKafka(name: GroupName): boolean {
     if (this.#isClaimed(name)) return true
     if (this.#hasNativeMembers(name)) return false
-    // If the clients never committed, or only under an earlier release, the group's record is the only evidence.
+    // If the Kafka clients never committed, or did so only under an earlier release, the group's record is the only evidence.
     return this.#usage.topicsOf(name.group)?.has(name.topic) ?? this.#hasFormerMembers(name.group)
   }
 
@@ -164,7 +164,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     })
   }
 
-  /** Returns the entries to write. */
+  /** Sets or removes the group's claim, and returns the entries to write. */
   #setClaim(group: string, claim?: Claim): NewEntry[] {
     const earlier = this.#claims.get(group)
     if (claim === undefined) this.#claims.delete(group)
@@ -192,7 +192,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     return [...this.#entering].some(({ group, topic }) => group === name.group && topic === name.topic) ? 'busy' : null
   }
 
-  /** A pause cannot stop Kafka clients from fetching, because their fetch requests do not name a group. */
+  /** Whether the group is paused in this topic. A pause cannot stop Kafka clients from fetching, because fetch requests name no group. */
   #isPaused({ group, topic }: GroupName): boolean {
     const { table } = this.#options.log
     return table.entriesOf(group).some((entry) => entry.topic === topic && isPaused(table, entry))
@@ -223,7 +223,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     })
   }
 
-  /** The entry has no marks, and a new generation that fences the late commits of a native member that has timed out. */
+  /** Builds a Kafka cursor's entry. It has no marks, and its new generation fences late commits from a native member that timed out. */
   #entryOf(group: string, { topic, createdMs, partition, offset, metadata }: KafkaCursor): NewEntry {
     const key = { group, topic, createdMs, partition }
     const entry: NewEntry = {
@@ -348,7 +348,7 @@ export class KafkaGroups implements KafkaGroupCalls {
 
   load(group: string): Promise<Uint8Array | null> {
     const read = (): Uint8Array | null => this.#options.log.table.get(groupDataKey(group, 'record'))?.data ?? null
-    // A single host cannot lose the coordinator role, so skip `deadKeys`, which would list its topics for every group.
+    // A single host cannot lose the coordinator role, so skip `deadKeys`, which would list all topics once per group.
     return this.#options.sinceFailoverMs === undefined ? this.#caughtUp().then(read) : this.#read(read)
   }
 
@@ -393,7 +393,7 @@ const claimText = (claim: Claim | undefined): string | undefined =>
 
 const encodeClaim = (claim: Claim): Uint8Array => Buffer.from(claimText(claim)!)
 
-/** In a cluster without tokens any client can append to the cursor log, so an invalid claim must not stop all groups. */
+/** Returns undefined for an invalid claim. Without tokens, any client can append to the cursor log, and that must not stop all groups. */
 function decodeClaim(data: Uint8Array): Claim | undefined {
   try {
     const { topics, sessionMs } = JSON.parse(Buffer.from(data).toString()) as { topics: string[]; sessionMs: number }

@@ -25,7 +25,7 @@ export class KafkaUsage {
     }
   }
 
-  /** Undefined unless the group is known to be a Kafka group. */
+  /** The topics in which Kafka clients made the last commit. Undefined unless the group is known to be a Kafka group. */
   topicsOf(group: string): ReadonlySet<string> | undefined {
     return this.#groups.get(group)?.topics
   }
@@ -40,14 +40,14 @@ export class KafkaUsage {
   add(group: string, topics: readonly string[]): NewEntry[] {
     const known = this.topicsOf(group)
     if (topics.every((topic) => known?.has(topic))) return []
-    // Drop deleted topics. A topic that is not stored yet is kept, because its first cursor is part of this write.
+    // Drop deleted topics. Keep a topic that is not stored yet, because its first cursor is part of this write.
     const gone = new Set(this.#stored(group)?.topics)
     for (const { topic } of this.#table.entriesOf(group)) gone.delete(topic)
     const kept = [...(known ?? [])].filter((topic) => !gone.has(topic))
     return this.#set(group, { topics: [...new Set([...kept, ...topics])] })
   }
 
-  /** A native consumer has taken the topic over. */
+  /** Removes a topic that a native consumer has taken over. */
   drop(group: string, topic: string): NewEntry[] {
     const known = this.topicsOf(group)
     if (!known?.has(topic)) return []
@@ -60,7 +60,7 @@ export class KafkaUsage {
     return this.#groups.delete(group) ? [groupDataEntry(group, 'usage', null)] : []
   }
 
-  /** Undefined if the group has changed since `noteIdle`. The table must contain all earlier writes. */
+  /** When the group became idle, or undefined if it has changed since `noteIdle`. The table must contain all earlier writes. */
   idleSinceMs(group: string): number | undefined {
     const idle = this.#groups.get(group)?.idle
     return idle?.version === this.#versionOf(group) ? idle.sinceMs : undefined
@@ -84,7 +84,7 @@ export class KafkaUsage {
     return [groupDataEntry(group, 'usage', Buffer.from(JSON.stringify(usage)))]
   }
 
-  /** In a cluster without tokens any client can append to the cursor log, and an invalid entry must not stop all groups. */
+  /** Reads the stored usage, ignoring an invalid entry. In a cluster without tokens, any client can append to the cursor log. */
   #stored(group: string): Usage | undefined {
     const data = this.#table.get(groupDataKey(group, 'usage'))?.data
     try {

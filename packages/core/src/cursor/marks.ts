@@ -18,7 +18,7 @@ export interface CursorMarks {
   dead: number
   /** Pairs `offset, suspicion`, where the suspicion combines the flags `RUNS_ALONE` and `HAS_CRASHED`. See `CrashGuard`. */
   suspects?: number[] | undefined
-  /** The partition's owner has not yet finished its first few handler calls. See `CrashGuard`. */
+  /** Set until the partition's owner has finished its first few handler calls. See `CrashGuard`. */
   isWatched?: boolean | undefined
 }
 
@@ -148,12 +148,12 @@ function fromSpans(spans: number[], end: number): Pick<CursorMarks, 'open' | 'su
   return { open, ...(suspects.length > 0 && { suspects }), ...(empties === 1 && { isWatched: true }) }
 }
 
-/** Limit on a partition's records that are read but not handled. If all of them fail, the cursor is about 100 KB. */
+/** The maximum number of a partition's records that are read but not yet handled. If all of them fail, the cursor takes about 100 KB. */
 export const OPEN_RECORDS_MAX = 10_000
 
 const MARKS_BYTES_MAX = 5 * (1 + OPEN_RECORDS_MAX) * NUMBER_BYTES_MAX
 
-/** Limit on the ranges of unhandled offsets in a cursor whose records are not in memory. Chosen to fit `MARKS_BYTES_MAX`. */
+/** The maximum number of unhandled ranges in a cursor whose records are not in memory. Chosen to fit in `MARKS_BYTES_MAX`. */
 export const OPEN_SPANS_MAX = 49_000
 
 /** Returns undefined if the bytes are not valid marks for a cursor at `offset`. `isUnbounded` lifts the limit on open records. */

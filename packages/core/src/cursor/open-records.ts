@@ -38,7 +38,7 @@ export class Delivery<Item> {
     return (this.suspicion & HAS_CRASHED) !== 0
   }
 
-  /** This attempt has already run and crashed its process. The caller treats it as failed without calling the handler. */
+  /** Whether this attempt has already run and crashed the process. If so, the caller treats it as failed without calling the handler. */
   get isInterrupted(): boolean {
     return (this.suspicion & INTERRUPTED) !== 0
   }
@@ -65,13 +65,13 @@ export class OpenRecords<Item> {
   /** Set once the partition is being revoked. */
   drain: Drain<Delivery<Item>> | undefined = undefined
   isGone = false
-  /** Counts changes to the cursor. The next two fields hold the count at the last started commit and at the last durable commit. */
+  /** Counts changes to the cursor. The next two fields hold its value as of the last started commit and the last durable commit. */
   changes = 0
   changesBegun = 0
   changesDurable = 0
   /** See `CursorMarks`. */
   isWatched = false
-  /** No call starts until the cursor is durable up to this value of `changes`. */
+  /** No call starts until a durable commit covers this many `changes`. */
   #changesAwaited = 0
   #first: Delivery<Item> | undefined
   #last: Delivery<Item> | undefined
@@ -164,19 +164,19 @@ export class OpenRecords<Item> {
     this.#touch(delivery)
   }
 
-  /** The record's last attempt has failed, and it is in the dead-letter topic. */
+  /** Call when the record has failed its last attempt and is in the dead-letter topic. */
   buried(delivery: Delivery<Item>): void {
     this.#failed++
     this.#dead++
     this.handled(delivery)
   }
 
-  /** Whether the suspicions are durable. */
+  /** Whether the records' suspicion flags have been durably committed. */
   get isSettled(): boolean {
     return this.changesDurable >= this.#changesAwaited
   }
 
-  /** Loads the suspicions from the initial cursor. Without this call, the next commit drops them. */
+  /** Loads the suspicion flags from the initial cursor. Without this call, the next commit drops them. */
   restoreSuspicions(marks: CursorMarks | undefined): void {
     const { suspects = [], isWatched = false } = marks ?? {}
     this.isWatched = isWatched
@@ -209,7 +209,7 @@ export class OpenRecords<Item> {
     for (let each = this.#first; each?.item !== undefined; each = each.after) each.item = replace(each.item)
   }
 
-  /** Omits empty marks, so that earlier versions can read the cursor. */
+  /** Returns the current cursor. Empty marks are omitted, so that earlier versions can read it. */
   cursor(): Cursor {
     const open: number[] = []
     const retries: number[] = []

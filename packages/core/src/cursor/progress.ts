@@ -15,11 +15,11 @@ interface Position {
   /** The offsets of the last started commit and of the last durable one. */
   begun: number
   durable: number
-  /** The marks that came with the grant. Only `each` uses them, and the next commit drops them. */
+  /** The cursor's marks when the partition was granted. Only `each` uses them, and the next commit drops them. */
   marks: CursorMarks | undefined
 }
 
-/** Differs from every offset, which forces the next commit to write the cursor. */
+/** A value that differs from every real offset. It forces the next commit to write the cursor. */
 const NO_OFFSET = -1
 
 /** A commit in flight, whose cursors are written together. */
@@ -46,13 +46,13 @@ export class ConsumerProgress {
   #handled = 0
   #begun = 0
   #durable = 0
-  /** A partition moved to another member with handled but uncommitted records. */
+  /** Whether a partition moved to another member while some of its records were handled but not committed. */
   #hasLost = false
-  /** A partition was revoked with records in flight. If those are then handled rather than put back, `#hasLost` is set. */
+  /** Whether a partition was revoked with records in flight. If they are then handled rather than put back, `#hasLost` is set. */
   #hasLostInFlight = false
   /**
-   * Set if records pass through streams, whose buffering means that a request for more does not imply that earlier records are handled.
-   * They count as handled only after `handleAll`, and any number of them may be redelivered.
+   * Set if records pass through streams. Streams buffer, so a request for more does not imply that earlier records are handled.
+   * Records then count as handled only after `handleAll`, and any number of them may be redelivered.
    */
   isStreamed = false
 
@@ -78,7 +78,7 @@ export class ConsumerProgress {
     return this.#position(partition).next
   }
 
-  /** Records that `count` records were handed out, ending before `next`. */
+  /** Notes that `count` records were handed out, the last of them before offset `next`. */
   handOut(partition: number, next: number, count: number): void {
     this.#position(partition).next = next
     this.#handedOut += count
@@ -131,7 +131,7 @@ export class ConsumerProgress {
     return again
   }
 
-  /** Like `putBack`, for only the partition's last record, at `offset`. Does nothing if that record is handled. */
+  /** Like `putBack`, but only for the partition's last record, which is at `offset`. Does nothing if that record is handled. */
   putBackLast(partition: number, offset: number): void {
     const position = this.#position(partition)
     if (offset < position.handled || position.next === position.handled) return
@@ -164,7 +164,7 @@ export class ConsumerProgress {
     return this.#checkpoint.every - (this.#begun > this.#durable ? this.#handedOut - this.#begun : 0)
   }
 
-  /** Whether to start a commit. It is due early enough that delivery rarely waits for it. */
+  /** Whether to start a commit. Commits start early enough that delivery rarely has to wait for one. */
   get isCommitDue(): boolean {
     if (this.#checkpoint === 'manual') return false
     const open = this.#handled - this.#begun
@@ -189,7 +189,7 @@ export class ConsumerProgress {
     }
     this.#begun = this.#handled
     if (cursors.length > 0) return { cursors, covers: this.#begun }
-    // Progress was made only in revoked partitions, or was undone by a seek.
+    // No cursor has moved: any progress was in revoked partitions, or was undone by a seek.
     this.#durable = this.#begun
     return undefined
   }

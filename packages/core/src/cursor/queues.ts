@@ -32,7 +32,7 @@ export class Queue<Item> {
   }
 }
 
-/** The array is compacted only after this many items have been taken, so that the rest are seldom moved. */
+/** The array is compacted only after this many items have been taken, so that the remaining items are seldom moved. */
 const TAKEN_MAX = 1024
 
 /** A binary min-heap, ordered by `rank`. */

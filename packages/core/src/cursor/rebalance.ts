@@ -19,13 +19,13 @@ import { assert } from '../errors.js'
  * by at most one, and members keep their partitions as far as that allows.
  */
 export class GroupAssignment {
-  /** Every member's quota is 0. */
+  /** While the group is paused, every member's quota is 0. */
   isPaused = false
   readonly #partitions: Partition[]
-  /** In the order in which they joined. */
+  /** The members, in the order in which they joined. */
   readonly #members = new Set<number>()
 
-  /** `generations`: the last generation of each partition. */
+  /** `generations` holds the last generation of each partition. */
   constructor(generations: readonly number[]) {
     this.#partitions = generations.map((generation) => ({ state: 'free', member: -1, generation }))
   }
@@ -55,17 +55,17 @@ export class GroupAssignment {
     this.#members.add(member)
   }
 
-  /** The member has left or died. Returns false if it was already gone. */
+  /** Removes a member that has left or died. Returns false if it was already gone. */
   leave(member: number): boolean {
     if (!this.#members.delete(member)) return false
     for (const partition of this.#partitions) {
-      // A grant that is being written completes first, and is freed afterwards.
+      // If a grant is still being written, its partition is freed once the write completes.
       if (partition.member === member && partition.state !== 'granting') free(partition)
     }
     return true
   }
 
-  /** The member releases a partition. Returns false if it does not own it in that generation. */
+  /** Frees a partition that the member gives up. Returns false if the member does not own the partition in that generation. */
   release(member: number, partition: number, generation: number): boolean {
     const held = this.#partitions[partition]
     if (!this.isHeld(member, partition, generation)) return false
@@ -73,7 +73,7 @@ export class GroupAssignment {
     return true
   }
 
-  /** Restores a member's ownership from before this state machine was created. Returns false if the partition was granted since. */
+  /** Restores ownership that a member had before this state machine was created. Returns false if the partition has been granted since. */
   claim(member: number, partition: number, generation: number): boolean {
     const held = this.#partitions[partition]
     if (held?.state !== 'free' || held.generation !== generation || !this.#members.has(member)) return false
@@ -82,7 +82,7 @@ export class GroupAssignment {
     return true
   }
 
-  /** Whether a partition that once had an owner is free. */
+  /** Whether any previously owned partition is now free. */
   get hasVacated(): boolean {
     return this.#partitions.some(({ state, generation }) => state === 'free' && generation > 0)
   }
@@ -133,7 +133,7 @@ export class GroupAssignment {
     return steps
   }
 
-  /** The grant is persisted. Returns whether the member owns the partition: it may have left meanwhile. */
+  /** Call once the grant is persisted. Returns whether the member now owns the partition, since it may have left in the meantime. */
   granted({ member, partition, generation }: Grant): boolean {
     const held = this.#granting(partition, generation)
     if (!this.#members.has(member)) {
@@ -144,7 +144,7 @@ export class GroupAssignment {
     return true
   }
 
-  /** The grant could not be persisted. Its generation is not reused, because it may be on the disk. */
+  /** Call if the grant could not be persisted. Its generation is not reused, because the grant may still have reached the disk. */
   refused({ partition, generation }: Grant): void {
     free(this.#granting(partition, generation))
   }
@@ -159,7 +159,7 @@ export class GroupAssignment {
     return held
   }
 
-  /** The quota of each member. Members that own more now get the larger quotas, so that fewer partitions move. */
+  /** The quota of each member. The larger quotas go to the members that own the most partitions, so that fewer partitions move. */
   #quotas(): Map<number, number> {
     const counts = new Map<number, number>()
     for (const member of this.#members) counts.set(member, 0)
@@ -183,7 +183,7 @@ export class GroupAssignment {
 
 interface Partition {
   state: 'free' | 'granting' | 'owned' | 'revoked'
-  /** -1 while it is free. */
+  /** -1 if the partition is free. */
   member: number
   /** The generation of the last grant. */
   generation: number

@@ -21,9 +21,9 @@ export interface DeliveryRules {
   ratePerSecond?: number | undefined
   /** Whether to detect records that crash the process. This needs commits, so it has no effect with `'manual'`. */
   countsCrashes?: boolean | undefined
-  /** The latest possible due time of a retry. A later stored time was set while the clock was ahead. */
+  /** Returns the latest possible due time of a retry. A stored time beyond it must have been set by a clock that was ahead. */
   dueMsMax?: (() => number) | undefined
-  /** Limits on the number and the bytes of a partition's records that are read and not yet handled. */
+  /** Limits on the number and total size of a partition's records that are read but not yet handled. */
   openMax?: number
   openBytesMax?: number
 }
@@ -48,7 +48,7 @@ export interface DeliveryCounts {
 
 /** Limit on the keys, headers and values buffered for one partition. One record may exceed it. */
 export const OPEN_BYTES_MAX = 16 * 1024 * 1024
-/** Records are prefetched in groups of this size, which share the promises and the wait of one read. */
+/** Records are prefetched in groups of this size, to spread the latency and promise overhead of a read over many records. */
 const READ_AHEAD = 1024
 /** The delay between background commits, per unhandled record in the last commit. Limits cursor writes to about 1 MB/s. */
 const COMMIT_PAUSE_MS_PER_RECORD = 0.01
@@ -115,7 +115,7 @@ export class RetryScheduler<Item> {
 
   set isPaused(isPaused: boolean) {
     this.#isPaused = isPaused
-    // A kill during the pause must not count against the record that was about to start.
+    // If the process is killed during the pause, the record that was about to start must not be blamed.
     const next = isPaused ? this.#guard?.takeBack() : undefined
     if (next !== undefined) this.#queue(next)
   }
@@ -131,7 +131,7 @@ export class RetryScheduler<Item> {
 
   /**
    * Prepares to release the partition. Returns true if none of its calls is running, in which case no more will start. Otherwise call
-   * `wake` soon, to start the timer of the `Drain`. With `isPaused`, no call starts however long the running ones take.
+   * `wake` soon, to start the timer of the `Drain`. With `isPaused`, no call starts, no matter how long the running ones take.
    */
   drain(partition: number, isPaused = false): boolean {
     const open = this.of(partition)
@@ -164,7 +164,7 @@ export class RetryScheduler<Item> {
     else this.#queues.push(delivery)
   }
 
-  /** The consumer has lost the partition. The outcomes of its running records are ignored. */
+  /** Removes a partition that the consumer has lost. The outcomes of its running calls are ignored. */
   revoke(partition: number): void {
     const open = this.of(partition)
     if (open.drain !== undefined) this.#park(open)
@@ -181,7 +181,7 @@ export class RetryScheduler<Item> {
     return open
   }
 
-  /** Prefetching starts when `isLow` is true, and continues while `wantsMore` is. Using two thresholds batches the reads. */
+  /** Prefetching starts when `isLow` is true, and continues until `wantsMore` is false. The two thresholds let reads be batched. */
   get isLow(): boolean {
     return this.#ready < this.#parallel + READ_AHEAD / 4
   }
@@ -190,7 +190,7 @@ export class RetryScheduler<Item> {
     return this.#ready < this.#parallel + READ_AHEAD
   }
 
-  /** Whether the partition's next record may be offered. Records listed in the cursor's marks are already counted. */
+  /** Whether the partition's next record may be offered. Records listed in the cursor's marks already count towards the limit. */
   hasRoom(open: OpenRecords<Item>): boolean {
     return !open.isHalted && open.bytes < this.#openBytesMax && (open.count < this.#openMax || open.hasUnread)
   }
@@ -226,7 +226,7 @@ export class RetryScheduler<Item> {
     return delivery
   }
 
-  /** The record that may crash the process, while it waits for `admitSuspect` or runs. See `CrashGuard.suspect`. */
+  /** The record suspected of crashing the process, if it is running or waiting for `admitSuspect`. See `CrashGuard.suspect`. */
   get suspect(): Delivery<Item> | undefined {
     return this.#guard?.suspect
   }
@@ -243,7 +243,7 @@ export class RetryScheduler<Item> {
     this.#free(delivery)
   }
 
-  /** The attempt has failed. The next one is due at `dueMs`, an integer. */
+  /** Records a failed attempt. The next attempt is due at `dueMs`, which must be an integer. */
   failed(delivery: Delivery<Item>, dueMs: number): void {
     if (!this.#end(delivery)) return
     this.#failed++
@@ -252,7 +252,7 @@ export class RetryScheduler<Item> {
     this.#queue(delivery)
   }
 
-  /** The last attempt has failed, and the record is durable in the dead-letter topic. */
+  /** Call when the last attempt has failed and the record is durable in the dead-letter topic. */
   buried(delivery: Delivery<Item>): void {
     if (!this.#end(delivery)) return
     this.#failed++

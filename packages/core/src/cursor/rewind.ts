@@ -4,7 +4,7 @@ import { type CursorEntry, type CursorKey, type CursorTable, isGroupData } from 
 import { cursorEnd, cursorWithin } from './marks.js'
 import type { NewEntry } from './shared-writes.js'
 
-/** `endOf` returns undefined for partitions that should be ignored. */
+/** The cursors that are past their partition's end. `endOf` returns undefined for partitions that should be ignored. */
 export function cursorsPastEnd(table: CursorTable, endOf: (key: CursorKey) => number | undefined): CursorEntry[] {
   return [...table.entries()].filter((entry) => cursorEnd(entry) > (endOf(entry) ?? Number.POSITIVE_INFINITY))
 }

@@ -15,7 +15,7 @@ interface Waiting {
   reject(error: unknown): void
 }
 
-/** An append is closed once it reaches about this size. */
+/** The approximate maximum size of one append. */
 const APPEND_BYTES = 1024 * 1024
 /** The estimated size of an entry's fixed fields and the numbers in its key. */
 const ENTRY_BYTES = 80

@@ -75,7 +75,7 @@ export function sealThinned(region: Region, at: number, keptCount: number): void
 
 export interface BatchStamp {
   baseOffset: number
-  /** All offsets below this were acknowledged at the time of stamping. Recovery uses it as proof that they must exist. */
+  /** All offsets below this were acknowledged when the batch was stamped. Recovery takes this as proof that those records must exist. */
   acknowledgedOffset: number
   leaseEpoch: number
   segmentId: number

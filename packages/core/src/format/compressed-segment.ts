@@ -120,7 +120,7 @@ export function decodeCompressedHead(
   const blockCount = word(COMPRESSION_BLOCK_COUNT_AT)
   const rawBytes = readU64(region, at + COMPRESSION_RAW_BYTES_AT)
   const fileBytes = readU64(region, at + COMPRESSION_FILE_BYTES_AT)
-  // Readers size their allocations and reads by these fields.
+  // Validate these fields, because readers use them to size allocations and reads.
   if (fileBytes < 2 * compressedHeadBytes(blockCount)) return undefined
   if (rawBytes < SEGMENT_HEADER_BYTES || rawBytes > SEGMENT_BYTES_MAX) return undefined
   return { header, codec, blockCount, tableCheck: word(COMPRESSION_TABLE_CHECK_AT), rawBytes, fileBytes }

@@ -12,7 +12,7 @@ import { Region, readU64, writeU64 } from './region.js'
 export interface PartitionBegin {
   /** Records below this offset are trimmed, even if a file still contains them. */
   offsetFirst: number
-  /** No idempotent producer has written below this offset, regardless of `producers.json`. At most `offsetFirst`. */
+  /** No idempotent producer has written below this offset, regardless of `producers.json`. Never greater than `offsetFirst`. */
   producersSince: number
 }
 
@@ -38,7 +38,7 @@ export interface PlacedState extends PartitionState {
 
 export const STATE_MAGIC = 0x5350_4c57 // "WLPS"
 export const STATE_SLOT_BYTES = 64
-/** Keeps the slots in different sectors, for any sector size up to 4 KiB. */
+/** The distance between the slots. It keeps them in different sectors for any sector size up to 4 KiB. */
 const SLOT_DISTANCE_BYTES = 4096
 export const STATE_BYTES = 2 * SLOT_DISTANCE_BYTES
 const MAGIC_AT = 0
@@ -122,7 +122,7 @@ export function decodePartitionState(bytes: Uint8Array, file: string): PlacedSta
   return newest
 }
 
-/** The ticket in the slot that `placed` was not read from. */
+/** The ticket in the other slot, the one that `placed` was not read from. */
 export function olderTicket(bytes: Uint8Array, placed: PlacedState, file: string): number | undefined {
   const slot = 1 - placed.slot
   const at = slot * SLOT_DISTANCE_BYTES
@@ -131,7 +131,7 @@ export function olderTicket(bytes: Uint8Array, placed: PlacedState, file: string
 
 const BETWEEN_SLOTS = new Uint8Array(SLOT_DISTANCE_BYTES - STATE_SLOT_BYTES)
 
-/** Whether a decodable file has two intact slots and zeroed padding. An update would not repair the padding. */
+/** Whether a decodable file has two intact slots and zeroed padding. The padding is checked because an update would not repair it. */
 export function isStateIntact(bytes: Uint8Array, file: string): boolean {
   if (bytes.length !== STATE_BYTES) return true
   for (let slot = 0; slot < 2; slot++) {
@@ -143,7 +143,7 @@ export function isStateIntact(bytes: Uint8Array, file: string): boolean {
   return true
 }
 
-/** The slots of an intact file differ only if the last update failed or its second write was lost. */
+/** Whether both slots are equal. In an intact file they differ only if the last update failed or its second write was lost. */
 export function areSlotsEqual(bytes: Uint8Array): boolean {
   const second = bytes.subarray(SLOT_DISTANCE_BYTES, SLOT_DISTANCE_BYTES + STATE_SLOT_BYTES)
   return Buffer.compare(bytes.subarray(0, STATE_SLOT_BYTES), second) === 0

@@ -136,7 +136,7 @@ export function areRecordsWellFormed(region: Region, at: number): boolean {
       partBytes(u32[word + (RECORD_VALUE_LENGTH_AT >>> 2)]) +
       partBytes(u32[word + (RECORD_KEY_LENGTH_AT >>> 2)]) +
       partBytes(u32[word + (RECORD_HEADERS_LENGTH_AT >>> 2)])
-    // Checked first, because `align8` is for small sizes only.
+    // Check this first, because `align8` overflows for large sizes.
     if (bytes > end - next) return false
     next += align8(RECORD_HEADER_BYTES + bytes)
   }

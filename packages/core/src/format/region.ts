@@ -14,12 +14,12 @@ if (endianness() !== 'LE') {
 export class Region {
   readonly u8: Uint8Array
   readonly u32: Uint32Array
-  /** A signed view of the same words. In unoptimized code, -1 is a small integer, whereas 2^32 - 1 allocates a heap number. */
+  /** A signed view of the same words. In unoptimized code, reading -1 is free, whereas reading 2^32 - 1 allocates a heap number. */
   readonly i32: Int32Array
   readonly f64: Float64Array
   readonly bytes: Buffer
   readonly byteLength: number
-  /** Hashes in place. Undefined if WebAssembly cannot access the memory. */
+  /** The XXH3 instance that hashes this memory in place. Undefined if WebAssembly cannot access the memory. */
   readonly #code: Xxh3 | undefined
   readonly #buffer: ArrayBufferLike
   /** The region's start within its buffer. */
@@ -55,7 +55,7 @@ export class Region {
     return new Region(allocateShared(bytes))
   }
 
-  /** Twice as fast as `u8.subarray`, which first looks up the array's species constructor. */
+  /** Returns a view of `bytes` bytes at `at`. Twice as fast as `u8.subarray`, which first looks up the array's species constructor. */
   view(at: number, bytes: number): Uint8Array {
     return new Uint8Array(this.#buffer, this.#from + at, bytes)
   }
@@ -95,7 +95,7 @@ export function allocateShared(bytes: number): WasmMemory | SharedArrayBuffer {
   }
 }
 
-/** Up to this size, a plain loop is faster than a call (`npm run bench` measures both). */
+/** Up to this size, copying in a plain loop is faster than a native call (`npm run bench` measures both). */
 const LOOP_BYTES_MAX = 32
 /** Up to these sizes, V8's copy into shared memory (byte-wise and word-wise, respectively) is no slower than calling `memcpy`. */
 const SHIFTED_BYTES_MAX = 128

@@ -21,7 +21,7 @@ export interface Extent {
 }
 
 export interface Stub {
-  /** The file's first bytes, which are read without a request: see `stubHeadBytes`. */
+  /** A copy of the file's first bytes, so that reading them needs no request to the store. See `stubHeadBytes`. */
   head: Uint8Array
   /** The file's content is the concatenation of these extents. */
   extents: readonly Extent[]
@@ -30,7 +30,7 @@ export interface Stub {
 }
 
 export const STUB_VERSION = 3
-/** Room for more than 100,000 extents. */
+/** The maximum size of a stub. It leaves room for more than 100,000 extents. */
 export const STUB_BYTES_MAX = 64 * 1024 * 1024
 
 const FLAGS_AT = 8

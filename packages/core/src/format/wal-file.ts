@@ -7,7 +7,7 @@ import { ALIGNMENT_BYTES, FORMAT_VERSION, SEGMENT_HEADER_BYTES } from './layout.
 import { Region, readU64, writeU64 } from './region.js'
 import type { SegmentHeader } from './segment-header.js'
 
-/** Larger writes bypass the WAL, which speeds up writes of 64 KiB but slows down those of 256 KiB. */
+/** Writes above this size bypass the WAL. The WAL speeds up 64 KiB writes, but slows down 256 KiB writes. */
 export const WAL_WRITE_BYTES_MAX = 64 * 1024
 export const WAL_FRAME_BYTES_MAX = 4 * 1024 * 1024
 export const WAL_FILE_BYTES_MAX = 32 * 1024 * 1024
@@ -130,7 +130,7 @@ export function decodeWalFile(
   return damageAt
 }
 
-/** The file id and the position distinguish a real frame from one embedded in a record's payload. */
+/** The length of the intact frame at `at`, if any. The file id and position distinguish a real frame from one inside a record's payload. */
 function intactLength(region: Region, at: number, fileId: number, file: string): number | undefined {
   const { u32 } = region
   if (u32[(at + MAGIC_AT) >>> 2] !== FRAME_MAGIC) return undefined

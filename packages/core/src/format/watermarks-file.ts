@@ -16,7 +16,7 @@ export const WATERMARK_KEY_BYTES = 16
 
 /** Identifies the process that last opened the log for writing. */
 export interface WatermarksHeader {
-  /** A random non-zero id for this open of the log. Each entry repeats it, so that entries from earlier opens can be recognized. */
+  /** A random non-zero id, chosen each time the log is opened. Each entry repeats it, so that older entries can be recognized. */
   opening: number
   pid: number
   openedMs: number
@@ -88,7 +88,7 @@ export function watermarkKey(topic: string, createdMs: number, partition: number
   return digest.toString('hex', 0, WATERMARK_KEY_BYTES)
 }
 
-/** Writes the key of the entry at byte 0 of `region`, once. `encodeWatermark` updates the other fields. */
+/** Writes the key into the entry at byte 0 of `region`. This is needed only once; `encodeWatermark` updates the other fields. */
 export function encodeWatermarkKey(region: Region, key: string): void {
   region.bytes.write(key, KEY_AT, WATERMARK_KEY_BYTES, 'hex')
 }

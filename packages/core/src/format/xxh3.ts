@@ -13,7 +13,7 @@ export interface Xxh3 {
   end(at: number, length: number, total: number): number
 }
 
-/** Shorter inputs are not supported. Every batch is longer. */
+/** The minimum input size of `hash`. Every batch is longer than this. */
 export const XXH3_BYTES_MIN = 17
 
 /** Allocates memory that `xxh3` can hash in place. The caller's bytes start at 0, and the last page is reserved for the hash code. */

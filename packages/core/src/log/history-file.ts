@@ -23,9 +23,9 @@ export const HISTORY_FILE = 'history.json'
 export type LossReason = 'takeover' | 'restore' | 'reboot' | 'damage'
 
 export interface TopicHistory {
-  /** The epoch of the last open, or 0 if none was recorded. Partitions added since then have only this epoch. */
+  /** The epoch started by the last open, or 0 if none was recorded. Partitions added since then have only this epoch. */
   epochId: number
-  /** The wall-clock time of the last open, if `epochId` is ahead of it. */
+  /** The wall-clock time of the last open. Set only if `epochId` is ahead of that time. */
   openedMs?: number
   /** The leader epoch of the last divergence, or 0 if there was none. */
   leaderEpoch: number
@@ -38,7 +38,7 @@ export interface TopicHistory {
 
 const UNRECORDED: TopicHistory = { epochId: 0, leaderEpoch: 0, partitions: [] }
 
-/** Reads from the topic's directory. A damaged file counts as a loss, because it may have recorded one. */
+/** Loads the history from the topic's directory. A damaged file is treated as data loss, because it may have recorded a loss. */
 export function loadHistory(fs: FileSystem, directory: string): TopicHistory {
   const file = path.join(directory, HISTORY_FILE)
   if (!fs.exists(file)) return UNRECORDED
@@ -87,7 +87,7 @@ export function topicHistoryOf(partitions: History[]): TopicHistory {
 export const nextLeaderEpoch = ({ epochId, leaderEpoch, loss }: TopicHistory, nowMs: number): number =>
   loss === undefined ? leaderEpoch : leaderEpochAfterLoss(Math.max(leaderEpoch, leaderEpochOfOpening(epochId)), nowMs)
 
-/** Adds the epoch of an open that found the partitions ending at `ends`. `loss` stays set. */
+/** Starts a new epoch when the topic is opened. `ends` holds the partitions' end offsets. Leaves `loss` set. */
 export function withOpening(
   known: TopicHistory,
   opening: { createdMs: number; ends: readonly number[]; leaderEpoch: number; nowMs: number },

@@ -16,7 +16,7 @@ export interface Epoch {
   readonly offset: number
   /** The id of the last epoch that was merged into this one. */
   readonly idLast?: number
-  /** Set if records may have been lost just before this epoch. Kafka's leader epoch: the lowest lease epoch of this epoch's batches. */
+  /** Kafka's leader epoch: the lowest lease epoch of this epoch's batches. Set only if records may have been lost just before this epoch. */
   readonly leaderEpoch?: number
 }
 
@@ -25,13 +25,13 @@ export type History = readonly Epoch[]
 /** An epoch that follows a loss. */
 export type Divergence = Epoch & { readonly leaderEpoch: number }
 
-/** Beyond this many epochs without a known loss, the oldest is merged into its predecessor. */
+/** The maximum number of epochs without a known loss. Beyond it, the oldest is merged into its predecessor. */
 const ORDINARY_EPOCHS_MAX = 16
-/** Beyond this many epochs in total, the oldest is merged even if it is a divergence. */
+/** The maximum number of epochs in total. Beyond it, the oldest is merged even if it is a divergence. */
 const EPOCHS_MAX = 100
 /** Leader epochs count seconds from here, so they fit Kafka's 31 bits until 2094. */
 const LEADER_EPOCH_ORIGIN_MS = Date.UTC(2026, 0, 1)
-/** Later dates are ignored. A leader epoch never decreases, so one wrong clock would permanently exhaust the 31 bits. */
+/** Clock readings after this date are ignored. A leader epoch never decreases, so one wrong clock could permanently exhaust the 31 bits. */
 const LEADER_EPOCH_CLOCK_MS_MAX = Date.UTC(2093, 0, 1)
 
 export const firstHistory = (id: number): History => [{ id, offset: 0 }]
@@ -41,7 +41,7 @@ export const isDivergence = (epoch: Epoch): epoch is Divergence => epoch.leaderE
 const leaderEpochAt = (dateMs: number): number =>
   dateMs > LEADER_EPOCH_CLOCK_MS_MAX ? 0 : Math.floor((dateMs - LEADER_EPOCH_ORIGIN_MS) / 1000)
 
-/** The leader epoch of a single-host open with no known loss. Subtracts 1 so that a loss in the same second gets a higher epoch. */
+/** The leader epoch for a single host that opens with no known loss. Subtracts 1, so that a loss in the same second gets a higher epoch. */
 export const leaderEpochOfOpening = (id: number): number => leaderEpochAt(id) - 1
 
 /**
@@ -60,7 +60,7 @@ export function asDivergences(history: History, createdMs: number, clusterEpochI
     })
 }
 
-/** A leader epoch above `last` and above any in the lost records. Kafka clients ignore a leader whose epoch has decreased. */
+/** A leader epoch higher than `last` and than any epoch of the lost records. Kafka clients ignore a leader whose epoch has decreased. */
 export const leaderEpochAfterLoss = (last: number, nowMs: number): number => Math.max(last + 1, leaderEpochAt(nowMs))
 
 export function nextEpochId(history: History, nowMs: number): number {

@@ -15,7 +15,7 @@ export function loadLogId(fs: FileSystem, directory: string): string | undefined
   return LOG_ID.test(text) ? text.trimEnd() : undefined
 }
 
-/** Writes `id` unless the log already has one. On a full disk, this is left to a later open. */
+/** Writes `id` unless the log already has one. If the disk is full, a later open writes the id. */
 export function ensureLogId(fs: FileSystem, directory: string, id: string): void {
   if (loadLogId(fs, directory) !== undefined) return
   try {

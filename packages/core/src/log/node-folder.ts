@@ -9,7 +9,7 @@ const IDENTITY_FILE = 'node.json'
 /** Marks an adopted log until its node has started. It is written before the folder gets the node's name. */
 const ADOPTED_FILE = '.adopted'
 
-/** Whether a namespace's directory belongs to a cluster node. A backup of a node does not, whatever its name. */
+/** Whether a namespace's directory belongs to a cluster node. False for a backup of a node, whatever the backup is named. */
 export function isNodeFolder(fs: FileSystem, directory: string): boolean {
   if (isFile(fs, path.join(directory, IDENTITY_FILE))) return true
   return /^node-\d+$/.test(path.basename(directory)) && isFile(fs, path.join(directory, ADOPTED_FILE))
@@ -25,7 +25,7 @@ export function requireNoNodeFolder(fs: FileSystem, directory: string): void {
   )
 }
 
-/** A single-host log may have a topic directory with the same name as the file. */
+/** Whether `file` exists and is not a directory. A single-host log may have a topic directory with the same name. */
 function isFile(fs: FileSystem, file: string): boolean {
   if (!fs.exists(file)) return false
   try {

@@ -35,7 +35,7 @@ export interface PartitionLogOptions {
   /** A lower bound for the default lease epoch. */
   leaseEpochMin?: number
   knownGood?: KnownGood
-  /** Whether this open has exclusive access to the directory. Default: true. Pass false when reopening a partition that is in use. */
+  /** Whether the caller has exclusive access to the directory. Default: true. Pass false when reopening a partition that is in use. */
   isExclusive?: boolean
   /** See `RecoveryOptions`. */
   hasSyncFailed?: boolean
@@ -52,7 +52,7 @@ export interface PartitionLogOptions {
    * the rolled segment is sealed.
    */
   onRolled?: (rolled: RolledSegment) => void
-  /** No idempotent producer has written below this offset. Omit it if none has ever been opened. */
+  /** No idempotent producer has written below this offset. Omit it if no such producer has ever been opened. */
   producersSince?: number
   /** Lets the partition share syncs through its thread's write-ahead log: see `PartitionLog.wal`. */
   shared?: { wal: Wal; owner: WalOwner }
@@ -85,7 +85,7 @@ export class PartitionLog {
   #offsetNext: number
   #isEntryDurable = true
   readonly #member: Member | undefined
-  /** Syncs that are in flight or have failed. The OS reports a lost page only once, so another sync proves nothing while this is non-zero. */
+  /** Counts syncs that are in flight or have failed. While it is non-zero, another sync proves nothing: the OS reports a lost page once. */
   #syncsInDoubt = 0
 
   private constructor(options: PartitionLogOptions) {
@@ -161,7 +161,7 @@ export class PartitionLog {
     return wal.attach({ directory: this.directory, maybeSyncFrom }, owner, end)
   }
 
-  /** The partition's side of the write-ahead log, if it was opened with one. Writes are copied there as needed. */
+  /** The partition's interface to the write-ahead log, if it was opened with one. Writes are copied to the WAL as needed. */
   get wal(): WalMember | undefined {
     return this.#member
   }
@@ -181,7 +181,7 @@ export class PartitionLog {
     return this.#open?.positionWritten ?? SEGMENT_HEADER_BYTES
   }
 
-  /** Whether a batch fits in the open segment. `stretch` multiplies the limits, for when segments fill faster than they can be sealed. */
+  /** Whether a batch fits in the open segment. `stretch` multiplies the limits when segments fill faster than they can be sealed. */
   fits(bytes: number, recordCount: number, stretch = 1): boolean {
     const open = this.#openSegment()
     if (open.recordCount === 0) return true
@@ -270,7 +270,7 @@ export class PartitionLog {
     this.#isEntryDurable = true
   }
 
-  /** Ends the open segment and starts the next, unless it is empty. All staged batches must have been written. */
+  /** Ends the open segment and starts the next. Does nothing if the open segment is empty. All staged batches must have been written. */
   roll(): void {
     const full = this.#open
     if (full === undefined || full.recordCount === 0) return
@@ -283,7 +283,7 @@ export class PartitionLog {
     this.#open = undefined
     if (this.#options.onRolled) this.#options.onRolled(rolled)
     else sealIfRoom(this.#options.fs, this.directory, rolled, this.#options.now())
-    // If the last segment was over half full, preallocate in one step. Growing in several steps would wait for syncs each time.
+    // If the last segment was over half full, preallocate the new one in a single step. Each further step would wait for syncs.
     this.#openSegment(2 * rolled.dataBytes > this.#options.segmentBytes ? this.#options.segmentBytes : 0)
   }
 

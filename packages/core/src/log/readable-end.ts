@@ -15,7 +15,7 @@ import { requireFirst } from './recovery/trimmed-segments.js'
 import { loadState } from './state-file.js'
 import { WalCheck } from './wal/wal-check.js'
 
-/** How much of a partition a process may read without holding its lock. */
+/** How much of a partition a process may read without holding the log's lock. */
 export interface ReadablePlace {
   offsetFirst: number
   /** One past the last record that may be read. */
@@ -35,7 +35,7 @@ export interface ReadableOptions {
   isLive: boolean
   /** Continue past damage, for readers that tolerate gaps. */
   skip: boolean
-  /** Share one instance among the partitions of a topic. */
+  /** Pass the same instance for all partitions of a topic. */
   walCheck?: WalCheck
 }
 
@@ -83,7 +83,7 @@ type End = Omit<ReadablePlace, 'offsetFirst'>
 class Tail {
   readonly #options: ReadableOptions
   readonly #bases: readonly number[]
-  /** The end of the intact batches, and the end of those that the watermark or the stamps confirm as acknowledged. */
+  /** The end of the intact batches, and the end of the batches that are known to be acknowledged from the watermark or the stamps. */
   #intact: End
   #confirmed: End
   /** The highest acknowledged offset in any stamp or segment header seen so far. */
@@ -118,7 +118,7 @@ class Tail {
     return this.#confirmed
   }
 
-  /** Synced records cannot legitimately disappear, so their absence is corruption and not the end of the log. */
+  /** Throws if synced records are missing. They cannot legitimately disappear, so their absence means corruption. */
   #requireSynced({ offset, isSynced }: Watermark): void {
     const { directory, skip } = this.#options
     const intact = this.#intact

@@ -77,12 +77,12 @@ export class OpenSegment {
       const state = { position: SEGMENT_HEADER_BYTES, offset: header.baseOffset, sizeBytes, bytesMax }
       return new OpenSegment(fs, file, name, header, { ...state, builder: new IndexBuilder() })
     } catch (error) {
-      // The partial file holds no records, and would make the next attempt fail.
+      // Remove the partial file. It holds no records, and would make the next attempt fail.
       file.close()
       try {
         fs.remove(name)
       } catch {
-        // The next open removes it.
+        // The next open removes the file.
       }
       throw error
     }
@@ -158,7 +158,7 @@ export class OpenSegment {
       indexed.bytes += part.length
       indexed.entryCount = this.#builder.entryCount
     } catch {
-      // Readers just scan more of the segment, and the next part includes these entries.
+      // Safe to ignore. Readers scan more of the segment, and the next part includes these entries.
     }
   }
 
@@ -187,7 +187,7 @@ export class OpenSegment {
         this.#blocksEnd = blockEnd
       }
     } catch {
-      // The staged write may still succeed on a full or failing disk, and reports its own error if it does not.
+      // Safe to ignore. The staged write may still succeed, and reports its own error if it does not.
     }
   }
 
@@ -236,7 +236,7 @@ export class OpenSegment {
       // If the process exited before the seal, the next open would have to read all the preallocated space.
       if (this.#sizeBytes > 2 * this.positionWritten) this.#file.truncate(this.positionWritten)
     } catch {
-      // The seal truncates the file anyway.
+      // Safe to ignore, because the seal truncates the file anyway.
     } finally {
       this.#file.close()
     }
@@ -248,9 +248,9 @@ export class OpenSegment {
   }
 }
 
-/** How far `fillAhead` writes. More would delay the next sync. */
+/** How far ahead `fillAhead` writes. Writing more would delay the next sync. */
 const AHEAD_BYTES = 128 * 1024
-/** The block size of most file systems. */
+/** One block of zeros, at the block size of most file systems. */
 const ZEROS = new Uint8Array(4096)
 
 // Reused for all stamps, since a writer thread stamps one batch at a time.

@@ -18,7 +18,7 @@ export function replaceSegment(fs: FileSystem, directory: string, index: Segment
     publishFile(fs, directory, nextIndexFileName(index.baseOffset), encodeIndex(index))
     fs.rename(name + TEMPORARY_SUFFIX, name)
   } catch (error) {
-    // If the disk has no room for the index, the unused segment would keep it full.
+    // Remove the new segment. If the disk had no room for the index, the unused file would keep the disk full.
     removeQuietly(fs, name + TEMPORARY_SUFFIX)
     throw error
   }

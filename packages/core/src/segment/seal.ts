@@ -74,7 +74,7 @@ function end(fs: FileSystem, directory: string, rolled: RolledSegment, file: Ope
   // Truncate even if the length looks right, because an earlier failed sync means that it may not be durable.
   if (size > rolled.dataBytes || !isImmutable(file)) file.truncate(rolled.dataBytes)
   file.sync()
-  // Otherwise a file system that reorders directory updates could keep the index and lose the segment.
+  // Without this sync, a file system that reorders directory updates could keep the index and lose the segment.
   fs.syncDirectory(directory)
 }
 

@@ -123,7 +123,7 @@ export class SegmentReader {
       const known = index ?? this.#growingIndex(baseOffset)
       const [entries, generation] = [this.#entriesOf(known), known.generation]
       const found = findTimestamp(entries, timestampMs)
-      // An unacknowledged batch may be truncated and replaced by another.
+      // Stay below the watermark, because an unacknowledged batch may be truncated and replaced by another.
       const isBelow = found === undefined || found.offset < highWatermark
       return readPosition(baseOffset, isBelow ? found : findOffset(entries, highWatermark - 1), generation)
     }
@@ -134,7 +134,7 @@ export class SegmentReader {
     return unlessDamaged(this.#skip, () => loadIndex(this.#fs, this.#directory, baseOffset))
   }
 
-  /** A stub's entries are fetched and verified only here. */
+  /** Returns the index entries. If the index is a stub, this is where they are fetched and verified. */
   #entriesOf(index: Pick<SegmentIndex, 'entries'>): IndexEntries {
     return unlessDamaged(this.#skip, () => index.entries) ?? new Float64Array(0)
   }
@@ -255,7 +255,7 @@ export class SegmentReader {
       const here = { baseOffset, position, offset, generation }
       if (stub !== undefined && this.#knownGap(here) === undefined) {
         const keys = stub.distrust(position, Math.max(batchBytesNeeded(region, available), BATCH_HEADER_BYTES))
-        // The bytes may have been corrupted in transit.
+        // Fetch once more, because the bytes may have been corrupted in transit.
         if (!hasRefetched) {
           hasRefetched = true
           continue
@@ -332,7 +332,7 @@ export class SegmentReader {
     }
     if (!this.#skip) throw this.#corrupt(baseOffset, position, offset, found)
     const batch = findNextBatch(this.#file!, this.#segmentId, position, offset)
-    // The search has cached the damaged bytes again.
+    // The search put the damaged bytes back into the cache, so discard them again.
     if (this.isCold) this.#file!.stub!.distrust(position, (batch?.position ?? this.#file!.size()) - position)
     if (batch !== undefined && batch.offset < highWatermark) {
       return skipTo(from, { baseOffset, ...batch, generation }, highWatermark, 'data-loss')
@@ -386,7 +386,7 @@ export class SegmentReader {
       found.position,
     )
     if (reached > offset) return found
-    // Damage precedes the batch, so search for it.
+    // There is damage before the batch, so search for the batch.
     return { offset, position: findNextBatch(file, this.#segmentId, found.position, offset)?.position ?? file.size() }
   }
 

@@ -3,7 +3,7 @@ import { BATCH_HEADER_BYTES, SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import { Region } from '../format/region.js'
 import type { OpenFile } from '../storage/file-system.js'
 
-/** Large enough for dozens of small batches, and small enough that little of a large batch is read besides its header. */
+/** The size of one read. It covers dozens of small batches, but reads little beyond the header of a large batch. */
 const WALK_BYTES = 16 * 1024
 
 /**

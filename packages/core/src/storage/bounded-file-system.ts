@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs'
 import type { FileSystem, OpenFile, OpenStub } from './file-system.js'
 
-/** The fallback if the limit cannot be determined. */
+/** The limit on open files to assume if the real limit cannot be determined. */
 const PROCESS_FILES_USUAL = 1024
-/** The C runtime's limit. */
+/** On Windows, the C runtime limits the number of open files. */
 const PROCESS_FILES_WINDOWS = 8192
-/** A cap even for higher limits, because each open file costs kernel memory. */
+/** Higher limits are capped at this value, because each open file costs kernel memory. */
 const PROCESS_FILES_MAX = 128 * 1024
 
 /**
@@ -176,7 +176,7 @@ class BoundedFile implements OpenFile {
 
 let processFilesMax: number | undefined
 
-/** Node raises the soft limit to the hard limit at startup, so this is usually far more than a shell shows. */
+/** Reads the limit on open files. Node raises the soft limit to the hard limit at startup, so it is usually far more than a shell shows. */
 function readProcessFilesMax(): number {
   if (process.platform === 'win32') return PROCESS_FILES_WINDOWS
   try {

@@ -20,7 +20,7 @@ interface ProducerEntry {
 export const RECENT_BATCHES = 16
 
 const RECENT_NUMBERS = 3
-/** Half of a Kafka producer's sequence space, so that a sequence gap is never mistaken for a duplicate. */
+/** The maximum record count of a merged entry. It is half of Kafka's sequence space, so that a gap is never mistaken for a duplicate. */
 const MERGED_RECORDS_MAX = 2 ** 30
 
 /**
@@ -77,7 +77,7 @@ export class ProducerTable {
     const entry = this.#entries.get(id)
     if (isKafkaProducer(id, epoch)) {
       if (entry !== undefined) return checkKafka(entry, epoch, sequenceFirst, recordCount)
-      // If the producer is recent, this batch has overtaken its first batch. An older one may have expired, and is let through.
+      // For a recent producer, this batch must have overtaken the first one. An older producer may have expired, so admit its batch.
       const mayHaveExpired = dateMs !== undefined && !isRecentKafkaProducer(id, dateMs)
       return sequenceFirst === 0 || mayHaveExpired ? ADMIT : UNKNOWN_PRODUCER
     }
@@ -106,7 +106,7 @@ export class ProducerTable {
     if (isKafka && epoch > entry.epoch) entry.recent.length = 0
     if (epoch > entry.epoch) entry.epoch = epoch
     const { recent } = entry
-    // Out of order only where recovery skipped damaged records.
+    // Sequences are out of order only if recovery skipped damaged records.
     if (sequenceFirst !== entry.sequenceNext) recent.length = 0
     recent.push(sequenceFirst, recordCount, baseOffset)
     if (isKafka) entry.sequenceNext = kafkaSequenceAfter(sequenceFirst, recordCount)
@@ -213,7 +213,7 @@ function checkKafka(entry: ProducerEntry, epoch: number, sequenceFirst: number, 
     if (recent[at] === sequenceFirst && recent[at + 1] === recordCount) return recent[at + 2]
   }
   const isMerged = recent.length > RECENT_BATCHES * RECENT_NUMBERS
-  // The difference wraps as sequences do.
+  // The subtraction wraps around, like the sequence numbers.
   return isMerged && ((sequenceFirst - recent[0]) & 0x7fff_ffff) + recordCount <= recent[1]
     ? DUPLICATE
     : OUT_OF_SEQUENCE

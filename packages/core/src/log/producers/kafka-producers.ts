@@ -13,7 +13,7 @@ const SEQUENCES = 2 ** 31
 
 /** A producer may be evicted after being idle for this long. */
 export const KAFKA_PRODUCER_IDLE_MS = 3 * HOUR_MS
-/** Per partition. Producers with unacknowledged batches may exceed the limit. */
+/** The maximum number of Kafka producers per partition. It may be exceeded to keep producers that have unacknowledged batches. */
 export const KAFKA_PRODUCERS_MAX = 10_000
 
 /** `random` must have at least 6 bytes. */
@@ -27,7 +27,7 @@ export const isKafkaProducerId = (id: number): boolean => Number.isSafeInteger(i
 /** Converts a Kafka client's epoch to the epoch stored in batch headers. */
 export const kafkaEpoch = (epoch: number): number => EPOCH_MIN + epoch
 
-/** Takes the epoch as stored in a batch header. */
+/** Whether the id and epoch belong to a Kafka producer. Pass the epoch as it is stored in a batch header. */
 export const isKafkaProducer = (id: number, epoch: number): boolean =>
   epoch >= EPOCH_MIN && id >= UNNAMED_PRODUCER_ID_MIN
 

@@ -10,7 +10,7 @@ import { readWholeFile } from '../../storage/publish-file.js'
 // is kept, as the snapshot for the start of the log. The state can therefore be rebuilt from the batches wherever the log is
 // truncated, and even if any other snapshot is damaged.
 
-/** Replaces the id of a segment whose header is lost. No real segment has this id. */
+/** A placeholder id for a segment whose header is lost. No real segment has this id. */
 export const ID_LOST = 0
 
 /**

@@ -147,7 +147,7 @@ function walkBetween(
   return walkHeaders(file, offset, offsetEnd, onBatch, position)
 }
 
-/** Saves the next open from rescanning the segment. A full disk is ignored. */
+/** Writes a snapshot, so that the next open need not rescan the segment. Ignores a full disk. */
 function saveSnapshot(
   { fs, directory }: ProducerRecoveryOptions,
   { base, offsetEnd }: SegmentSpan,

@@ -22,7 +22,7 @@ export interface RegisteredProducer {
 
 /** The content of a topic's `producers.json`. */
 export interface ProducerRegistry {
-  /** Per partition, the offset below which no idempotent producer has written. Null if none was ever opened for it. */
+  /** Per partition, the offset below which no idempotent producer has written. Null if no such producer was ever opened for it. */
   since: (number | null)[]
   producers: Record<string, RegisteredProducer>
 }

@@ -30,7 +30,7 @@ export function cutTornTail(segment: RecoveringSegment, scan: ScanResult): void 
   segment.file.truncate(position)
 }
 
-/** Copies the segment before mode `tail` truncates acknowledged records. A full disk skips the copy, since the user asked to truncate. */
+/** Copies the segment before mode `tail` truncates acknowledged records. Skipped if the disk is full, since the user asked to truncate. */
 function preserveIfAcknowledged(segment: RecoveringSegment, kind: AfterDamage): void {
   const { options, result, base } = segment
   segment.mustPreserve ||= kind === 'acknowledged'

@@ -99,7 +99,7 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
   for (const base of basesWithSuffix(names, PRODUCERS_SUFFIX + TEMPORARY_SUFFIX)) {
     fs.remove(path.join(directory, producersFileName(base) + TEMPORARY_SUFFIX))
   }
-  // If the partition is in use, the reader pool may be writing these files right now.
+  // Skip this if the partition is in use, because the reader pool may be writing these files right now.
   for (const base of options.isExclusive ? basesWithSuffix(names, SEGMENT_SUFFIX + TEMPORARY_SUFFIX) : []) {
     fs.remove(path.join(directory, segmentFileName(base) + TEMPORARY_SUFFIX))
   }
@@ -141,7 +141,7 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
     isShorter: false,
     kept: [],
   }
-  // If the partition is in use, its sealed segments were checked at the first open, and may be being rewritten now.
+  // If the partition is in use, its sealed segments were checked at the first open, and a rewrite may be in progress.
   const mode = options.isExclusive === false ? 'strict' : options.mode
   for (let ordinal = firstToCheck({ ...options, mode }, bases, sealed); ordinal < bases.length; ordinal++) {
     const base = bases[ordinal]
@@ -389,7 +389,7 @@ function rewriteUnproven({ file }: RecoveringSegment, position: number, dataByte
   file.truncate(Math.max(file.size(), dataBytes))
 }
 
-/** In mode `skip`, returns the range lost at the segment's end, if any, judging by what follows it. */
+/** In mode `skip`, returns the range that was lost at the segment's end, if any. The data after the segment determines its extent. */
 function gapAtEnd(segment: RecoveringSegment, { position, offsetNext, damage }: ScanResult): SegmentGap | undefined {
   const { file } = segment
   const offsetTo = knownEndOffset(segment) ?? offsetNext
@@ -401,7 +401,7 @@ function gapAtEnd(segment: RecoveringSegment, { position, offsetNext, damage }: 
   return { positionFrom: position, positionTo, offsetFrom: offsetNext, offsetTo: Math.max(offsetTo, offsetNext) }
 }
 
-/** Runs before the seal, so that a reader that finds the segment sealed also finds its gaps. */
+/** Saves the segment's gaps. This runs before the seal, so that a reader that finds the segment sealed also finds its gaps. */
 function saveGaps({ options: { fs, directory }, base }: RecoveringSegment, gaps: SegmentGaps): void {
   const exists = fs.exists(path.join(directory, gapsFileName(base)))
   if (gaps.gaps.length > 0) {

@@ -62,7 +62,7 @@ export interface RecoveredPartition {
   /** From `partition.state`. No idempotent producer has written below this offset. */
   producersSince: number
   offsetNext: number
-  /** Lease epoch of the last batch or segment; a new leader's is higher. */
+  /** The lease epoch of the last batch or segment. A new leader uses a higher epoch. */
   epochLast: number
   /** Bytes that were cut from torn tails. */
   cutBytes: number

@@ -7,7 +7,7 @@ import { rewritableBases } from './trim.js'
 export interface CompressStep {
   /** All segments below this base offset are either compressed or permanently skipped. */
   done: number
-  /** Whether more work may remain before the next seal. */
+  /** Whether there may be more segments to compress without waiting for the next seal. */
   isMore: boolean
   /** Why the last segment before `done` could not be compressed. */
   error?: WalrusError

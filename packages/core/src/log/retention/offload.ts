@@ -81,7 +81,7 @@ export function ensureReserve(fs: FileSystem, logDirectory: string): void {
   }
 }
 
-/** Incompressible bytes, because a compressing file system would reserve no space for zeros. */
+/** Returns incompressible bytes. A compressing file system would reserve no space for zeros. */
 function noise(bytes: number): Uint8Array {
   const words = new Int32Array(bytes / 4)
   for (let at = 0, word = 1; at < words.length; at++) {

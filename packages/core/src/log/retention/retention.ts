@@ -3,16 +3,16 @@
  * segment stays, because offsets and the lease epoch would restart at 0 if the segment after it were lost.
  */
 
-/** The minimum to retain. A record is removed once any limit allows it. Without limits, all records are kept. */
+/** How much data to retain. A record is removed as soon as any one limit allows it. Without limits, all records are kept. */
 export interface Retention {
   /**
    * Records younger than this are kept. A segment's age counts from its newest record, or from its sealing if that is
    * earlier.
    */
   ms?: number
-  /** The number of newest bytes of segment files to keep. */
+  /** How many bytes of the newest segment files to keep. */
   bytes?: number
-  /** The number of newest records to keep. */
+  /** How many of the newest records to keep. */
   records?: number
 }
 

@@ -11,7 +11,7 @@ export interface KnownTimes {
   nowMs: number
   /** The wall-clock time at which the topic was created. */
   topicCreatedMs?: number
-  /** The earliest time at which the open segment is known to have been open. Defaults to now. */
+  /** The open segment is known to have existed since this time. Defaults to now. */
   openSinceMs?: number
 }
 

@@ -41,7 +41,7 @@ export function removeOldest(fs: FileSystem, directory: string, bases: readonly 
   for (const base of bases) {
     removeIfExists(fs, path.join(directory, segmentFileName(base)))
     removeIfExists(fs, path.join(directory, indexFileName(base)))
-    // Exists only if the segment is unsealed.
+    // The partial index exists only if the segment is unsealed.
     removeIfExists(fs, path.join(directory, growingIndexFileName(base)))
     removeIfExists(fs, path.join(directory, gapsFileName(base)))
     removeIfExists(fs, path.join(directory, nextIndexFileName(base)))

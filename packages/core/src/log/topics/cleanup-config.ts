@@ -19,13 +19,13 @@ export interface LocalRetention {
 
 /** Cleanup settings. An omitted limit does not apply. */
 export interface CleanupConfig {
-  /** The minimum to retain. */
+  /** How much data to retain. */
   retention?: Retention
-  /** With an object store: the minimum to keep on the local disk. */
+  /** With an object store: how much data to keep on the local disk. */
   localRetention?: LocalRetention
   /** A non-empty segment is rolled at this age, so that retention can remove it. `null`: roll by size only. */
   segmentMs?: number | null
-  /** Whether older records of each key are removed. */
+  /** Whether a record is also removed when its key has a newer record. */
   cleanup?: Cleanup
   /** With `cleanup: 'compact'`: a tombstone is kept at least this long after its segment was sealed. */
   deleteGraceMs?: number
@@ -68,7 +68,7 @@ export function invalidCleanupField({
 }
 
 function isRetention(retention: unknown, names: readonly string[]): boolean {
-  // Other objects without enumerable fields, such as a `Date`, would be serialized as something else.
+  // Require a plain object. A `Date`, for example, has no enumerable fields but would be serialized as something else.
   if (typeof retention !== 'object' || retention === null || !isPlainObject(retention)) {
     return false
   }

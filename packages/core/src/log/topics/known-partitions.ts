@@ -31,7 +31,7 @@ function lastOpeningFile(fs: FileSystem, namespace: string): string | undefined 
   return header && openingFile(header.opening)
 }
 
-/** Tolerates a full disk, because the log must still open so that it can be trimmed. Returns whether the file was created. */
+/** Creates the file, and returns whether it did. Tolerates a full disk, because the log must still open so that it can be trimmed. */
 function createIfRoom(fs: FileSystem, file: string): boolean {
   try {
     fs.open(file, 'create').close()
@@ -133,7 +133,7 @@ export function openKnownPartitions(fs: FileSystem, namespace: string, opening: 
     for (const name of fs.list(topicDirectory))
       if (/^\d+$/.test(name) && isPresent(fs, path.join(topicDirectory, name))) wanted.add(`${topic}.${name}`)
   }
-  // The new header is not synced, so a power failure may bring back the previous one.
+  // Keep the previous open's marker. The new header is not synced, so a power failure may bring back the previous header.
   const previous = lastOpeningFile(fs, namespace)
   const stale = [...names].filter((name) => !wanted.has(name) && name !== previous)
   for (const name of stale) fs.remove(path.join(folder, name))

@@ -27,7 +27,7 @@ const SIBLING_FILES = ['LOCK', 'watermarks', 'stats.json', 'log.id', 'node.json'
 const RESERVED = new Set([...SIBLING_FILES, 'raft'].map((name) => name.toLowerCase()))
 const INTERNAL_TOPICS = ['__cursors', '__walrus_scheduled']
 
-/** Whether a node has a file with exactly this name. Such a topic cannot be stored, but earlier versions registered it anyway. */
+/** Whether a node uses this exact name for a file. A topic with such a name cannot be stored, but earlier versions registered it anyway. */
 export const isNodeFileName = (name: string): boolean => SIBLING_FILES.includes(name)
 
 /**

@@ -17,7 +17,7 @@ export function replicasAsCopies<Options extends { replicas?: number; copies?: n
 
 const withReplicas = new WeakMap<TopicConfig, TopicConfig>()
 
-/** `replicas` is not enumerable, so that a program can still spread a config into options and override `copies`. */
+/** Adds `replicas` as a non-enumerable property, so that an application can still spread a config into options and override `copies`. */
 export function configWithReplicas(config: TopicConfig): TopicConfig {
   if (config.copies === undefined) return config
   if (!withReplicas.has(config))

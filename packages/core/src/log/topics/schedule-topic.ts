@@ -3,7 +3,7 @@ import type { TopicRequest } from './topic-store.js'
 /** The internal topic that holds all scheduled records until they are due. Applications may not use it. */
 export const SCHEDULE_TOPIC = '__walrus_scheduled'
 
-/** Uses small segments, because trimming frees only entire segments. */
+/** The settings of the schedule topic. Its segments are small, because trimming frees only entire segments. */
 export const SCHEDULE_TOPIC_REQUEST: TopicRequest = {
   partitions: 1,
   codec: 'bytes',
@@ -14,7 +14,7 @@ export const SCHEDULE_TOPIC_REQUEST: TopicRequest = {
 /** Limit on a scheduled record's value, key and headers together. On a node, the record must fit in a mailbox of twice this size. */
 export const SCHEDULED_BYTES_MAX = 8 * 1024 * 1024
 
-/** Limits on the items and cancellations in one request to the scheduler. */
+/** The maximum numbers of items and of cancellations in one request to the scheduler. */
 export const SCHEDULE_ITEMS_MAX = 4096
 export const SCHEDULE_CANCELS_MAX = 256
 

@@ -48,7 +48,7 @@ export function alterTopic(fs: FileSystem, directory: string, name: string, requ
   const store = new TopicStore(fs, directory)
   const existing = store.get(name)
   const config = alteredTopicConfig(existing, request, findOwner(fs, directory, existing))
-  // This comes first, because running idempotent producers write to the new partitions without being reopened.
+  // Extend the registry first, because running idempotent producers write to the new partitions without being reopened.
   if (config.partitions > existing.partitions)
     extendRegistry(fs, path.join(directory, name), existing.partitions, config.partitions)
   if (JSON.stringify(config) !== JSON.stringify(existing)) store.replace(config)

@@ -11,7 +11,7 @@ export const SETTINGS_BYTES_MAX = 64 * 1024
 /** `unchecked` means that the file was written by a version without checksums. */
 export type SettingsCheck = 'sound' | 'unchecked' | 'damaged'
 
-/** `durability: 'store'` raises the version, so that older releases report an unsupported version instead of corruption. */
+/** The settings file's version. It is higher with `durability: 'store'`, so that older releases report the version, not corruption. */
 export const settingsVersion = (config: object): number =>
   'durability' in config && config.durability === 'store' ? FORMAT_VERSION + 1 : FORMAT_VERSION
 
@@ -34,7 +34,7 @@ export function checkSettings(bytes: Uint8Array): SettingsCheck {
   }
 }
 
-/** Larger files are not worth a brute-force search. */
+/** The largest file that `repairSettings` tries to repair. A brute-force search would take too long for larger files. */
 const REPAIRABLE_BYTES_MAX = 4096
 
 /**

@@ -86,7 +86,7 @@ export function findOwner(fs: FileSystem, directory: string, config: TopicConfig
   if (owner !== undefined || !mayBeJournal(config)) return owner
   const partition = store.partitionDirectory(config.name, 0)
   if (!fs.exists(partition)) return undefined
-  // Only the writer knows the end offset. The reader throws when it reaches the end.
+  // Only the writer knows the end offset, so read until the reader throws at the end of the log.
   const range = { from: 0, end: Number.MAX_SAFE_INTEGER }
   const judge: BatchJudge = (region, bytes) => areJournalBatches(config.name, region, bytes)
   return unlessUnreadable(() => search(fs, partition, range, judge)) ? 'journal' : undefined
@@ -163,7 +163,7 @@ export function requireSafeSettings(name: string, owner: TopicOwner, request: To
   if (field !== undefined)
     throw ownedTopicError(name, owner, field === 'cleanup' ? "cleanup: 'compact'" : 'a retention', field)
   const { durability } = request
-  // A request from the owner only repeats the log's default. Stored states must be synced, because they replace trimmed events.
+  // The owner's own request only passes on the log's default. Stored states must be synced, because they replace trimmed events.
   if (request.owner !== undefined || durability === undefined || isSynced(durability)) return
   if (durability !== 'none' && owner !== 'states') return
   throw new WalrusError(

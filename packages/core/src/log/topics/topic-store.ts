@@ -30,14 +30,14 @@ import {
 export type Codec = 'bytes' | 'utf8' | 'json' | 'msgpack'
 
 interface DurableEvery {
-  /** Records are acknowledged as with `'os'`, and are on the disk after at most this many milliseconds. */
+  /** Records are acknowledged as with `'os'`, and reach the disk within this many milliseconds. */
   everyMs: number
 }
 
 /** What an acknowledgement guarantees, weakest first. See `docs/guide/durability.md`. */
 export type Durability = 'none' | 'os' | 'disk' | 'store' | DurableEvery
 
-/** The component that keeps its state in a topic: a journaled actor, or an entity kind, in one of its four topics. */
+/** The component that keeps its state in a topic. This is a journaled actor, or an entity kind, which has four topics. */
 export type TopicOwner = 'journal' | 'events' | 'states' | 'answers' | 'inbox'
 
 /** A topic's settings, as stored in its `topic.json`. */
@@ -66,7 +66,7 @@ export interface TopicConfig extends CleanupConfig {
   copies?: number
   /** Set if the topic belongs to a journal or to entities. Only the owner may remove its records. `null` marks an ordinary topic. */
   owner?: TopicOwner | null
-  /** The topic configs set by Kafka clients, under Kafka's names. If one has a native equivalent, the native setting applies. */
+  /** The topic configs set by Kafka clients, under Kafka's names. If a config has a native equivalent, the native setting takes precedence. */
   kafka?: Record<string, string>
   /** When the topic was created, in milliseconds since 1970. */
   createdMs: number
@@ -89,7 +89,7 @@ export class TopicStore {
   readonly #fs: FileSystem
   readonly #directory: string
 
-  /** Takes the namespace's directory. */
+  /** `directory` is the namespace's directory. */
   constructor(fs: FileSystem, directory: string) {
     this.#fs = fs
     this.#directory = directory
@@ -216,7 +216,7 @@ export class TopicStore {
   finishDeletions(): void {
     if (!this.#fs.exists(this.#directory)) return
     const deleted = this.#fs.list(this.#directory).filter((name) => name.startsWith(DELETED_PREFIX))
-    // Otherwise a power failure could undo the rename, and bring back a topic without its files.
+    // Sync first. Otherwise a power failure could undo the rename, and bring back a topic without its files.
     if (deleted.length > 0) this.#fs.syncDirectory(this.#directory)
     for (const name of deleted) removeTopic(this.#fs, path.join(this.#directory, name))
   }
@@ -232,7 +232,7 @@ export class TopicStore {
 
 /** Removes the files of a topic that has already been renamed for deletion. */
 export function removeTopic(fs: FileSystem, directory: string): void {
-  // A link to an unmounted disk. The next open tries again.
+  // The directory may be a link to an unmounted disk. The next open tries again.
   if (!fs.exists(directory)) return
   // Each partition's directory may be a link to another disk, and so may the topic's.
   for (const name of fs.list(directory)) if (/^\d+$/.test(name)) fs.removeTree(path.join(directory, name))
@@ -291,7 +291,7 @@ function invalidField(config: Partial<TopicConfig>): keyof TopicConfig | undefin
   return invalidCleanupField(config)
 }
 
-/** Leaves room for the other settings in `SETTINGS_BYTES_MAX`, even if the file indents thousands of short entries. */
+/** The size limit for Kafka configs. The file stays within `SETTINGS_BYTES_MAX` even with thousands of short, indented entries. */
 const KAFKA_SETTINGS_BYTES_MAX = 8 * 1024
 
 function isKafkaSettings(value: unknown): boolean {
@@ -366,7 +366,7 @@ function mergedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicC
   return config
 }
 
-/** An application written before partitions were added still requests the earlier count, and must keep working. */
+/** Whether a request for `asked` partitions matches the topic. An application that still requests an earlier count must keep working. */
 export function acceptsPartitions({ partitions, initialPartitions = partitions }: TopicConfig, asked: number): boolean {
   return isWithin(asked, initialPartitions, partitions)
 }

@@ -1,5 +1,5 @@
-// Decides which partitions use the WAL. It pays off only while several wait for a sync at the same time. A single partition would
-// write everything twice and save nothing.
+// Decides which partitions use the WAL. The WAL pays off only if several partitions are waiting for a sync at the same time. A single
+// partition would write everything twice and save nothing.
 
 import type { Member } from './wal-member.js'
 
@@ -40,7 +40,7 @@ export class Admission {
     return nowMs - demand.sharedMs >= IDLE_MS
   }
 
-  /** A partition that has left the WAL must earn its score again. */
+  /** Resets the score of a partition that has left the WAL. */
   reset({ demand }: Member): void {
     demand.score = 0
   }

@@ -5,7 +5,7 @@ import type { FileSystem, OpenFile } from '../../storage/file-system.js'
 import { removeIfExists } from '../../storage/publish-file.js'
 import { WAL_FOLDER, walFilePath } from './wal-folder.js'
 
-/** Bounded because replay reads all of a writer's files into memory. */
+/** The maximum number of files kept for pins. A limit is needed because replay reads all of a writer's files into memory. */
 const KEPT_FILES_MAX = 8
 
 /**
@@ -102,7 +102,7 @@ export class WalAppender {
     this.#kept.clear()
   }
 
-  /** The removal is not synced. A file that reappears holds only obsolete entries, and bytes that the segments already have. */
+  /** Removes the retired files, without a sync. If a file reappears, it holds only obsolete entries and bytes that the segments have. */
   removeRetired(): void {
     while (this.hasRetired) {
       const [name] = this.#retired

@@ -15,11 +15,11 @@ export class WalCheck {
     this.#fs = fs
   }
 
-  /** `isLost` means that the WAL is missing or damaged. Any other problem is fixed by a replay. */
+  /** The partition's problem, if any. `isLost` means that the WAL is missing or damaged. A replay fixes any other problem. */
   problemOf(directory: string): (WalProblem & { isLost: boolean }) | undefined {
     const held = ticketIfReadable(this.#fs, directory)
     if (!held?.isCurrent || this.#compare(directory, held.ticket) === undefined) return undefined
-    // A live writer is not detectable on every system, and may have issued or cleared the ticket since its files were read. Check again.
+    // Check again, because a live writer may have issued or cleared the ticket since its files were read. Not every system can detect one.
     this.#contents.delete(writerOf(held.ticket))
     const problem = this.#compare(directory, held.ticket)
     const after = ticketIfReadable(this.#fs, directory)

@@ -47,7 +47,7 @@ export interface WalContents {
   damage: { file: string; position: number }[]
 }
 
-/** A live writer may replace a file between the listing and the read. */
+/** How often to try reading the files. A live writer may replace a file between the listing and the read. */
 const ATTEMPTS_MAX = 8
 
 /** Reads a writer's files. With `ticket`, keeps only that ticket's writes. Throws `FORMAT_VERSION`. */

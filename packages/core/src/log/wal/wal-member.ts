@@ -4,7 +4,7 @@ import type { KnownGood } from '../known-good.js'
 
 /** Callbacks to the partition's writer. They run on the WAL's thread, and must not throw. */
 export interface WalOwner {
-  /** Whether the partition is waiting for a sync now, its own or the WAL's. */
+  /** Whether the partition is currently waiting for a sync, either of its own segments or of the WAL. */
   isWaiting(): boolean
   /** Completes a `requestSync` that returned true. Everything before `point` is durable, and may be acknowledged. */
   onDurable(point: KnownGood): void
@@ -35,7 +35,7 @@ export interface WalMember {
 /** The part of a `PartitionLog` that its member uses. */
 export interface MemberLog {
   readonly directory: string
-  /** Syncs all writes, and returns true. Returns false if a sync could not guarantee that those from `offsetSynced` on are durable. */
+  /** Syncs all writes and returns true. Returns false if a sync could not guarantee that the writes from `offsetSynced` on are durable. */
   maybeSyncFrom(offsetSynced: number): boolean
 }
 
@@ -77,20 +77,20 @@ export class Member implements WalMember {
   offsetCopied = 0
   /** The retired WAL files hold none of the partition's writes from this offset on. */
   offsetRetired = 0
-  /** The earliest times at which a checkpoint may retry the sync request, and retry clearing the ticket. */
+  /** The earliest times at which a checkpoint may repeat its sync request and its attempt to clear the ticket, respectively. */
   askAgainMs = Number.NEGATIVE_INFINITY
   clearAgainMs = Number.NEGATIVE_INFINITY
   /** Whether the partition is queued for the WAL's next round. */
   isRequesting = false
   /** Whether the last write was small enough for the WAL. */
   isSmall = false
-  /** For `Admission`. */
+  /** The state that `Admission` keeps for this partition. */
   readonly demand = { score: 0, isShared: false, sharedMs: 0 }
   readonly #wal: MemberWal
   /** The end of the last write that bypassed the WAL. */
   #offsetBypassed: number
 
-  /** Everything before `end` is durable. */
+  /** Everything before `end` must already be durable. */
   constructor(wal: MemberWal, log: MemberLog, owner: WalOwner, end: KnownGood) {
     this.#wal = wal
     this.log = log

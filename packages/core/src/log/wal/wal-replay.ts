@@ -22,7 +22,7 @@ export interface WalReplay {
   partitions: number
   /** The new names of damaged WAL files. Their partitions keep their tickets, and are handled according to the recovery mode. */
   kept: string[]
-  /** Partitions or topics that could not be replayed. Their WAL files stay, and each retries when it is opened. */
+  /** Partitions or topics that could not be replayed. Their WAL files are kept, and the replay is retried when they are opened. */
   failures: { directory: string; error: unknown }[]
 }
 
@@ -46,7 +46,7 @@ function replayWriter(fs: FileSystem, namespace: string, writer: number, nowMs: 
   for (const directory of partitionDirectories(fs, namespace, replay)) {
     try {
       const held = ticketIfReadable(fs, directory)
-      // An inaccessible state file looks like a missing one. Listing the directory throws in that case.
+      // An inaccessible state file looks like a missing one, so list the directory, which throws if it is inaccessible.
       if (held === undefined && !fs.exists(path.join(directory, STATE_FILE))) listIfDirectory(fs, directory)
       if (held === undefined || writerOf(held.ticket) !== writer) continue
       if (held.isCurrent && !restore(fs, directory, held.ticket, contents)) continue
@@ -71,7 +71,7 @@ function replayWriter(fs: FileSystem, namespace: string, writer: number, nowMs: 
   replay.kept.push(...aside.files)
 }
 
-/** The WAL contains no paths. Partitions are matched by their tickets, so a topic's folder may have been renamed. */
+/** Yields every partition's directory. The WAL matches partitions by ticket, not by path, so a topic's folder may have been renamed. */
 function* partitionDirectories(fs: FileSystem, namespace: string, { failures }: WalReplay): Generator<string> {
   for (const topic of fs.list(namespace)) {
     if (topic.startsWith('.')) continue
@@ -127,11 +127,11 @@ export function ticketIfReadable(fs: FileSystem, directory: string): ReturnType<
   }
 }
 
-/** Whether the files have every write that was made under the ticket and is not synced in its segment. */
+/** Whether the WAL files contain all of the ticket's writes that are not yet synced in their segments. */
 export const isCompleteFor = (ticket: number, { writes, damage }: WalContents): boolean =>
   writes.has(ticket) && damage.length === 0
 
-/** Rewrites even bytes that appear to be present. After a failed sync they can be read, but will never reach the disk. */
+/** Replays the ticket's writes, even those that appear to be present. After a failed sync, bytes can be readable but never reach the disk. */
 function restore(fs: FileSystem, directory: string, ticket: number, contents: WalContents): boolean {
   visitSegments(fs, directory, contents.writes.get(ticket) ?? [], 'write', (file, writes) => {
     for (let first = 0, next = 1; first < writes.length; first = next++) {

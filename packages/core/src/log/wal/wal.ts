@@ -36,7 +36,7 @@ export interface WalOptions {
   checkpointMs?: number
   /** How many segment syncs a checkpoint has in flight. */
   checkpointSyncs?: number
-  /** The score that a partition needs to enter: see `Admission`. With 0, it enters at its first request. */
+  /** The score that a partition needs to enter the WAL (see `Admission`). With 0, it enters on its first request. */
   scoreToEnter?: number
 }
 
@@ -50,9 +50,9 @@ export interface WalCounts {
 
 const CHECKPOINT_BYTES = WAL_FILE_BYTES_MAX / 2
 const CHECKPOINT_MS = 10_000
-/** Leaves one of libuv's four threads for the WAL's own sync. */
+/** The number of concurrent syncs in a checkpoint. It leaves one of libuv's four threads free for the WAL's own sync. */
 const CHECKPOINT_SYNCS = 3
-/** Entering and leaving the WAL cost four syncs, which is not worthwhile for a short burst. */
+/** The default for `scoreToEnter`. Entering and leaving the WAL costs four syncs, which is not worthwhile for a short burst. */
 const SCORE_TO_ENTER = 8
 /** Writing tickets blocks the WAL's thread, so a turn is limited in both steps and time. */
 const TURN_STEPS_MAX = 16
@@ -61,7 +61,7 @@ const TURN_MS_MAX = 2
 const RETRY_MS = 1000
 /** After a failure, no partition enters the WAL for this long. */
 const PAUSE_MS = 10_000
-/** Each frame and file has room to list this many tickets twice: when their partitions enter the WAL, and at a checkpoint. */
+/** The maximum number of tickets. Each frame and file has room to list all of them twice: on entering the WAL, and at a checkpoint. */
 const TICKETS_MAX = 10_000
 const LISTING_BYTES_MAX = 2 * (TICKETS_MAX + 1) * WAL_ENTRY_HEADER_BYTES
 const NEVER = Number.POSITIVE_INFINITY
@@ -168,7 +168,7 @@ export class Wal {
     return !this.#isCommitting && (this.#requesting.length > 0 || this.#listing.length > 0)
   }
 
-  /** Allows at most two files, not counting pinned ones. */
+  /** Whether a checkpoint can begin. There may be at most two files, not counting pinned ones. */
   #isCheckpointPossible(): boolean {
     return !this.#isCommitting && this.#files.hasCurrent && !this.#files.hasRetired
   }
@@ -204,7 +204,7 @@ export class Wal {
   #maybeEnter(member: Member): void {
     const { writer, now } = this.#options
     if (this.#holders.size >= TICKETS_MAX || !this.#hasRoom(0) || now() < this.#pausedUntilMs) return
-    // After a failure there may be two retired files, and a third must wait.
+    // After a failure there may be two retired files. Wait until they are removed before starting a third.
     if (this.#files.hasRetired && !this.#files.hasCurrent && !this.#isRelisting) return
     member.ticket = writer * TICKETS_PER_WRITER + this.#serial++
     member.phase = 'listing'
@@ -233,7 +233,7 @@ export class Wal {
 
   #commit(): void {
     const listed = this.#listing.map((member) => ({ member, ticket: member.ticket }))
-    // A write since the request may have bypassed the WAL.
+    // A write made after the request may have bypassed the WAL.
     const round = this.#requesting.map((member) => ({
       member,
       point: member.isCovered ? { ...member.end } : undefined,
@@ -274,7 +274,7 @@ export class Wal {
     }
   }
 
-  /** No append fails, because the segments hold everything in the failed frame. Each partition syncs its segments and leaves the WAL. */
+  /** Handles a failed frame. No append fails, because the segments hold the same data. Each partition syncs them and leaves the WAL. */
   #fail(error: unknown): void {
     this.#report(error)
     this.#files.discardFrame()
@@ -346,7 +346,7 @@ export class Wal {
     this.#stepsDueMs = Math.min(this.#stepsDueMs, dueMs)
   }
 
-  /** Each step may block for a sync or two. */
+  /** Yields the steps of the background work. Each step may block for a sync or two. */
   *#steps(nowMs: number): Generator<() => void> {
     const { fs, directory, checkpointSyncs = CHECKPOINT_SYNCS } = this.#options
     for (const member of this.#entering) yield () => this.#enter(member)

@@ -47,7 +47,7 @@ export class WatermarkWriter {
   readonly #image: Uint8Array
   readonly #words: Int32Array
   readonly #blockCount: number
-  /** Never truncated, because that would free its backing store. */
+  /** The array is never truncated, because that would free its backing store. */
   readonly #pending: WatermarkSlot[] = []
   #pendingCount = 0
   #file: OpenFile | undefined

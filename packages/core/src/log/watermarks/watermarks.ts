@@ -29,7 +29,7 @@ export function loadWatermarks(fs: FileSystem, directory: string): Region | unde
 export interface WatermarkEntry {
   at: number
   synced: number
-  /** Set if records were acknowledged before they were synced. */
+  /** The acknowledged offset. Set only if records were acknowledged before they were synced. */
   acknowledged?: number
 }
 
