@@ -4,7 +4,7 @@ const STEP_MS_MIN = 20
 const STEP_MS_MAX = 1000
 /** If a check is later than this, the process was suspended or blocked, and could not read responses. */
 const LATE_MS = 500
-/** Progress is ignored after this many attempts have made progress and then failed, since they keep resending the same bytes. */
+/** After this many attempts have made progress and then failed, progress is ignored, because the same bytes are being resent. */
 const SETBACKS_MAX = 3
 
 /**

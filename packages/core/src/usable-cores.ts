@@ -1,10 +1,10 @@
-// The number of cores from which default thread counts are derived. In a container it is often far below the host's.
+// Determines the number of cores on which default thread counts are based. A container often has far fewer than its host.
 
 import { readFileSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
 import { posix } from 'node:path'
 
-/** Each core may get five threads: a writer, two for syncs, a reader and one for actors. Each needs at least 10 to 15 MiB. */
+/** The memory needed per core. A core may get five threads of at least 10 to 15 MiB: a writer, a reader, two for syncs and one for actors. */
 const BYTES_PER_CORE = 128 * 2 ** 20
 const CGROUPS = '/sys/fs/cgroup'
 
@@ -13,7 +13,7 @@ type ReadText = (file: string) => string
 
 let cores: number | undefined
 
-/** The host's cores, within the process's CPU quota, and at most one for each 128 MiB of its memory limit. */
+/** The number of usable cores, capped by the process's CPU quota and by its memory limit (one core per 128 MiB). */
 export function usableCores(): number {
   // Without a limit this is 0, undefined or 2 ** 64, depending on the version of Node.
   cores ??= coresWithin(
@@ -33,7 +33,7 @@ function cpuQuota(read: ReadText): number {
   const [, path] = /^0::(\/.*)$/m.exec(read('/proc/self/cgroup')) ?? []
   const ofVersion1 = (name: string): string => read(`${CGROUPS}/cpu/cpu.cfs_${name}_us`)
   let quota = shareOf(ofVersion1('quota'), ofVersion1('period'))
-  // In version 2, every ancestor's limit applies too.
+  // In cgroup v2, the limit of every ancestor group also applies.
   for (let group = path; group !== undefined; group = posix.dirname(group)) {
     const [max, period] = read(posix.join(CGROUPS, group, 'cpu.max')).split(' ')
     quota = Math.min(quota, shareOf(max, period))

@@ -8,7 +8,7 @@ function recorded() {
   return { clock, emitted, warnings }
 }
 
-test('a warning names each cause once, even in a cycle', () => {
+test('a warning names each cause once, even if the causes form a cycle', () => {
   const { emitted, warnings } = recorded()
   const root = new Error('ExpiredToken')
   const error = new Error('the PUT failed (status 400)', { cause: new Error('status 400', { cause: root }) })

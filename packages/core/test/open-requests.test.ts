@@ -1,7 +1,7 @@
 import { OpenRequests } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 
-test('a reply settles the request with its id exactly once', async () => {
+test('a reply settles the request that has the same id, exactly once', async () => {
   const requests = new OpenRequests<string>(41)
   const sent: number[] = []
   const [first, second] = [requests.ask((id) => void sent.push(id)), requests.ask((id) => void sent.push(id))]

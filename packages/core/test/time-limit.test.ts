@@ -23,7 +23,7 @@ test('slightly late timers do not extend a limit', () => {
   expect(expiryMs(() => 100)).toBe(8100)
 })
 
-test('a limit counts from the last progress', () => {
+test('a limit is measured from the most recent progress', () => {
   const during = (limit: TimeLimit, nowMs: number): number => {
     if (nowMs <= 50_000) limit.progressed(nowMs)
     return 0

@@ -1,4 +1,4 @@
-// What the writer and the parser of an export share. The format is specified in docs/reference/export.md.
+// Definitions shared by the export writer and the export parser. The format is specified in docs/reference/export.md.
 
 // biome-ignore lint/suspicious/noTsIgnore: the bundle has no types, and a first build has no bundle yet.
 // @ts-ignore
@@ -6,7 +6,7 @@ import * as bundled from '@walrus-log/actors/internal/bundle/record-parts.js'
 import type * as RecordParts from '@walrus-log/actors/internal/log/record-parts.js'
 import type { Codec } from '@walrus-log/core'
 
-// Use the bundle: in a clone, importing the module directly would load a second copy of the codecs and producers into every thread.
+// Use the bundle. In a git checkout, a direct import would load a second copy of the codecs and producers into every thread.
 const { unpackValue } = bundled as typeof RecordParts
 export const REDRIVEN_HEADER: string = (bundled as typeof RecordParts).REDRIVEN_HEADER
 
@@ -29,8 +29,8 @@ export const guardCell = (text: string | null): string => text?.replace(UNSAFE, 
 export const unguardCell = (cell: string): string | null => (cell === '' ? null : cell.replace(GUARD, ''))
 
 /**
- * Encodes the result of `JSON.parse` as msgpack. These bytes are part of the export's format, so they must not change with
- * the library behind the codec.
+ * Encodes the result of `JSON.parse` as msgpack. These bytes are part of the export format, so they must not depend on the library that the
+ * codec uses.
  */
 export function packJson(value: unknown): Buffer {
   const parts: Uint8Array[] = []
@@ -78,7 +78,7 @@ export function packJson(value: unknown): Buffer {
 
 export type HeaderEntry = [name: unknown, value: unknown]
 
-/** The entries of stored headers, in order. An object would lose the names that Kafka's producers repeat. Throws if they cannot be decoded. */
+/** Decodes stored headers into ordered entries, or throws. An object would lose duplicate names, which Kafka producers may send. */
 export function headerEntries(packed: Uint8Array): HeaderEntry[] {
   const bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.length)
   const countBytes = bytes[0] === 0xde ? 2 : bytes[0] === 0xdf ? 4 : 0
@@ -92,7 +92,7 @@ export function headerEntries(packed: Uint8Array): HeaderEntry[] {
   return Array.from({ length: count }, (_, at) => [flat[at * 2], flat[at * 2 + 1]])
 }
 
-/** Replaces the header `walrus-redriven` if that header would hide an ingested record from all consumer groups but one. */
+/** The new name of a `walrus-redriven` header that would otherwise hide an ingested record from all consumer groups but one. */
 const WAS_REDRIVEN_HEADER = 'walrus-was-redriven'
 
 /** The headers that an exported record gets in `topic`. */

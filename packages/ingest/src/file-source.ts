@@ -3,8 +3,8 @@ import { gunzip, isGzipDamage } from './gzip.js'
 import { PeekingSource } from './peeking-source.js'
 
 /**
- * Reads the first `sizeBytes` of a file, and leaves any later growth to the next run. The size is stored for resumption before the file is
- * read, so the run must stop exactly there.
+ * Reads the first `sizeBytes` of a file. Data appended later is left for the next run. The size is stored for resuming before the file is
+ * read, so this run must stop exactly there.
  */
 export class FileSource extends PeekingSource {
   readonly #handle: FileHandle
@@ -69,7 +69,7 @@ export class GzipSource extends PeekingSource {
       if (!done) this.#piece = value
       return !done
     } catch (error) {
-      // The file was intact when it was checked, so it has changed since. The rest is reported as missing.
+      // The file was intact when it was checked, so it must have changed since. The rest is reported as missing.
       if (isGzipDamage(error)) return false
       throw error
     }

@@ -2,7 +2,7 @@ import { type FileHandle, open } from 'node:fs/promises'
 import { createGunzip } from 'node:zlib'
 import { systemErrorCode } from '@walrus-log/core'
 
-// Files compressed by gzip (RFC 1952). They are always read as a stream, so memory does not depend on how far they expand.
+// Reads gzip files (RFC 1952). They are always streamed, so memory use does not depend on their decompressed size.
 
 const MAGIC = Buffer.from([0x1f, 0x8b, 0x08])
 /** The CRC and the length of a member's content. */
@@ -13,11 +13,11 @@ const PIECE_BYTES = 256 * 1024
 /** The trailer of a gzip file, which describes the content of its last member. Most files have only one member. */
 export interface GzipTrailer {
   crc: number
-  /** Modulo 2^32. */
+  /** The length of the content, modulo 2^32. */
   bytes: number
 }
 
-/** Returns undefined if the file is not gzip. Goes by the content, not the name. */
+/** Reads a gzip file's trailer. Returns undefined if the content is not gzip, whatever the file's name. */
 export async function gzipTrailerOf(path: string, fileBytes: number): Promise<GzipTrailer | undefined> {
   const handle = await open(path, 'r')
   try {
@@ -67,7 +67,7 @@ export async function* gunzip(handle: FileHandle, fileBytes: number): AsyncGener
   }
 }
 
-/** `end`: the position in the file after the piece. */
+/** Reads the file in pieces. Each piece's `end` is the file position after it. */
 async function* piecesOf(handle: FileHandle, from: number, to: number): AsyncGenerator<Buffer & { end: number }> {
   for (let position = from; position < to; ) {
     const length = Math.min(PIECE_BYTES, to - position)
@@ -78,7 +78,7 @@ async function* piecesOf(handle: FileHandle, from: number, to: number): AsyncGen
   }
 }
 
-/** Up to `length` bytes of the content from `position` on. Everything before them has to be decompressed too. */
+/** Reads up to `length` bytes of the content, starting at `position`. All earlier bytes have to be decompressed too. */
 export async function readGzip(
   handle: FileHandle,
   fileBytes: number,
@@ -95,7 +95,7 @@ export async function readGzip(
   return Buffer.concat(parts)
 }
 
-/** The length of the content. Decompresses all of it, and so checks it against its checksums. */
+/** Returns the length of the content. This decompresses the whole file, which also verifies its checksums. */
 export async function gzipContentBytes(path: string, fileBytes: number, signal?: AbortSignal): Promise<number> {
   const handle = await open(path, 'r')
   try {

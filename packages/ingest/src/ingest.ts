@@ -35,12 +35,12 @@ import { verify } from './verify/verify.js'
 /** With 0 producers, all work is done on this thread. */
 type RunOptions = FilledIngestOptions & { producers: number; isCluster: boolean }
 
-/** The directories of topics that a run is ingesting files into. The log's lock does not exclude a second run on the same open log. */
+/** The directories of the topics that files are being ingested into. The log's lock does not prevent a second run on the same open log. */
 const topicsInUse = new Set<string>()
 
 const isExport = ({ layout }: OpenInput): boolean => layout.format === 'export'
 
-/** Null if a size is unknown. */
+/** The total size of the inputs, or null if any size is unknown. */
 function bytesOf(inputs: readonly OpenInput[]): number | null {
   const sizes = inputs.map(({ sizeBytes }) => sizeBytes)
   return sizes.includes(null) ? null : sizes.reduce((sum: number, size) => sum + (size ?? 0), 0)
@@ -59,7 +59,7 @@ export type Connect = (
   options: Pick<IngestOptions, 'timeoutMs' | (typeof CREDENTIALS)[number]> & { signal: AbortSignal | undefined },
 ) => Promise<Walrus>
 
-/** Reads records from files or standard input into a topic. `ingest` in `@walrus-log/cluster` is its public form. */
+/** Reads records from files or standard input into a topic. The public API is `ingest` in `@walrus-log/cluster`. */
 export async function ingest(options: IngestOptions, hooks: IngestHooks, connect: Connect): Promise<IngestSummary> {
   const filled = fillOptions(options)
   const isDefault = filled.files.length === 0
@@ -170,7 +170,7 @@ function checkRecords(inputs: readonly OpenInput[], { resume, columns, skipLines
   )
 }
 
-/** A shell glob may list `app.log.1` first during log rotation. A resumed run then still uses the existing topic of `app.log`. */
+/** Chooses the topic name. During log rotation a shell glob may list `app.log.1` first, but a resumed run keeps the topic of `app.log`. */
 async function nameOfTopic(
   walrus: Walrus,
   name: string,
@@ -240,7 +240,7 @@ async function openTarget(
   isExported: boolean,
 ): Promise<Target> {
   const existing = (await walrus.topics()).find((topic) => topic.name === name)
-  // A topic of bytes holds any exported value exactly.
+  // A topic with the `bytes` codec can store any exported value unchanged.
   if (existing !== undefined && existing.codec !== codec && !(isExported && existing.codec === 'bytes')) {
     throw new WalrusError(
       'TOPIC_MISMATCH',
@@ -320,7 +320,7 @@ class IngestRun {
     try {
       return this.#walrus.stats()
     } catch (error) {
-      // Only the thread that opened the log has its counters.
+      // The counters are available only on the thread that opened the log.
       if (!isWalrusError(error) || error.field !== 'thread') throw error
       return { writers: [], syncs: 0, ackLatencyMs: { p50: 0, p99: 0, p999: 0 } }
     }
@@ -396,7 +396,7 @@ class IngestRun {
     })
   }
 
-  /** Null if it was interrupted. */
+  /** Verifies the ingested records. Returns null if the verification was interrupted. */
   async #verify(flushed: FlushReply[]): Promise<VerifyResult | null> {
     const { topic, nextBefore } = this.#target
     const { signal, onProgress } = this.#hooks
@@ -448,7 +448,7 @@ function trimmedText({ partition, first }: { partition: number; first: number })
   return `partition ${partition} now starts at offset ${first}: retention or a trim has deleted the earlier records, so they cannot be read back`
 }
 
-/** From the first record sent to the last one acknowledged. */
+/** The time from sending the first record to the acknowledgement of the last one. */
 function secondsOf(flushed: readonly FlushReply[]): number {
   const times = flushed.flatMap(({ time }) => (time ? [time] : []))
   if (times.length === 0) return 0

@@ -81,7 +81,7 @@ function unlockable(directory: string, reason: string, cause: unknown): WalrusEr
   return new WalrusError('INVALID_ARGUMENT', message, { field: 'directory', cause })
 }
 
-/** Overwrites in place, which works on a full disk. If the file is new and the disk is full, it stays empty. */
+/** Overwrites the lock file in place, which works even on a full disk. If the file is new and the disk is full, the file stays empty. */
 function writeHolder(descriptor: number): void {
   try {
     const text = Buffer.from(`${process.pid}\n${processSpace()}`)
@@ -93,8 +93,8 @@ function writeHolder(descriptor: number): void {
 }
 
 /**
- * Identifies the PID namespace, or returns '' if the system has none. Each container numbers its processes from 1, and several may
- * share their host's name.
+ * Identifies the PID namespace, or returns '' if the system has none. Each container numbers its processes from 1, and several containers
+ * may have the same host name.
  */
 function processSpace(): string {
   try {
@@ -104,7 +104,7 @@ function processSpace(): string {
   }
 }
 
-/** Empty on Windows, where a locked file cannot be read through another descriptor. */
+/** Reads the lock file. Returns '' on Windows, where a locked file cannot be read through another descriptor. */
 function readHolder(descriptor: number): string {
   const buffer = Buffer.alloc(512)
   try {

@@ -50,10 +50,10 @@ function tryLockInBun(descriptor: number): boolean {
 }
 
 /**
- * Loads the addon by path, because on Alpine Linux the library looks for a build that does not exist. The generic Linux build works
- * there, since it needs only common C library functions.
+ * Loads the addon by path, because on Alpine Linux the library looks for a build that does not exist. The generic Linux build works there,
+ * since it needs only common C library functions.
  *
- * Only the thread that opens a log loads it, because it would add considerably to the other threads' startup time.
+ * Only the thread that opens a log loads the addon, because loading it would considerably slow the startup of the other threads.
  */
 function loadLocks(): NativeLocks {
   const build = `${process.platform}-${process.arch}`

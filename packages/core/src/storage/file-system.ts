@@ -11,22 +11,22 @@ export interface FileSystem {
   makeDirectory(directory: string): void
   /** Makes created, renamed and removed entries of the directory durable. */
   syncDirectory(directory: string): void
-  /** Close `to` and all files below `from` first, or Windows refuses. Retries briefly while other threads are reading them. */
+  /** On Windows, `to` and all files below `from` must be closed first. Retries briefly while other threads are reading them. */
   rename(from: string, to: string): void
   remove(path: string): void
   /** Removes a path recursively. If it is a link to a directory, that directory's contents are removed too. */
   removeTree(directory: string): void
   /** Throws if the OS cannot determine the answer. */
   exists(path: string): boolean
-  /** Set if this file system reads stubs. It offers the same files, but a read that needs the object store throws `COLD_READ`. */
+  /** Set if this file system reads stubs: a view of the same files that throws `COLD_READ` if a read needs the object store. */
   readonly local?: FileSystem | undefined
 }
 
 /** The extra members of an open stub. A stub presents the original file's bytes and size, and is read-only. */
 export interface OpenStub {
-  /** Set by the reader: segments from this offset on are not read ahead. */
+  /** The reader sets this to limit read-ahead. Segments at or after this offset are not prefetched. */
   offsetEnd: number
-  /** Drops the bytes from all caches because they failed a check, and returns the keys of their objects. */
+  /** Evicts a byte range that failed a check from all caches. Returns the keys of the objects that hold the range. */
   distrust(position: number, length: number): string[]
 }
 

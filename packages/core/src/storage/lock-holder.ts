@@ -22,7 +22,7 @@ export function isLockHeld(directory: string): boolean {
   }
 }
 
-/** The device of the file's mount, as `/proc/locks` lists it. On btrfs, `stat` reports a different device for each subvolume. */
+/** The device number of the file's mount, as listed in `/proc/locks`. On btrfs, `stat` reports a different device for each subvolume. */
 function mountedDevice(file: string): number[] {
   const descriptor = fs.openSync(file, 'r')
   try {

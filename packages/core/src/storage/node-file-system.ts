@@ -7,7 +7,7 @@ const FLAGS = { read: 'r', write: 'r+', create: 'wx+' } as const
 /** The error codes for a path that does not exist, or that this process cannot access. */
 const NOT_THERE = ['ENOENT', 'ENOTDIR', 'EACCES', 'EPERM', 'ELOOP', 'ENAMETOOLONG']
 
-/** The codes with which Windows refuses to replace an open file, or to rename its directory. Elsewhere, `EACCES` always means permissions. */
+/** The errors that Windows returns for replacing an open file or renaming its directory. Elsewhere, `EACCES` is always a permission error. */
 const IN_USE = ['EPERM', 'EBUSY', ...(process.platform === 'win32' ? ['EACCES'] : [])]
 
 /** Delays between rename attempts. They total about a second, which is enough for a read or a virus scan to finish. */
@@ -82,7 +82,7 @@ class NodeFile implements OpenFile {
       } catch (removed) {
         error = removed as Error
       }
-      // The close was deferred, because another file could have reused the descriptor before the sync began.
+      // Close only now. Otherwise another file could have reused the descriptor before the sync began.
       if (--this.#syncs === 0 && this.#isClosed) fs.closeSync(this.#descriptor)
       done(error)
     })
@@ -157,7 +157,7 @@ export class NodeFileSystem implements FileSystem {
     }
   }
 
-  /** If this process cannot read the directory, it did not create its entries, and need not sync it. */
+  /** Syncs a directory unless it is unreadable. This process cannot have created the entries of such a directory. */
   #syncIfReadable(directory: string): void {
     try {
       this.syncDirectory(directory)
@@ -206,8 +206,8 @@ export class NodeFileSystem implements FileSystem {
 
   exists(file: string): boolean {
     if (fs.existsSync(file)) return true
-    // `existsSync` also returns false if the lookup failed, such as from lack of memory or an unresponsive server. Check again, because
-    // a file that is considered missing gets replaced.
+    // `existsSync` also returns false if the lookup failed, for example on an unresponsive server or without enough memory. Check again,
+    // because a file that is considered missing gets replaced.
     try {
       return fs.statSync(file, { throwIfNoEntry: false }) !== undefined
     } catch (error) {

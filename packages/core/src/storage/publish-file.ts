@@ -53,7 +53,7 @@ export function removeQuietly(fs: FileSystem, temporary: string): void {
   try {
     fs.remove(temporary)
   } catch {
-    // The next write under this name removes it first.
+    // If the file remains, the next write under this name removes it.
   }
 }
 
@@ -65,7 +65,7 @@ export function removeIfExists(fs: FileSystem, name: string): void {
   }
 }
 
-/** Enough for the largest such file. A registry of 10,000 producers takes up to about 60 MB. */
+/** The default size limit for reading a whole file. The largest one, a registry of 10,000 producers, takes up to about 60 MB. */
 const WHOLE_FILE_BYTES_MAX = 256 * 1024 * 1024
 
 /** Reads a small file. If the file is larger than `bytesMax`, reads `bytesMax + 1` bytes, so that its decoder rejects it. */

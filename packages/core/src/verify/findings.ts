@@ -2,18 +2,18 @@
 export type FindingKind =
   /** Corrupt or missing batches, followed by intact ones. */
   | 'batches'
-  /** A batch with a valid checksum, whose producer wrote wrong record lengths. Repair leaves it unchanged. */
+  /** A batch that has a valid checksum but wrong record lengths, as written by its producer. Repair leaves it unchanged. */
   | 'records'
   /** A torn write or corruption at the end of a partition. The two cannot be distinguished. */
   | 'tail'
   /** A corrupt segment header. */
   | 'header'
-  /** A missing segment that other files show to have existed. */
+  /** A segment is missing, although other files show that it existed. */
   | 'missing'
   /** An index that is corrupt or does not match its segment. */
   | 'index'
   | 'gaps'
-  /** One of the two copies of a redundant part of a compressed segment is corrupt. */
+  /** A compressed segment stores some parts twice, and one of the copies is corrupt. */
   | 'compression'
   /** A corrupt producer snapshot or producer registry. */
   | 'producers'
@@ -32,7 +32,7 @@ export type FindingKind =
   /** A format that this version does not support. Repair leaves it unchanged. */
   | 'version'
 
-/** A problem with its file, byte range and offset range. Ends are exclusive, and undefined if unknown. */
+/** A problem found in a file, with its byte range and offset range. The end of a range is exclusive, and undefined if unknown. */
 export interface Finding {
   kind: FindingKind
   topic: string

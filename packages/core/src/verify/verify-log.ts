@@ -35,10 +35,10 @@ export interface VerifyOptions {
 
 export interface TopicReport {
   topic: string
-  /** Findings about the topic's own files. Each partition has its own. */
+  /** Findings about the topic's own files. Findings about a partition are in that partition's report. */
   findings: Finding[]
   partitions: PartitionReport[]
-  /** The originals that a repair has saved. */
+  /** The paths of the original files that a repair has saved. */
   kept: string[]
   /** The findings that remain after a repair. */
   remaining: Finding[]
@@ -55,9 +55,9 @@ export function* verifyLog(given: VerifyOptions): Generator<TopicReport, void, u
     throw new WalrusError('UNKNOWN_TOPIC', `there is no topic ${JSON.stringify(topic)} in ${directory}; ${known}`)
   }
   try {
-    // A repair must not write to an empty mount point, and a check must not overlook it.
+    // Otherwise a repair could write to an empty mount point, and a check could overlook the missing disk.
     requireKnownPartitions(fs, directory)
-    // Replay for all topics, as an open would. A partition whose replay fails keeps its ticket, and is reported below.
+    // Replay the WAL for all topics, as an open would. A partition whose replay fails keeps its ticket, and is reported below.
     if (options.repair !== undefined) replayWal(fs, directory, options.nowMs)
     const walCheck = new WalCheck(fs)
     const region = options.beside ? undefined : loadWatermarks(fs, directory)
@@ -89,7 +89,7 @@ function takeOptions(given: VerifyOptions): VerifyOptions {
   return options
 }
 
-/** A topic's directory has settings, or at least a partition. */
+/** Whether a directory belongs to a topic: it must contain a settings file or a partition. */
 function isTopic(fs: FileSystem, directory: string): boolean {
   if (!isName(path.basename(directory))) return false
   return fs.exists(path.join(directory, CONFIG_FILE)) || fs.exists(path.join(directory, '0'))
@@ -133,7 +133,7 @@ function verifyTopic(
   return report
 }
 
-/** A finding may be caused by a file that is being changed. It counts as corruption if it persists for this many attempts. */
+/** A file that is being changed can cause a false finding. A finding counts as corruption only if it persists for this many attempts. */
 const ATTEMPTS_MAX = 4
 
 /**
@@ -153,7 +153,7 @@ function verifyBeside(fs: FileSystem, directory: string, place: PartitionPlace):
   }
 }
 
-/** Without a writer, the segments may lack records that are only in the write-ahead log. */
+/** Verifies a partition that has no running writer. Its segments may lack records that are only in the write-ahead log. */
 function verifyAtRest(fs: FileSystem, place: PartitionPlace, walCheck: WalCheck): PartitionReport {
   const report = verifyPartition(fs, place)
   if (report.findings.some(({ kind }) => kind === 'version')) return report
@@ -161,7 +161,7 @@ function verifyAtRest(fs: FileSystem, place: PartitionPlace, walCheck: WalCheck)
   if (problem === undefined) return report
   const { isLost, ...where } = problem
   const finding: Finding = { kind: 'wal', topic: place.topic, partition: place.partition, ...where, advice: ADVICE.wal }
-  // Until the WAL is replayed, the segments look corrupt. Omit those findings, whose advice would discard recoverable records.
+  // Until the WAL is replayed, the segments look corrupt. Omit those findings, because following their advice would lose recoverable data.
   report.findings = isLost ? [finding, ...report.findings] : [finding]
   return report
 }
@@ -200,7 +200,7 @@ function checkRegistry(fs: FileSystem, directory: string, topic: string): Findin
   }
 }
 
-/** Lists the existing directories, because the settings may be corrupt. */
+/** Lists a topic's partitions by their directories, because the settings may be corrupt. */
 function partitionsOf(fs: FileSystem, directory: string, topic: string): PartitionPlace[] {
   const names = fs.list(path.join(directory, topic)).filter((name) => /^(0|[1-9]\d{0,3})$/.test(name))
   const partitions = names.map(Number).sort((left, right) => left - right)

@@ -40,7 +40,7 @@ export interface PartitionPlace {
   topic: string
   partition: number
   directory: string
-  /** Records below this offset are known to have been synced, so their absence counts as corruption. */
+  /** Records below this offset are known to have been synced. If one is missing, that counts as corruption. */
   acknowledged?: number
 }
 
@@ -82,7 +82,7 @@ class PartitionCheck {
   readonly #place: PartitionPlace
   readonly #report: PartitionReport
   #bases: number[] = []
-  /** Loaded when it is first needed. */
+  /** The partition's first offset, loaded on first use. */
   #offsetFirst: number | undefined
 
   constructor(fs: FileSystem, place: PartitionPlace) {

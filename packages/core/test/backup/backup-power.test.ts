@@ -62,7 +62,7 @@ const replacements: [string, (disk: SimulatedDisk, directory: string) => void][]
 ]
 
 test.each(replacements)(
-  'a backup stays intact after a power failure at any call while it replaces a segment that %s',
+  'a backup stays intact if the power fails at any call while it replaces a segment that %s',
   (_, replace) => {
     const disk = new SimulatedDisk()
     for (const directory of [LOG, COPY]) disk.makeDirectory(directory)
@@ -90,7 +90,7 @@ test.each(replacements)(
   },
 )
 
-test('a backup that is rerun after a kill at any call is durable when it completes', () => {
+test('a backup that was killed at any call is durable once a rerun completes', () => {
   const disk = trimmedLog()
   for (let calls = 0, isDone = false; !isDone; calls++) {
     const again = disk.clone()

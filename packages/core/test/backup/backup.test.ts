@@ -26,7 +26,7 @@ import { UnsyncedFileSystem } from '../support/unsynced-file-system.js'
 const disk = new UnsyncedFileSystem()
 const SMALL = { segmentBytes: 4096 }
 const LONG = 'x'.repeat(1500)
-/** The strides at which tests interrupt a backup: every nth step, and every nth file system call. */
+/** Tests interrupt a backup at every nth step, or at every nth file system call. These constants are the two values of n. */
 const STEPS = strideOf(2)
 const CALLS = strideOf(5)
 
@@ -74,7 +74,7 @@ const numbered = (from: number, to: number): string[] =>
   Array.from({ length: to - from }, (_, index) => `${from + index} ${LONG}`)
 
 describe('a backup', () => {
-  test('copies a single generation of each segment, whenever compaction runs', () => {
+  test('never mixes two generations of a segment if compaction runs concurrently', () => {
     for (let step = 1, isOver = false; !isOver; step += STEPS) {
       const { directory, target, partition } = setUp()
       const log = openPartition(partition, { segmentEntries: 4 })
@@ -90,7 +90,7 @@ describe('a backup', () => {
     }
   })
 
-  test("of a compacted topic has no value older than the backup's start, despite concurrent writes and compaction", () => {
+  test('of a compacted topic has no value that was already superseded when the backup started', () => {
     for (let step = 1, isOver = false; !isOver; step += STEPS) {
       const { directory, target, partition, copy } = setUp()
       new TopicStore(disk, directory).open('t', { cleanup: 'compact' }, { durability: 'os' }, 1)
@@ -115,7 +115,7 @@ describe('a backup', () => {
     }
   })
 
-  test('ends at the offset that the log had at its start, even if that segment is sealed and compressed before it is copied', () => {
+  test('ends where the log ended when the backup started, even if the last segment is sealed and compressed meanwhile', () => {
     const { directory, target, partition, copy } = setUp()
     const log = openPartition(partition, SMALL)
     for (const value of numbered(0, 3)) append(log, value)
@@ -128,7 +128,7 @@ describe('a backup', () => {
     expect(reopenedValues(copy, SMALL)).toEqual(numbered(0, 3))
   })
 
-  test('copies a compacted segment whose index a crash left under its temporary name', () => {
+  test('copies a compacted segment even if a crash left its index under a temporary name', () => {
     const { directory, target, partition } = setUp()
     const log = openPartition(partition, { segmentEntries: 4 })
     for (let count = 0; count < 16; count++) appendKeyed(log, [{ key: `k${count % 3}`, value: `${count}` }])
@@ -199,7 +199,7 @@ describe('a backup', () => {
     expect(fs.existsSync(copy)).toBe(true)
   })
 
-  test('drops the records that the log has trimmed, even if the two no longer overlap', () => {
+  test('drops the records that the log has trimmed, even if the backup and the log no longer overlap', () => {
     const { directory, target, partition, copy } = setUp()
     fill(partition, numbered(0, 6))
     backup(directory, target)
@@ -246,7 +246,7 @@ describe('a backup', () => {
     restored.close()
   })
 
-  test("opens although a power failure removed the log's segment files and the log started a new segment", () => {
+  test('can be opened after the log lost its segment files in a power failure and started a new segment', () => {
     const { directory, target, partition, copy } = setUp()
     fill(partition, ['a', 'b'])
     registerProducer(disk, path.join(directory, 't'), 'orders', [0])
@@ -377,7 +377,7 @@ describe('a backup', () => {
     log.close()
   })
 
-  test('keeps records that a repair has since skipped in the log, and copies the later ones', () => {
+  test('keeps its copies of records that a repair later skipped in the log, and copies the newer records', () => {
     for (const byte of [10, 300]) {
       const { directory, target, partition, copy } = setUp()
       fill(partition, numbered(0, 8))
@@ -412,7 +412,7 @@ describe('a backup', () => {
     expect(reopenedValues(copy, SMALL)).toEqual(['a', 'b'])
   })
 
-  test('that refuses one topic writes nothing for the others', () => {
+  test('writes nothing for any topic if one topic is refused', () => {
     const { directory, target, partition, copy } = setUp()
     const other = path.join(directory, 'a', '0')
     new TopicStore(disk, directory).open('a', {}, { durability: 'os' }, 1)

@@ -50,7 +50,7 @@ function restored(original: SimulatedDisk): Record<string, string> {
 const BEFORE = { grown: '0 abc', replaced: '0 old', trimmed: '0 abc' }
 const AFTER = { added: '0 x', grown: '0 abcdef', replaced: '0 n', trimmed: '2 cd' }
 
-/** A backup, and a log that has changed in every way since. */
+/** Creates a log and its backup, and then applies every kind of change to the log. */
 function changedLog(): SimulatedDisk {
   const disk = new SimulatedDisk()
   for (const directory of [LOG, COPY]) disk.makeDirectory(directory)
@@ -66,7 +66,7 @@ function changedLog(): SimulatedDisk {
   return disk
 }
 
-test('a backup that dies at any call leaves the previous one or the new one, and the next run completes it', () => {
+test('a backup that dies at any call leaves either the old or the new backup, and the next run completes it', () => {
   const disk = changedLog()
   const seen = new Set<string>()
   for (let calls = 0, isDone = false; !isDone; calls++) {
@@ -110,7 +110,7 @@ test('staged files are dropped if the backup has changed since they were staged'
   expect(restored(disk)).toEqual(AFTER)
 })
 
-test("a backup drops a topic's files that the log does not have", () => {
+test("files that the log's topic does not have are removed from the backup", () => {
   const disk = changedLog()
   publishFile(disk, path.join(COPY, 'grown'), 'trial.json', Buffer.from('{}'))
   backUp(disk)

@@ -50,7 +50,7 @@ describe('compaction', () => {
     expect(short(readKeyed(directory, 0, 12))).toEqual(['3:c=1', ...left])
     expect(short(readKeyed(directory, 7, 12))).toEqual(left.slice(3))
     expect(findings(directory)).toEqual([])
-    // Keys in the open segment count only once it is sealed and another segment follows it.
+    // Compaction considers the open segment's keys only after that segment is sealed and another one follows it.
     appendKeyed(log, [put('x', '1')])
     appendKeyed(log, [put('x', '2'), put('x', '3'), put('x', '4')])
     expect(compact(directory, log).rewritten).toBe(1)
@@ -261,7 +261,7 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('leaves a segment that can become the last one when all later segments are removed', () => {
+  it('writes a segment that still works as the last one when all later segments are removed', () => {
     const { directory, log } = logOf(ab)
     compact(directory, log)
     log.close()
@@ -291,7 +291,7 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('leaves segments whose surviving records appear in a dump', () => {
+  it('writes segments whose surviving records can be dumped', () => {
     const { directory, log } = logOf(ab)
     compact(directory, log)
     const items = [...dumpSegment(nodeFs, path.join(directory, segmentFileName(3)))]
@@ -304,7 +304,7 @@ describe('compaction', () => {
 })
 
 describe('compaction against a model', () => {
-  it('keeps the latest record of each key in order and restores no deleted key, whenever it runs', () => {
+  it('keeps the latest record of each key in order, and never resurrects a deleted key', () => {
     const key = fc.constantFrom('a', 'b', 'c', 'd', null)
     const record = fc.record({ key, value: fc.option(fc.constantFrom('', 'v', 'w'.repeat(90)), { freq: 4 }) })
     const step = fc.oneof(
@@ -344,7 +344,7 @@ describe('compaction against a model', () => {
   })
 })
 
-/** Checks the records that a reader must find from offset `from`, however much was compacted. */
+/** Checks the records that a reader must find from offset `from` on, regardless of how far compaction got. */
 function checkAgainst(written: readonly Keyed[], found: readonly KeyedRecord[], from: number): void {
   const byOffset = new Map(found.map((record) => [record.offset, record]))
   const latest = new Map<string, number>()
@@ -444,7 +444,7 @@ describe('a crash or a failure during compaction', () => {
     console.log(`${seeds} seeds from ${from}: ${JSON.stringify(counts)}`)
   }, 600_000)
 
-  /** Appends without faults, and in between compacts, compresses, crashes and loses power. */
+  /** Alternates fault-free appends with compaction, compression, crashes and power failures. */
   function story(seed: number, counts: { passes: number; deaths: number; failures: number }): void {
     const random = randomOf(seed)
     const disk = new SimulatedDisk(randomOf(seed ^ 0x5bd1_e995))

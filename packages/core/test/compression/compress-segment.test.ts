@@ -32,7 +32,7 @@ function logOf(count: number, bytes?: number): { directory: string; values: stri
 }
 
 describe.each<Compression>(['lz4', 'zstd'])('a segment compressed by %s', (compression) => {
-  it('is smaller than the raw one, and reads the same bytes at any position and length', () => {
+  it('is smaller than the raw one, and returns the same bytes for any position and length', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentBytes: 64 * 1024 * 1024, segmentEntries: 12 })
     // Small batches, one that nearly fills a block, and one of several blocks.
@@ -211,7 +211,7 @@ describe('a crash or a failure during compression', () => {
   }
 
   it.each([false, true])(
-    'leaves the raw or the compressed file intact, at whichever call the process dies (power lost: %s)',
+    'leaves either the raw or the compressed file intact if the process dies at any call (power lost: %s)',
     (isPowerLost) => {
       const seen = new Set<boolean>()
       const dieAt = (call: number, seed: number): boolean => {

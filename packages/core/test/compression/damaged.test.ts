@@ -17,7 +17,7 @@ import { UnsyncedFileSystem } from '../support/unsynced-file-system.js'
 const nodeFs = new UnsyncedFileSystem()
 const SEGMENT = 64
 const HEADS = 128
-/** Every nth bit is flipped, and at least one in each byte. */
+/** The stride between flipped bits. It is small enough to hit every byte. */
 const BITS = strideOf(5)
 
 /** A log with one topic. Segments 0 and 2 are compressed and hold two records each; segment 4 is open and holds one. */
@@ -47,7 +47,7 @@ function found(partition: string, recovery: 'strict' | 'tail' | 'skip') {
 }
 
 describe('a compressed segment', () => {
-  it('passes verification, which detects any flipped bit', () => {
+  it('passes verification when intact, and fails it after any flipped bit', () => {
     const { directory, file } = logOf()
     expect(findings(directory)).toEqual([])
     const damaged = file(0)
@@ -174,7 +174,7 @@ describe('a compressed segment', () => {
     refusal('FORMAT_VERSION', () => openPartition(partition))
   })
 
-  it('is dumped like a raw one, with its codec and block count', () => {
+  it('is dumped like a raw one, and the dump includes its codec and block count', () => {
     const { file } = logOf()
     const items = [...dumpSegment(nodeFs, file(0).path)]
     expect(items[0]).toMatchObject({ type: 'segment', baseOffset: 0, compression: 'zstd', blocks: 1 })

@@ -152,7 +152,7 @@ class Story {
 }
 
 describe('an assignment', () => {
-  it('gives each partition one owner at a time in rising generations, grants none while paused, and ends balanced', () => {
+  it('gives each partition one owner at a time, grants nothing while paused, and ends up balanced', () => {
     check(
       fc.tuple(fc.integer({ min: 1, max: 7 }), fc.array(action, { maxLength: 80, size: 'medium' })),
       ([partitions, actions]) => {

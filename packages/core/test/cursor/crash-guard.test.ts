@@ -7,7 +7,7 @@ import { refusal } from '../support/partition.js'
 
 const KEY = { group: 'g', topic: 't', createdMs: 1, partition: 0, generation: 1 }
 
-/** One partition, and the successive processes that own it. */
+/** Simulates one partition and the processes that own it, one after another. */
 class Owners {
   cursor: Cursor = { offset: 0 }
   commits = 0
@@ -93,7 +93,7 @@ describe('a record that crashes its process', () => {
     [1, 4],
     [2, 5],
     [5, 8],
-  ])('with %i tries is dead-lettered after %i crashes, and no other record is', (tries, crashes) => {
+  ])('is the only record that is dead-lettered, with a limit of %i tries and after %i crashes', (tries, crashes) => {
     expect(new Owners(100).run([50], tries)).toEqual({ crashes, buried: [50] })
   })
 
@@ -125,7 +125,7 @@ describe('a record that crashes its process', () => {
     expect(owners.start()).toMatchObject([{ offset: 2 }])
   })
 
-  it('waits for admission before its deciding attempt', () => {
+  it('does not start its deciding attempt until it is admitted', () => {
     const owners = new Owners(10)
     owners.suspect()
     owners.deliveries.stop()
@@ -190,7 +190,7 @@ describe('healthy records', () => {
     expect(owners.run([], 1)).toEqual({ crashes: 0, buried: [] })
   })
 
-  it('lose their mark if the consumer pauses before they start', () => {
+  it('are no longer marked as suspects if the consumer pauses before they start', () => {
     const owners = new Owners(100)
     owners.start()
     owners.restart()
@@ -247,11 +247,11 @@ describe('a rate limit', () => {
     })
   }
 
-  it('may be fractional, counts retries, and accumulates no credit while idle', () => {
+  it('may be fractional, applies to retries, and accumulates no credit while idle', () => {
     expect(startsAt(0.5, [0, 1999, 2000, 60_000, 60_001, 62_000])).toEqual([0, 2000, 60_000, 62_000])
   })
 
-  it('reaches a rate above the timer resolution', () => {
+  it('reaches its rate even if calls are due more often than the timer fires', () => {
     expect(
       startsAt(
         4000,

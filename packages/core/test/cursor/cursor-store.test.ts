@@ -92,7 +92,7 @@ function expectAcknowledged(story: Story | undefined, cursors: Map<string, numbe
 }
 
 describe('a cursor log', () => {
-  it('keeps all committed cursors and stays small, however many commits there were', () => {
+  it('keeps all committed cursors and stays small after any number of commits', () => {
     const root = temporaryDirectory()
     const fs = new NodeFileSystem()
     const sizes = [100, 1000].map((commits) => {

@@ -62,7 +62,7 @@ describe('a cursor table', () => {
     return [...table.entries()].map((entry) => JSON.stringify(entry)).sort()
   }
 
-  it('is the same whatever the order and repetition of its entries', () => {
+  it('does not depend on the order of its entries or on duplicates', () => {
     check(fc.tuple(entries, fc.infiniteStream(fc.nat(1000))), ([list, order]) => {
       const versioned = list.map((entry, version) => ({ ...entry, version }))
       const shuffled = [...versioned, ...versioned]

@@ -32,7 +32,7 @@ describe('the retry scheduler', () => {
     if (counts.seeds >= SEEDS) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(kinds))
   })
 
-  it('alternates between new records and records that always fail', () => {
+  it('starts new records even while other records keep failing', () => {
     const deliveries = deliveriesOf(6, {})
     const begun: number[] = []
     while (begun.length < 8) {
@@ -60,7 +60,7 @@ describe('the retry scheduler', () => {
     expect(calls).toEqual([])
   })
 
-  it('halts a partition that is being reassigned only briefly for each long call', () => {
+  it('halts a partition only briefly per long call while it is being reassigned', () => {
     const deliveries = deliveriesOf(2000, { parallel: 3 })
     let long = deliveries.start()!
     let nowMs = 0
@@ -123,7 +123,7 @@ describe('the marks of a cursor', () => {
     expect(refusal('SEGMENT_CORRUPT', () => decodeCursor(bytesOf(`02000000 ${length}`, ofMarks), 7)).offset).toBe(7)
   })
 
-  it('take 100 KB when the maximum number of non-adjacent records await a retry', () => {
+  it('take 100 KB if the maximum number of non-adjacent records are waiting for a retry', () => {
     const offsets = Array.from({ length: OPEN_RECORDS_MAX }, (_, index) => 100 * index)
     const open = offsets.flatMap((offset) => [offset, offset + 1])
     const retries = offsets.flatMap((offset) => [offset, 20, 1_800_000_000_000])

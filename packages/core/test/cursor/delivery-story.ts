@@ -38,13 +38,13 @@ interface Tenure {
   /** Records that were offered but not yet handled. */
   open: StoredRecord[]
   running: Set<number>
-  /** Suspicions from the granted cursor, for records that this member has not started yet. */
+  /** The crash suspicions that came with the granted cursor, for records that this member has not started yet. */
   inherited: Map<number, number>
-  /** Set once the partition is to move. */
+  /** Set once the partition is being reassigned. */
   drain?: {
     /** When the partition was first halted. */
     sinceMs: number | undefined
-    /** The running calls that outlasted the last halt. The partition is halted while this is empty. */
+    /** The calls that were still running when the last halt ended. The partition is halted while this set is empty. */
     overdue: Set<number>
     halts: number
   }
@@ -67,7 +67,7 @@ interface Member {
   tenures: Map<number, Tenure>
   calls: Call[]
   commit: Written | undefined
-  /** Counts of tries: begun, ended, and ended before the last durable commit began. */
+  /** The number of tries that have begun, that have ended, and that had ended when the last durable commit began. */
   begun: number
   ended: number
   durable: number
@@ -93,7 +93,7 @@ export class DeliveryStory {
   readonly #fates: Fates[] = []
   readonly #late: Written[] = []
   readonly #countsCrashes: boolean
-  /** Timeouts, rate limits and stops shorten calls, so most stories disable them in order to reach long drains. */
+  /** Whether timeouts, rate limits and stops are enabled. They shorten calls, so most stories disable them to exercise long drains. */
   readonly #hasLimits: boolean
   #members: Member[] = []
   #joined = 0
@@ -318,7 +318,7 @@ export class DeliveryStory {
     const countBefore = open.count
     for (let count = 1 + this.#below(10); count > 0 && deliveries.hasRoom(open); count--) {
       if (tenure.next < first) open.passTo(first)
-      // A reader may seek to the next record that is wanted, or read up to it.
+      // A reader may either seek to the next wanted record or read all records before it.
       const from = Math.max(tenure.next, first, this.#below(2) === 0 ? open.wanted : 0)
       const record = records.find(({ offset }) => offset >= from)
       tenure.next = record === undefined ? from : record.offset + 1
@@ -386,7 +386,7 @@ export class DeliveryStory {
     startsMs.push(this.#nowMs)
   }
 
-  /** If this call crashes its member, no other record is blamed. */
+  /** Checks that no other record would be blamed if this call crashed its member. */
   #checkMarks(member: Member, { of: { partition }, offset, suspicion }: Delivery<StoredRecord>): void {
     const tenure = member.tenures.get(partition)!
     tenure.inherited.delete(offset)

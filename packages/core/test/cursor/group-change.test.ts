@@ -66,7 +66,7 @@ describe.each([
   })
 
   test.each(['joins', 'claims its former partitions'])(
-    'takes effect before a member that %s while it is being written',
+    'takes effect first if a member %s while it is being written',
     async (how) => {
       const { group, disk } = await idleGroup()
       let sync = (): void => {}
@@ -131,7 +131,7 @@ describe('a pause', () => {
     expect(isPaused(table, KEY)).toBe(true)
   })
 
-  test('allows a reset only once all partitions are released, and the next grant is newer than that reset', async () => {
+  test('allows a reset only once all partitions are released, and the next grant has a newer generation than the reset', async () => {
     const { group, commit, offsets } = await idleGroup()
     await group.join(2, START)
     await group.change(pause(true, 0))
@@ -162,7 +162,7 @@ describe('a pause', () => {
     expect(isPaused(table, KEY)).toBe(false)
   })
 
-  test('is removed with its own topic, but not with another', async () => {
+  test('is removed when its own topic is deleted, but not when another topic is', async () => {
     const { group, table } = await idleGroup()
     await group.change(pause(true, 0))
     table.forget(({ topic, createdMs }) => topic !== KEY.topic || createdMs !== KEY.createdMs)

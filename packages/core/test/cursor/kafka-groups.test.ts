@@ -16,7 +16,7 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 const at = (offset: number, partition = 0, metadata = '') => ({ ...TOPIC, partition, offset, metadata })
 const formOf = (value: Uint8Array): number => value[0]
 
-/** A cursor log in memory. As on a disk, the table shows a record only after it is synced and read. */
+/** An in-memory cursor log. As with a real one, a record appears in the table only after it has been synced and read. */
 class Log implements Cursors {
   readonly table = new CursorTable()
   readonly values: Uint8Array[]
@@ -40,7 +40,7 @@ class Log implements Cursors {
     this.values.push(...cursors.map((cursor) => encodeCursor(cursor)))
   }
 
-  /** No write ends until the returned function is called. */
+  /** Blocks all writes until the returned function is called. */
   stall(): () => void {
     let sync = (): void => {}
     this.#synced = new Promise((resolve) => {
@@ -199,7 +199,7 @@ describe('a commit from a Kafka client', () => {
     expect((await offsets())[0]).toBe(placed)
   })
 
-  test('in any partition creates the group, so a native member skips nothing in the other partitions', async () => {
+  test('to one partition creates the group, so a native member skips no records in the other partitions', async () => {
     const { kafka, join } = coordinator()
     await kafka.commit('g', [at(7, 1)])
     expect((await join('end')).map(({ offset }) => offset)).toEqual([2, 7])
@@ -289,7 +289,7 @@ test('removing a group deletes its record and every cursor, including one commit
 describe('expiry', () => {
   const DAY_MS = 86_400_000
 
-  test('counts from the last commit, even across a failover', async () => {
+  test('is measured from the last commit, even across a failover', async () => {
     const { kafka, successor } = coordinator()
     await kafka.commit('g', [at(3)])
     expect(await kafka.idle(0, DAY_MS)).toEqual([])

@@ -74,7 +74,7 @@ class Story {
       this.#endCommit(true)
     }
     const count = Math.min(wanted, this.#progress.mayHandOut)
-    // The guarantee of 'each': once a record is delivered, no earlier record is redelivered.
+    // With the checkpoint 'each', delivering a record guarantees that no earlier record is redelivered.
     if (this.#checkpoint === 'each') expect(this.#durable).toEqual(this.#handled)
     this.#next[partition] += count
     this.#progress.handOut(partition, this.#next[partition], count)
@@ -155,7 +155,7 @@ describe('a consumer’s progress', () => {
     expect(begun).toEqual(Array.from({ length: 19 }, (_none, index) => (index + 1) * 5))
   })
 
-  it('counts streamed records as handled only when told to, and never blocks them', () => {
+  it('never blocks streamed records, and counts them as handled only after handleAll', () => {
     const progress = new ConsumerProgress({ every: 2 })
     for (const partition of [0, 1]) progress.assign(partition, 1, 0)
     progress.isStreamed = true

@@ -4,7 +4,7 @@ import { cursorCopies } from '#core/cursor/cursor-store.js'
 
 const keyOf = (group: string) => ({ group, topic: 't', createdMs: 1, partition: 0 })
 
-test('old tombstones are dropped, and a group that comes back still fences its former members', () => {
+test('old tombstones are dropped, and a recreated group still fences its former members', () => {
   const table = new CursorTable()
   for (let version = 0; version < 100; version++)
     table.maybeTake({ ...keyOf(`old${version}`), offset: 0, isDeleted: true, generation: 200 - version, version })

@@ -84,7 +84,7 @@ describe('records', () => {
     })
   })
 
-  it('whose lengths point outside their batch are refused, up to the largest lengths', () => {
+  it('are refused if a length points outside their batch, however large it is', () => {
     const { region, length } = encodeBatch([{ value: new Uint8Array(8), key: new Uint8Array(8), timestamp: 1 }], {
       producerId: 0,
       producerEpoch: 0,
@@ -194,7 +194,7 @@ describe('batches', () => {
     })
     stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 1, segmentId: 1 })
     expect(checkBatch(region, 0, 0)).toBe('zeros')
-    // The stamp of a first batch begins with sixteen zeros.
+    // A segment's first batch begins with sixteen zero bytes, so start after those.
     for (let available = 17; available < length; available++) expect(checkBatch(region, 0, available)).toBe('torn')
     expect(checkBatch(Region.allocate(96), 0, 96)).toBe('zeros')
     expect(checkBatch(Region.allocate(96), 0, 40)).toBe('zeros')
@@ -291,7 +291,7 @@ describe('segment headers', () => {
 })
 
 describe('numbers and checksums', () => {
-  it('round-trip every offset exactly', () => {
+  it('round-trip for every offset without loss of precision', () => {
     const region = Region.allocate(8)
     check(offset, (value) => {
       writeU64(region, 0, value)
@@ -300,7 +300,7 @@ describe('numbers and checksums', () => {
     })
   })
 
-  it('yield the same CRC-32 from zlib, from the table and word by word', () => {
+  it('agree on the CRC-32, whether it is computed by zlib, by table or word by word', () => {
     check(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       const region = Region.allocate(bytes.length)
       region.u8.set(bytes)

@@ -48,7 +48,7 @@ it('stores the ticket at byte 48 of a state slot', () => {
   expect(decodePartitionState(new Uint8Array(bytes), 'state').ticket).toBe(TICKET)
 })
 
-it('detects any flipped byte, as corruption before an intact frame and as a torn write in the last frame', () => {
+it('reports a flipped byte as corruption if an intact frame follows, and otherwise as a torn write', () => {
   for (let at = 0; at < encode().length; at++) {
     const bytes = encode()
     bytes[at] ^= 0x10

@@ -8,7 +8,7 @@ import { makeXxh3 } from '../support/xxh3.js'
 const BYTES = 3 * 1024 * 1024
 const theirs = await makeXxh3()
 
-/** The same bytes in regions that are hashed in place and in one that is hashed through a copy. */
+/** Returns regions that hold the same bytes. Some are hashed in place, and one is copied before it is hashed. */
 function regions(): { name: string; region: Region }[] {
   const inPlace = Region.allocateHashed(BYTES)
   for (let at = 0; at < BYTES; at += 4) inPlace.u32[at >>> 2] = Math.imul(at + 1, 0x9e37_79b1) ^ (at >>> 7)

@@ -142,7 +142,7 @@ describe('a process that dies at any file system call', () => {
 })
 
 describe('the order of file system calls', () => {
-  it('syncs a segment before its index, the index before its rename, and the directory before the next segment', () => {
+  it('syncs a segment before its index, the index before it is renamed, and the directory before the next segment is created', () => {
     const { fs: recording, calls } = recordingFileSystem()
     const directory = path.join(temporaryDirectory(), '0')
     const log = openPartition(directory, { fs: recording, segmentEntries: 1 })

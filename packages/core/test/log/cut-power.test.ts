@@ -8,7 +8,7 @@ import { SimulatedDisk } from '../support/simulated-disk.js'
 
 const DIRECTORY = '/disk/topic/0'
 
-/** A random source that returns `numbers` in order, and then a value at which nothing is lost. */
+/** A fake random source that returns `numbers` in order. After that it returns a value that makes the disk lose nothing. */
 function scripted(...numbers: number[]): () => number {
   return () => numbers.shift() ?? 0.1
 }
@@ -55,7 +55,7 @@ describe('a full segment', () => {
     }
   })
 
-  it('survives a power failure if its index does, at whichever call sealing dies', () => {
+  it('survives a power failure if its index does, even if sealing dies at any call', () => {
     const disk = new SimulatedDisk()
     let rolled: RolledSegment | undefined
     const onRolled = (segment: RolledSegment): void => {

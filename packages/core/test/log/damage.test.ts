@@ -25,7 +25,7 @@ interface Placed {
   offset: number
 }
 
-/** Writes and closes a segment of `BATCHES`. `isAcknowledged` selects the batches after which the log is synced and acknowledged. */
+/** Writes and closes a segment of `BATCHES`. After each batch for which `isAcknowledged` is true, the log is synced and acknowledged. */
 function segmentOfBatches(isAcknowledged: (batch: number) => boolean): {
   directory: string
   file: DamagedFile
@@ -50,7 +50,7 @@ function contents(directory: string): Record<string, string> {
 }
 
 describe('one corrupt byte', () => {
-  it('in a batch that later batches prove acknowledged is reported with file, position and offset, and nothing is changed', () => {
+  it('in a batch that is known to be acknowledged is reported with its location, and no file is changed', () => {
     const { directory, file, batches } = segmentOfBatches(() => true)
     const last = batches[batches.length - 1]
     for (let at = SEGMENT_HEADER_BYTES; at < last.position; at++) {
@@ -63,7 +63,7 @@ describe('one corrupt byte', () => {
     }
   })
 
-  it('in the last batch truncates that batch, because it is indistinguishable from a torn write', () => {
+  it('in the last batch causes that batch to be truncated, because it looks like a torn write', () => {
     const { directory, file, batches } = segmentOfBatches(() => true)
     const last = batches[batches.length - 1]
     for (let at = last.position; at < last.end; at++) {
@@ -124,8 +124,8 @@ describe('intact batches after corruption', () => {
     }
   })
 
-  it('prove corruption below their acknowledged offset, while damage above it is a torn tail', () => {
-    // The first three batches are acknowledged, and the stamps of the fourth and fifth record that.
+  it('show whether the damage is corruption or a torn tail, by the acknowledged offset that they record', () => {
+    // The first three batches are acknowledged. The fourth and fifth batches record this in their stamps.
     const { directory, file, batches } = segmentOfBatches((batch) => batch === 2)
     for (const [batch, { position, offset }] of batches.entries()) {
       file.flipByte(position + 100)
@@ -201,7 +201,7 @@ describe('damage in a segment that is neither sealed nor the last', () => {
     }
   })
 
-  it('is a torn tail if no later segment proves an acknowledgement, and the later segments are removed', () => {
+  it('is a torn tail if no later segment proves that the data was acknowledged, and the later segments are removed', () => {
     for (const place of [0, 1]) {
       const { directory, files } = threeSegments(false)
       files[place].flipByte(second + 100)
@@ -215,7 +215,7 @@ describe('damage in a segment that is neither sealed nor the last', () => {
     }
   })
 
-  it('is corruption or a torn tail, depending on acknowledgement, if the end of the segment is missing', () => {
+  it('counts as corruption only if the data was acknowledged, when the end of the segment is missing', () => {
     for (const isAcknowledged of [true, false]) {
       for (const damage of ['cut', 'zeros']) {
         const { directory, files } = threeSegments(isAcknowledged)
@@ -233,7 +233,7 @@ describe('damage in a segment that is neither sealed nor the last', () => {
     }
   })
 
-  it('is corruption or a torn tail, depending on acknowledgement, if the segment header is missing', () => {
+  it('counts as corruption only if the data was acknowledged, when the segment header is missing', () => {
     for (const isAcknowledged of [true, false]) {
       const { directory, files } = threeSegments(isAcknowledged)
       files[1].zeroFrom(0)

@@ -246,7 +246,7 @@ describe('a trim', () => {
     )
   })
 
-  it('past the end of a log that lost its tail is durably moved back, so that new appends stay visible', () => {
+  it('beyond the end of a log that lost its tail is durably reset to that end, so that new appends are visible', () => {
     const directory = temporaryDirectory()
     filled(directory).close()
     writeState(new NodeFileSystem(), directory, { offsetFirst: 100 })

@@ -41,7 +41,7 @@ const step = fc.oneof(
   fc.record({ restore: fc.nat() }),
 )
 
-test('a position is never considered valid once its records are lost, whichever backups are restored', () => {
+test('a position is never valid again once its records are lost, no matter which backups are restored', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 16 }), (steps) => {
       let now = 1
@@ -73,7 +73,7 @@ test('a position is never considered valid once its records are lost, whichever 
   )
 })
 
-test('the divergence is exact even if the log has lost more epochs than a position keeps', () => {
+test('the point of divergence is exact even if the log has lost more epochs than a position stores', () => {
   const backup = withEpoch(firstHistory(1), { id: 2, offset: 10 })
   let lost = backup
   for (let id = 3; id < 12; id++) lost = withEpoch(lost, { id, offset: 10 * id })
@@ -81,7 +81,7 @@ test('the divergence is exact even if the log has lost more epochs than a positi
   expect(commonEnd(restored, seenAt(lost, 200), 200)).toBe(15)
 })
 
-test('a history stays short, and keeps its divergences and the validity of old positions', () => {
+test('a history stays short without forgetting divergences or invalidating old positions', () => {
   const early = withEpoch(firstHistory(1), { id: 2, offset: 10 })
   let history = withEpoch(early, { id: 5, offset: 20, leaderEpoch: 7 })
   for (let id = 6; id < 1000; id++) history = withEpoch(history, { id, offset: 10 * id })

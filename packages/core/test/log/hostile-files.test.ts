@@ -51,7 +51,7 @@ function rewriteHeader(file: string, change: Partial<SegmentHeader>): void {
 }
 
 describe('an index', () => {
-  it('that is corrupt is refused for the last sealed segment, and any index is rebuilt once removed', () => {
+  it('that is corrupt is refused if it belongs to the last sealed segment, and a removed index is rebuilt', () => {
     for (const base of [0, 2, 4]) {
       const { directory, index } = partitionOfFour()
       const before = fs.readFileSync(index(base))
@@ -262,7 +262,7 @@ describe('a partition directory', () => {
     for (const name of foreign) expect(fs.readFileSync(path.join(directory, name), 'utf8')).toBe(name)
   })
 
-  it('has a partly written index removed when it is opened', () => {
+  it('is cleared of partly written indexes when it is opened', () => {
     const { directory, index } = partitionOfFour()
     fs.writeFileSync(`${index(6)}.tmp`, 'half')
     expect(reopenedValues(directory)).toEqual(VALUES)

@@ -24,7 +24,7 @@ const ID = newKafkaProducerId(NOW_MS, Buffer.alloc(6, 7))
 const [FIRST, SECOND] = [kafkaEpoch(0), kafkaEpoch(1)]
 const LAST_SEQUENCE = 2 ** 31 - 1
 
-/** The table that a replica or a recovery gets from a `.producers` file. */
+/** Round-trips the table through a `.producers` file, as replication and recovery do. */
 function throughFile(table: ProducerTable): ProducerTable {
   const bytes = encodeProducers({ segmentId: 1, baseOffset: 0, offsetEnd: 0, producers: table.states() })
   const restored = new ProducerTable()
@@ -33,7 +33,7 @@ function throughFile(table: ProducerTable): ProducerTable {
 }
 
 describe('a Kafka producer', () => {
-  test('gets the original offset for an exact retry, and is refused any other out-of-sequence batch', () => {
+  test('gets the original offset for an exact retry, and any other out-of-sequence batch is refused', () => {
     const table = new ProducerTable()
     table.add(ID, FIRST, 0, 3, 100, 0)
     table.add(ID, FIRST, 3, 2, 200, 0)
@@ -75,7 +75,7 @@ describe('a Kafka producer', () => {
     expect(table.check(ID, SECOND, LAST_SEQUENCE, 1)).toBe(OUT_OF_SEQUENCE)
   })
 
-  test.each([1, 3])('wraps its sequence after a batch of %i, even across a reload', (count) => {
+  test.each([1, 3])('wraps its sequence around in a batch of %i, even across a reload', (count) => {
     const table = new ProducerTable()
     table.add(ID, FIRST, LAST_SEQUENCE, count, 100, 0)
     const restored = throughFile(table)

@@ -12,7 +12,7 @@ import { WalFixture } from '../support/wal-fixture.js'
 const DIRECTORY = path.resolve('/log/t/0')
 const VALUES = Array.from({ length: 12 }, (_, index) => `${index}`.padEnd(700, '.'))
 
-/** Acknowledges each record without a sync. With `segmentEntries`, full segments wait for their seal. */
+/** Writes a log that acknowledges each record without a sync. With `segmentEntries`, full segments are left unsealed. */
 function unsyncedLog(segmentEntries = 1000) {
   const fs = new SimulatedDisk()
   const log = openPartition(DIRECTORY, { fs, segmentEntries, segmentBytes: 65_536, onRolled() {} })

@@ -44,7 +44,7 @@ describe('an otherwise intact log that has lost its end', () => {
     ],
   ]
 
-  it.each(losses)('is refused without %s, unless the user accepts the loss', (_, lose, left) => {
+  it.each(losses)('is refused unless the user accepts the loss of %s', (_, lose, left) => {
     const { directory, file } = partitionOfFive()
     lose(file)
     const before = segmentsAndIndexes(directory)
@@ -58,7 +58,7 @@ describe('an otherwise intact log that has lost its end', () => {
     tail.close()
   })
 
-  it.each(losses)('reports a gap to readers without %s, and reuses no offset', (_, lose, left) => {
+  it.each(losses)('reports the loss of %s to readers as a gap, and reuses no offset', (_, lose, left) => {
     const { directory, file } = partitionOfFive()
     lose(file)
     expect(skipped(directory)).toEqual({ values: left, gaps: [`data-loss ${left.length}-5`], next: 5 })

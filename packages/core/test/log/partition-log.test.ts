@@ -46,7 +46,7 @@ function indexByScan(directory: string, base: number) {
 const reopened = (directory: string): string[] => reopenedValues(directory).map((value) => value.replaceAll('.', ''))
 
 describe('a partition log', () => {
-  it("zero-fills blocks ahead of small synced batches, in proportion to the segment's size", () => {
+  it("zero-fills blocks ahead of small synced writes, in proportion to the segment's size", () => {
     const directory = temporaryDirectory()
     const name = path.join(directory, segmentFileName(0))
     let writes = 0
@@ -172,7 +172,7 @@ describe('a partition log', () => {
     log.close()
   })
 
-  it('leaves sealing to onRolled, keeps unsealed segments readable, and seals them on reopening', () => {
+  it('does not seal segments itself if onRolled is set, but keeps them readable and seals them on reopening', () => {
     const directory = temporaryDirectory()
     const rolled: RolledSegment[] = []
     const log = openPartition(directory, { segmentEntries: 2, onRolled: (segment) => rolled.push(segment) })
@@ -221,7 +221,7 @@ describe('a partition log', () => {
     last.close()
   })
 
-  it('at most doubles the file when it preallocates, so that a small partition opens quickly after a crash', () => {
+  it('preallocates at most twice the written size, so that a small partition opens quickly after a crash', () => {
     const directory = temporaryDirectory()
     const file = path.join(directory, segmentFileName(0))
     const log = openPartition(directory, { segmentBytes: 1 << 30 })
@@ -288,7 +288,7 @@ describe('a partition log', () => {
     expect(error.message).toMatch(/is damaged after it was sealed/)
   })
 
-  it('writes a complete index for a segment that it resumed partway', () => {
+  it('writes a complete index after resuming in the middle of a segment', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, ...values(3))

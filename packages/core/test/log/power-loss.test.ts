@@ -20,7 +20,7 @@ type Action =
   /** Truncates everything that is unacknowledged, as after a failed write. */
   | { type: 'takeBack' }
   | { type: 'losePower' }
-  /** Fails the power after this many more file system calls. */
+  /** Cuts the power after this many more file system calls. */
   | { type: 'dieAfter'; calls: number }
 
 const action: fc.Arbitrary<Action> = fc.oneof(

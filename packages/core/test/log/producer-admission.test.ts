@@ -74,7 +74,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     arbitrary: fc.record({
       kind: fc.constant('send' as const),
       id: fc.integer({ min: 1, max: 3 }),
-      /** How far before the next sequence the batch starts. A negative value leaves a gap. */
+      /** How far the batch starts before the expected sequence. A negative value leaves a gap. */
       back: fc.oneof(fc.constant(0), fc.integer({ min: -2, max: 40 })),
       epochBack: fc.oneof({ weight: 4, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: fc.constant(1) }),
       count: fc.integer({ min: 1, max: 4 }),
@@ -85,7 +85,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ kind: 'reopen' as const }) },
 )
 
-test('any mix of sends, retries, gaps and reopens stores each record once and in order, and gets correct answers', () => {
+test('each record is stored once and in order under any mix of sends, retries, gaps and reopens', () => {
   check(
     fc.array(step, { maxLength: 120 }),
     (steps) => {

@@ -183,7 +183,7 @@ describe('the sequence state of named producers', () => {
     last.close()
   })
 
-  test('survives in the only full segment, which is kept despite a trim, when the next segment is reopened for writes', () => {
+  test('survives a trim if the last segment is lost and the one before it is reopened for writes', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { segmentEntries: 2 })
     send(log, A, 2)
@@ -217,7 +217,7 @@ describe('the sequence state of named producers', () => {
     again.close()
   })
 
-  test('continues in the previous segment if the last one is lost and there is no disk space to seal', () => {
+  test('survives if the last segment is lost and there is no disk space to seal the previous one', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { segmentEntries: 2, onRolled: () => {} })
     send(log, A, 2)
@@ -256,7 +256,7 @@ describe('the sequence state of named producers', () => {
     last.close()
   })
 
-  test('matches the surviving batches, wherever a kill truncates the tail', () => {
+  test('matches the surviving batches after a kill truncates the tail at any point', () => {
     check(
       fc.record({ rounds: fc.integer({ min: 1, max: 40 }), cut: fc.integer({ min: 0, max: 2000 }) }),
       ({ rounds, cut }) => {
@@ -297,7 +297,7 @@ describe('the sequence state of named producers', () => {
     }
   })
 
-  test('keeps trimmed segments while a full disk prevents saving it', () => {
+  test('is not lost if a full disk prevents saving it, because the trimmed segments are kept', () => {
     const directory = path.join(temporaryDirectory(), '0')
     writtenAndTrimmed(directory)
     const full = new TracedFileSystem(({ name, file }) => {
@@ -324,7 +324,7 @@ describe('the sequence state of named producers', () => {
       for (let round = 0; round < 6; round++) send(log, A)
       const batchBytes = (log.positionWritten - SEGMENT_HEADER_BYTES) / 6
       log.close()
-      // Corrupt the third batch's header, which the rebuild uses to walk the batches without reading their contents.
+      // Corrupt the third batch's header. The rebuild reads only the batch headers, not the contents.
       const file = new DamagedFile(path.join(directory, segmentFileName(0)))
       file.flipByte(SEGMENT_HEADER_BYTES + 2 * batchBytes + 9)
       const place = { topic: 't', partition: 0, directory }

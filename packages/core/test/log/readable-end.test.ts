@@ -81,7 +81,7 @@ describe('without a live writer', () => {
     expect(readable(directory, stale)).toMatchObject({ offset: 2 })
   })
 
-  test('records that a later batch proves acknowledged are readable, even if the watermark lags', () => {
+  test('records are readable if a later batch proves that they were acknowledged, even if the watermark lags', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     const watermark = watermarkOf(log)

@@ -33,7 +33,7 @@ function offsetsOf(first: number, segments: readonly Segment[]): { bases: number
   return { bases, next }
 }
 
-/** The reference rule: remove the oldest segment while it has expired or the remaining records or bytes still reach the limit. */
+/** The reference rule: keep removing the oldest segment while it has expired, or while the rest still reaches the record or byte limit. */
 function modelOf(segments: readonly Segment[], removable: number, retention: Retention, nowMs: number): number {
   const sum = (rest: readonly Segment[], of: 'records' | 'bytes') => rest.reduce((total, each) => total + each[of], 0)
   let gone = 0

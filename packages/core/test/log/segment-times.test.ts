@@ -8,7 +8,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 const DAY_MS = 86_400_000
 const NOW_MS = Date.UTC(2030, 0, 1)
 
-/** Writes one single-record segment at each time in `clock`. Returns a function that plans a retention of `ms` at the time `atMs`. */
+/** Writes one single-record segment at each time in `clock`. The returned function plans retention with the age limit `ms` at time `atMs`. */
 function written(clock: number[], known: { topicCreatedMs?: number; openSinceMs?: number } = {}) {
   const directory = temporaryDirectory()
   let nowMs = clock[0]
@@ -21,7 +21,7 @@ function written(clock: number[], known: { topicCreatedMs?: number; openSinceMs?
 }
 
 describe('retention by time', () => {
-  it('gives segments dated in the future the age of the next plausibly dated segment', () => {
+  it('treats a segment dated in the future as being as old as the next segment with a plausible date', () => {
     const ahead = NOW_MS + 700 * DAY_MS
     const retain = written([ahead, ahead + 1, ahead + 2, NOW_MS, NOW_MS + DAY_MS, NOW_MS + DAY_MS])
     expect(retain(7 * DAY_MS, NOW_MS + 6 * DAY_MS)).toEqual({ offsetFirst: 0, dueMs: NOW_MS + 7 * DAY_MS })
@@ -43,7 +43,7 @@ describe('retention by time', () => {
     expect(retain(7 * DAY_MS, NOW_MS)).toEqual({ offsetFirst: 0, dueMs: NOW_MS + 7 * DAY_MS })
   })
 
-  it('counts from when the last segment was opened if no date is plausible', () => {
+  it('measures age from when the last segment was opened if no segment has a plausible date', () => {
     for (const wrong of [60_000, NOW_MS + 700 * DAY_MS]) {
       const retain = written([wrong, wrong, wrong, wrong], { openSinceMs: NOW_MS })
       expect(retain(7 * DAY_MS, NOW_MS + 1)).toEqual({ offsetFirst: 0, dueMs: NOW_MS + 7 * DAY_MS })

@@ -32,7 +32,7 @@ function open(directory: string, recovery: 'strict' | 'skip' = 'skip') {
 }
 
 describe("recovery: 'skip'", () => {
-  it.each([false, true])('keeps every intact batch, whichever byte is corrupt (sealed: %s)', (isSealed) => {
+  it.each([false, true])('keeps every intact batch if any one byte is corrupt (sealed: %s)', (isSealed) => {
     const root = temporaryDirectory()
     const original = freshPlace(root)
     partition(original, isSealed)
@@ -87,7 +87,7 @@ describe("recovery: 'skip'", () => {
     expect(open(directory, 'strict')).toEqual(found)
   })
 
-  it('leaves strict mode to refuse new damage after an accepted gap', () => {
+  it('does not stop strict mode from refusing new damage after an accepted gap', () => {
     const directory = temporaryDirectory()
     partition(directory, false)
     const [first] = recordEnds(directory, 0)

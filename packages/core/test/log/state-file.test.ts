@@ -50,7 +50,7 @@ const chooser = (numbers: readonly number[]) => {
 }
 
 describe('an update of the state file', () => {
-  it('that was interrupted keeps the state that the next process saw, even after a power failure', () => {
+  it('that was interrupted has a durable outcome once the next process has opened the file', () => {
     for (let dieAt = 1; dieAt < 12; dieAt++) {
       const disk = diskWith(3, () => 0.9)
       disk.callsLeft = dieAt
@@ -267,7 +267,7 @@ describe('on a full disk', () => {
     }
   })
 
-  it('a partition keeps its acknowledged records and can be trimmed, at whichever byte the space ran out', () => {
+  it('a partition keeps its acknowledged records and can be trimmed if the space runs out at any byte', () => {
     const probe = new SimulatedDisk()
     probe.bytesFree = 1 << 20
     const story = (disk: SimulatedDisk): string[] => {

@@ -70,7 +70,7 @@ describe('a topic', () => {
     expect(storeIn(directory).store.get('trips')).toMatchObject({ segmentBytes: 8192, segmentEntries: 10 })
   })
 
-  it('keeps its retention if omitted, replaces it entirely if given, and clears it if empty', () => {
+  it('keeps its retention if the option is omitted, replaces it if one is given, and clears it if the option is empty', () => {
     const { directory, open } = storeIn()
     open('trips', { retention: { ms: 5, bytes: 6 }, segmentMs: 7 })
     expect(open('trips')).toMatchObject({ retention: { ms: 5, bytes: 6 }, segmentMs: 7 })

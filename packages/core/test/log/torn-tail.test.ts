@@ -11,7 +11,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 /** Batches of one to three records, with every length of padding. */
 const BATCHES = [['a'], ['bb', 'ccc'], ['dddd'], ['eeeee', 'ffffff', 'ggggggg'], ['hhhhhhhh'], ['']]
 
-/** Tears are tried at every nth byte, and around the end of each batch. */
+/** The tests tear the segment at every nth byte, and around the end of each batch. */
 const STRIDE = strideOf(7)
 
 function tearsOf(length: number, ends: number[], from = 0): number[] {
@@ -48,7 +48,7 @@ function expectIntactBatchesBefore(directory: string, ends: number[], at: number
 }
 
 describe('a torn tail', () => {
-  // Truncation also removes the later batches that could prove an acknowledgement, so the stamps make no difference.
+  // Truncation also removes the later batches whose stamps could prove that data was acknowledged, so the stamps make no difference.
   it.each([true, false])(
     'truncated at any byte leaves exactly the complete batches before it (acknowledged: %s)',
     (stamps) => {
@@ -111,7 +111,7 @@ describe('a torn segment creation', () => {
     return { directory, second: path.join(directory, segmentFileName(FIRST)) }
   }
 
-  it('is undone wherever the header is truncated or zeroed', () => {
+  it('is undone if the header is truncated or zeroed at any byte', () => {
     for (const zeros of [false, true]) {
       for (let at = 0; at < SEGMENT_HEADER_BYTES; at += STRIDE) {
         const { directory, second } = twoSegments()

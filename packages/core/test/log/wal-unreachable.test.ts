@@ -11,7 +11,7 @@ for (const [what, link] of [
   ['topic', 't0'],
   ['partition', path.join('t0', '0')],
 ]) {
-  it(`a replay keeps the write-ahead log for a ${what} on a disk that is not mounted`, () => {
+  it(`a replay keeps the write-ahead log if a ${what} is on a disk that is not mounted`, () => {
     const root = temporaryDirectory()
     const [log, mounted, unmounted] = ['log', 'mounted', 'unmounted'].map((name) => path.join(root, name))
     const fixture = new WalFixture(new BlockingFileSystem(), log).fill()

@@ -75,7 +75,7 @@ const findingsOf = (fs: SimulatedDisk, repair?: RepairMode): string[] =>
   ])
 
 describe('a write-ahead log', () => {
-  it('makes a round of many partitions durable with one sync', () => {
+  it('makes writes to many partitions durable with one sync', () => {
     const fixture = start(20).fill()
     expect(syncsDuring(fixture.fs, () => fixture.round())).toEqual([path.basename(fixture.files[0])])
     expectRecovered(losePower(fixture))
@@ -86,7 +86,7 @@ describe('a write-ahead log', () => {
     expect(isName(WAL_FOLDER)).toBe(false)
   })
 
-  it('admits partitions that repeatedly sync together, but not those that sync in turn', () => {
+  it('admits partitions that repeatedly sync together, but not those that sync one at a time', () => {
     const fixture = start(8, { scoreToEnter: undefined })
     for (let turn = 0; turn < 20; turn++) for (const partition of fixture.partitions) fixture.round([partition])
     expect([fixture.wal.tickets, fixture.files, fixture.wal.dueInMs]).toEqual([0, [], Number.POSITIVE_INFINITY])
@@ -110,7 +110,7 @@ describe('a write-ahead log', () => {
     expect(fixture.partitions.filter(({ directory }) => loadTicket(fixture.fs, directory))).toHaveLength(60)
   })
 
-  it('leaves a large write, and later writes before its sync, to the segment', () => {
+  it('leaves a large write for the segment to sync, along with any writes that follow before that sync', () => {
     const fixture = start().fill()
     const [partition] = fixture.partitions
     partition.append('large'.padEnd(70_000, '.'))
@@ -119,7 +119,7 @@ describe('a write-ahead log', () => {
     expectRecovered(losePower(fixture.round()))
   })
 
-  it('does not acknowledge a write that bypassed it after the sync request', () => {
+  it('does not acknowledge a write that arrived after the sync request and bypassed the WAL', () => {
     const fixture = start().fill()
     const [partition] = fixture.partitions
     partition.append('small')
@@ -152,7 +152,7 @@ describe('a write-ahead log', () => {
     expectRecovered(fixture)
   })
 
-  it('keeps busy partitions through a checkpoint, and removes the old file', () => {
+  it('keeps the tickets of busy partitions through a checkpoint, and removes the old file', () => {
     const fixture = start(3, { checkpointBytes: 5000 }).fill()
     const [first] = fixture.files
     fixture.wait()
@@ -177,7 +177,7 @@ describe('a write-ahead log', () => {
     stuck.syncSegments = () => {}
     for (let round = 0; round < 20; round++) fixture.round([busy]).wait(100)
     expect(fixture.files).toHaveLength(2)
-    // Without a request, the entries stay in memory until the frame is full.
+    // Without a sync request, the entries stay in memory until the frame is full.
     for (let write = 0; write < 120; write++) busy.append('a'.padEnd(60_000, '.'))
     expect(busy.log!.wal!.requestSync()).toBe(false)
     busy.requestSync()
@@ -195,7 +195,7 @@ describe('a write-ahead log', () => {
   })
 
   for (const fault of ['sync error', 'write error', 'disk full'] as const)
-    it(`falls back to segment syncs without refusing a record when it fails: ${fault}`, () => {
+    it(`falls back to segment syncs if it fails, and refuses no record: ${fault}`, () => {
       const errors: unknown[] = []
       const fixture = start(3, { onError: (error) => errors.push(error) }).fill()
       for (const partition of fixture.partitions) {
@@ -372,7 +372,7 @@ describe('a replay', () => {
 })
 
 describe('a write-ahead log that is lost or damaged', () => {
-  /** The frames are the ticket list and three rounds. `left` is the number of records that `tail` keeps. */
+  /** The WAL has four frames: the ticket list and three rounds of writes. `left` is the number of records that tail mode keeps. */
   const cases: [string, (fixture: Fixture) => void, left: number][] = [
     ['is missing', ({ fs, files }) => fs.remove(files[0]), 1],
     ['has a damaged frame before an intact one', ({ fs, files }) => flipBit(fs, files[0], 3500), 2],
@@ -423,7 +423,7 @@ describe('a read-only process', () => {
     Array.from(backupLog({ fs, directory: LOG, target: COPY, verify: true, nowMs: START_MS }))
   }
 
-  it('refuses segments that lack records from the WAL until a repair has replayed it', () => {
+  it('refuses segments that lack records from the WAL until a repair has replayed the WAL', () => {
     const { fs } = losePower(start().fill())
     for (const read of [() => viewTopic(fs, LOG, 't0'), () => viewTopic(fs, LOG, 't0', true), () => backUp(fs)])
       expect(refusal('SEGMENT_CORRUPT', read).message).toContain('only in the write-ahead log')

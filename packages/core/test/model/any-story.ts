@@ -32,8 +32,8 @@ export const anyTopic = fc.record({
 })
 
 /**
- * Generates a list of actions. `random` disables some kinds and boosts others. Otherwise, bugs that need five actions of one kind in a row,
- * or none of another, would almost never occur.
+ * Generates a list of actions. `random` disables some kinds of action and makes others more likely. Without this, a story would almost
+ * never trigger a bug that needs five actions of one kind in a row, or the absence of another kind.
  */
 export function anyStory(random: Random): fc.Arbitrary<Iterable<fc.Command<Model, LogInUse>>> {
   const part = fc.nat(1000)

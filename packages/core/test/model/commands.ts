@@ -30,9 +30,9 @@ export type Action =
   | { type: 'read by time'; topic: number; time: number }
   | { type: 'trim'; topic: number; part: number }
   | { type: 'retain'; topic: number; records?: number; bytes?: number; ms?: number }
-  /** Appends sealed segments of keyed records, to give compaction work. */
+  /** Appends sealed segments of keyed records, so that there is something to compact. */
   | { type: 'append segments'; topic: number; segments: number; records: number; key: number }
-  /** Compacts for at most `steps` steps. With `beside`, the writer fails at that file system call of the compaction. */
+  /** Compacts for at most `steps` steps. If `beside` is set, the writer fails after the compaction has made that many file system calls. */
   | { type: 'compact'; topic: number; graceMs: number; steps: number; beside?: number }
   | { type: 'compress'; topic: number; choice: number; beside?: number }
   /** Backs up the whole log, and performs `meanwhile` after `steps` steps. */
@@ -54,7 +54,7 @@ export type Action =
   | { type: 'fail'; fault: Fault; calls: number }
   | { type: 'fill'; bytes: number }
 
-/** Actions that can run during a backup. They leave no unacknowledged writes, which a backup without a watermark would copy. */
+/** Actions that can run during a backup. They leave no unacknowledged writes, because a backup without a watermark would copy those. */
 export type Meanwhile = Extract<
   Action,
   { type: 'append segments' | 'compact' | 'compress' | 'trim' | 'compact cursors' }
@@ -64,7 +64,7 @@ export const NAMES = ['anna', 'bert', 'carl']
 const TOPICS = ['orders', 'trips', 'users']
 export const KEYS = 3
 export const GROUPS = ['billing', 'search']
-/** The upper bound of generated timestamps, which is earlier than any time on the log's own clock. */
+/** The upper bound of generated timestamps. It is earlier than any time that the log's own clock returns. */
 export const TIMES = 1000
 
 /** Performs an action, or does nothing if the action does not apply to the current state. */

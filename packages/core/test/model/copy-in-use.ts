@@ -11,12 +11,12 @@ import type { TopicInUse } from './topic-in-use.js'
 
 const COPY = '/copy/space'
 
-/** An incremental backup on the same disk. It must always be a possible state of the original log. */
+/** An incremental backup on the same disk. It must always match a state that the original log could have had. */
 export class CopyInUse {
   readonly #disk: SimulatedDisk
   readonly #directory: string
   readonly #now: () => number
-  /** The contents when the last backup completed, or undefined if another one has started since. */
+  /** The backup's contents when it last completed. Undefined if another run has started since. */
   #held: { topics: readonly TopicInUse[]; text: string } | undefined
 
   constructor(disk: SimulatedDisk, directory: string, now: () => number) {
@@ -95,7 +95,7 @@ export class CopyInUse {
   }
 }
 
-/** Checks that each record is as written, and that each missing one is superseded by a newer record in the backup. */
+/** Checks that each record is unchanged, and that each missing record is superseded by a newer one in the backup. */
 function requireRecords({ model }: PartitionInUse, records: readonly FoundRecord[], from: number, to: number): void {
   const found = new Map(records.map((record) => [record.offset, record]))
   for (let offset = Math.max(from, model.first); offset < to; offset++) {

@@ -22,7 +22,7 @@ export function retain(partition: PartitionInUse, retention: Retention, nowMs: n
   forget(partition, offsetFirst)
 }
 
-/** Checks that at least one limit justifies the removal of each record. */
+/** Checks that every record that retention plans to remove exceeds at least one limit. */
 function checkPlan({ model }: PartitionInUse, first: number, { records, ms, bytes }: Retention, nowMs: number): void {
   require(first <= model.acknowledged, 'retention removes unacknowledged records')
   if (bytes !== undefined) return
@@ -49,7 +49,7 @@ function forget({ model, options, point }: PartitionInUse, before: number): void
   removeTrimmed(disk, directory, point.baseOffset)
 }
 
-/** Compacts for at most `steps` steps. For `beside`, see `besideWriter`. */
+/** Compacts for at most `steps` steps. `besideWriter` explains the `beside` parameter. */
 export function compact(partition: PartitionInUse, graceMs: number, steps: number, beside?: number): void {
   partition.makeSure()
   const { model, options, point } = partition
@@ -98,7 +98,7 @@ function tryTakeBack(partition: PartitionInUse): void {
   try {
     partition.takeBack()
   } catch (error) {
-    // The next action retries it.
+    // The next action retries whatever failed here.
     if (!isSystemError(error) && !(partition.mayBeDamaged && isCorrupt(error))) throw error
   }
 }

@@ -70,7 +70,7 @@ export class LogInUse {
 
   #isOpen = false
 
-  /** Dropped pages can explain corruption only in data that was never required to be synced. */
+  /** Whether dropped pages explain a corruption error. They can do so only for data that never had to be synced. */
   #isCausedByDroppedPages(error: unknown): boolean {
     return isCorrupt(error) && [...this.#allPartitions()].some(({ mayBeDamaged }) => mayBeDamaged)
   }
@@ -151,7 +151,7 @@ export class LogInUse {
     this.#isOpen = true
   }
 
-  /** Checks that the topics on disk match the model. One that was being created or deleted may or may not exist. */
+  /** Checks that the topics on disk match the model. A topic that was being created or deleted may or may not exist. */
   #settleTopics(found: readonly TopicConfig[]): void {
     const { model } = this
     const names = new Set(found.map(({ name }) => name))
@@ -248,7 +248,7 @@ export class LogInUse {
     this.cursors.forgetTopic(config.name)
   }
 
-  /** Restarts the process if a failed call left a topic's existence unknown, or left part of the log closed. */
+  /** Restarts the process if a failed call left part of the log closed, or if it is now unknown whether a topic exists. */
   #finishTopicChange(): void {
     const { making, deleting } = this.model
     const isOpen = [...this.#allPartitions()].every(({ isClosed }) => !isClosed)
@@ -295,7 +295,8 @@ export class LogInUse {
         ...report.findings,
         ...report.partitions.flatMap((partition) => partition.findings),
       ])
-      // A failed write of the second state slot, or a failed creation or removal of a segment, leaves a finding that the next open repairs.
+      // If writing the second state slot, or creating or removing a segment, has failed, verify reports a problem that the next open
+      // repairs.
       const counted = findings.filter(({ kind }) => isFresh || (kind !== 'state' && kind !== 'header'))
       requireEqual(counted.map(({ file, what }) => `${file} ${what}`).join(), '', 'findings in an intact log')
     })
@@ -304,7 +305,7 @@ export class LogInUse {
     this.disk.restart()
   }
 
-  /** Opens what `closeAndVerify` has closed. */
+  /** Reopens the log after `closeAndVerify`. */
   reopen(): void {
     this.#restart()
   }

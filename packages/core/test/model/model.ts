@@ -34,7 +34,7 @@ export class PartitionModel {
   /** Records below this offset must survive a power failure. */
   durable = 0
   first = 0
-  /** Set once compaction has started. Only the newest record of each key is then guaranteed, unless it is a tombstone. */
+  /** Set once compaction has started. From then on, only the newest record of each key must survive, and only if it is not a tombstone. */
   isCompacted = false
   /** The target offsets of trims whose outcome is unknown. */
   readonly firstTried = new Set<number>()
@@ -47,7 +47,7 @@ export class PartitionModel {
     return last === undefined ? this.#begin : last.base + last.records.length
   }
 
-  /** Records a permitted loss of all files. Offsets continue from the first untrimmed one. */
+  /** Notes that all files were lost in a way that the guarantees allow. Offsets continue from the first untrimmed one. */
   loseAll(offset: number): void {
     this.batches = []
     this.#begin = offset
@@ -59,10 +59,10 @@ export class PartitionModel {
     return batch
   }
 
-  /** The keys of lost records. Compaction may already have removed the older records that these superseded. */
+  /** The keys of lost records. Compaction may already have removed older records with these keys. */
   readonly #keysLost = new Set<ModelRecord['key']>()
 
-  /** Notes that dropped pages have silently lost everything from `offset` on, possibly including data that was considered synced. */
+  /** Notes that everything from `offset` on was silently lost to dropped pages. This may include data that was considered synced. */
   loseFrom(offset: number): void {
     for (const { base, records } of this.batches) {
       if (base >= offset) for (const { key } of records) this.#keysLost.add(key)
@@ -94,7 +94,7 @@ export class PartitionModel {
     return offset === this.#begin || this.batches.some(({ base, records }) => base + records.length === offset)
   }
 
-  /** The producer's next sequence at the time when the log ended at `end`. */
+  /** The producer's next sequence, considering only the batches before offset `end`. */
   sequenceNext(name: string, end = Number.POSITIVE_INFINITY): number {
     let next = 0
     for (const { base, origin, records } of this.batches) {
@@ -149,7 +149,7 @@ export class TopicModel {
   readonly partitions: PartitionModel[]
   /** Each producer's epoch, and the highest epoch that a failed registration may have stored. */
   readonly names = new Map<string, { epoch: number; epochMax: number }>()
-  /** By group and partition. */
+  /** The cursors, keyed by group and partition. */
   readonly cursors = new Map<string, CursorModel>()
   readonly name: string
   readonly createdMs: number

@@ -23,7 +23,7 @@ export interface PartitionInUseOptions {
   segmentEntries: number
   /** Whether acknowledged records must survive a power failure, not only a process crash. */
   isPowerSafe: boolean
-  /** The model does not track the first offset of a cursor log, which moves on compaction. */
+  /** Set for a cursor log. Compaction moves its first offset, so the model does not track that offset. */
   isCursorLog?: boolean
   now: () => number
   model: PartitionModel
@@ -55,13 +55,13 @@ export class PartitionInUse {
   #closedAt: number | undefined
   /** Set after a failed write or sync. The files must be cut before the next write. */
   #isPoisoned = false
-  /** Set from a failed sync until the files are cut. See `cutPartition`. */
+  /** Set when a sync fails, and cleared when the files are cut. See `cutPartition`. */
   #hasSyncFailed = false
   /** Set if sealed segments had dropped pages when the power failed. */
   #hasHoles = false
   /** The recovery mode of this process, which its writers also use to reopen the log. */
   #mode: RecoveryMode = 'strict'
-  /** The acknowledged point. */
+  /** The position up to which the log is acknowledged. */
   point: OpenPlace = { baseOffset: 0, position: 0, offset: 0 }
 
   constructor(options: PartitionInUseOptions) {
@@ -100,8 +100,8 @@ export class PartitionInUse {
   }
 
   /**
-   * Avoids skip mode if pages may have been dropped. It would turn lost unsynced or refused records into gaps, which the model does not
-   * represent.
+   * The recovery mode to use now. Avoids skip mode if pages may have been dropped, because it would turn lost unsynced or refused records
+   * into gaps, which the model does not represent.
    */
   get #modeNow(): RecoveryMode {
     const { disk, directory } = this.options
@@ -168,7 +168,7 @@ export class PartitionInUse {
     model.firstTried.clear()
     this.readers.checkRecords(offsetFirst, offsetNext)
     this.#hasHoles = false
-    // Recovered data is durable, except in an unsynced topic: there, pages dropped in an earlier process may look synced.
+    // Recovered data is durable, except in an unsynced topic, where pages that were dropped in an earlier process may look synced.
     if (options.isPowerSafe) options.disk.droppedIn.delete(options.directory)
     this.isDoubtful = options.disk.droppedIn.has(options.directory)
     if (!this.isDoubtful) model.durable = offsetNext
@@ -177,7 +177,7 @@ export class PartitionInUse {
     this.acknowledge()
   }
 
-  /** Whether corruption is permitted, because pages that were acknowledged without a sync were dropped. */
+  /** Whether corruption is permitted. It is if the OS dropped pages that were acknowledged without a sync. */
   get mayBeDamaged(): boolean {
     const { disk, directory, isPowerSafe } = this.options
     return !isPowerSafe && (this.#hasHoles || disk.droppedIn.has(directory))
@@ -249,7 +249,7 @@ export class PartitionInUse {
     if (!this.options.isPowerSafe) this.acknowledge()
   }
 
-  /** Whether the log was closed, as opposed to left unopened by a failed cut. */
+  /** Whether the log was closed on purpose. False if it is not open because a cut failed. */
   get isClosed(): boolean {
     return this.log === undefined && !this.#isPoisoned
   }
@@ -329,7 +329,7 @@ export class PartitionInUse {
       try {
         this.log = this.#open(this.#modeNow, { knownGood, isExclusive: false })
       } catch (error) {
-        // Dropped pages may have lost unsynced data, which is then refused as after any other failure.
+        // Unsynced data may have been lost to dropped pages. It is then refused, as after any other failure.
         if (!isCorrupt(error) || !this.options.disk.droppedIn.has(this.options.directory)) throw error
         throw Object.assign(error as Error, { code: 'EIO' })
       }

@@ -26,7 +26,7 @@ export class ReadersInUse {
     this.#compare(readPartition(disk, directory, { from, to }), from, to)
   }
 
-  /** Reads `windows` more windows from the saved position with a new reader, however the files have changed since. */
+  /** Reads `windows` more windows with a new reader, starting at the saved position. The files may have changed in any way since. */
   readOn(windows: number): void {
     const { disk, directory } = this.#place
     const { first, acknowledged } = this.#model

@@ -34,7 +34,7 @@ export function modelOnce(seed: number, counts: ModelCounts, trace?: (line: stri
   const property = fc.property(setting, anyStory(randomOf(seed)), ({ seed: diskSeed, kinds, first }, story) => {
     const disk = new SimulatedDisk(randomOf(diskSeed))
     disk.trace = trace
-    // Stories range from crashes only to every kind of fault.
+    // Some stories have only crashes, and others have every kind of fault.
     const random = randomOf(diskSeed + 1)
     for (const [fault, rate] of FAULT_RATES) if (random() < kinds) disk.rates.set(fault, rate * random())
     const log = new LogInUse(disk, random)
@@ -59,7 +59,7 @@ export function runActions(actions: readonly Action[], seed: number, place: (dis
   return log
 }
 
-/** Fails the power once more, then closes and verifies the log twice. */
+/** Cuts the power once more, then closes and verifies the log twice. */
 function end(log: LogInUse): void {
   log.losePower()
   log.copy.requireHeld()

@@ -16,7 +16,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 
 const VALUE = 'x'.repeat(100_000)
 const SEGMENT_BYTES = 64 * 1024 * 1024
-/** The most bytes that a reader may read before it reaches the record that it seeks. */
+/** The maximum number of bytes that a reader may read before it reaches its target record. */
 const NEAR_BYTES = INDEX_PART_INTERVAL_BYTES + 2 * READ_CHUNK_BYTES
 
 /** Timestamps increase, except that every tenth one goes backwards. */

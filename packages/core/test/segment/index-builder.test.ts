@@ -63,7 +63,7 @@ describe('the index builder', () => {
     })
   })
 
-  it('finds a batch for any timestamp such that all preceding batches are earlier', () => {
+  it('finds a batch for any timestamp without skipping a record at or after that time', () => {
     check(fc.tuple(batches, fc.integer({ min: -1100, max: 1100 })), ([list, timestampMs]) => {
       const { placed, builder } = build(list)
       const found = findTimestamp(builder.finish(segment).entries, timestampMs)!

@@ -7,7 +7,7 @@ import {
   type Witness,
 } from '#core/segment/recovery.js'
 
-/** The table of `docs/internals/format.md`. */
+/** The recovery decision table from `docs/internals/format.md`. */
 const TABLE: [RecoveryMode, AfterDamage, ReturnType<typeof decideRecovery>][] = [
   ['strict', 'nothing', 'cut'],
   ['strict', 'unacknowledged', 'cut'],

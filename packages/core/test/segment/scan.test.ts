@@ -71,7 +71,7 @@ describe('a scan', () => {
     expect(result.offsetNext).toBe(3)
   })
 
-  it('finds a batch after the damage that crosses the end of its window at any alignment', () => {
+  it('finds a batch after the damage even if it crosses the end of the scan window, at any alignment', () => {
     const damaged = batchOf(4096, 0)
     damaged[2000] ^= 1
     for (let shift = -16 * 8; shift <= 16 * 8; shift += 8) {
@@ -112,7 +112,7 @@ describe('a scan', () => {
     expect(reason(Buffer.alloc(READ_CHUNK_BYTES), Buffer.of(1))).toBe('after-zeros')
   })
 
-  it('counts a batch with a skipped offset among the batches after the damage', () => {
+  it('counts a batch that skips an offset as a batch after the damage', () => {
     const result = scan([batchOf(128, 0), batchOf(128, 2, 2)])
     expect(result.damage?.reason).toBe('wrong-offset')
     expect(result.later).toMatchObject({ batchCount: 1, offsetFirst: 2, acknowledgedOffset: 2 })

@@ -15,7 +15,7 @@ function readerOf(directory: string): SegmentReader {
 }
 
 describe('a segment reader', () => {
-  it('fills its region with complete batches only, and reports the size needed for a larger one', () => {
+  it('fills its region only with complete batches, and reports the required size if a batch does not fit', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (const bytes of [10, 10, 5000, 10, 900]) append(log, 'x'.repeat(bytes))
@@ -132,7 +132,7 @@ describe('a segment reader', () => {
     expect(reader.locate(2)).toMatchObject({ baseOffset: 2, offset: 2 })
   })
 
-  it('continues with the next segment if the one that it finished was removed', () => {
+  it('continues with the next segment if the one that it has just read is removed', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 2 })
     for (const value of ['a', 'b', 'c']) append(log, value)
@@ -150,7 +150,7 @@ describe('a segment reader', () => {
     second.close()
   })
 
-  it('locates a position before which all timestamps are earlier, in sealed and open segments', () => {
+  it('seeks to a timestamp without skipping a record at or after it, in sealed and open segments', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 4 })
     const times = Array.from({ length: 18 }, (_, index) => START_MS + index * 10 + (index % 3) * 25)
@@ -165,7 +165,7 @@ describe('a segment reader', () => {
     log.close()
   })
 
-  it('reports the position at which a file ends short of the watermark', () => {
+  it('reports where a file ends if it ends before the watermark', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (const value of ['a', 'b', 'c']) append(log, value)

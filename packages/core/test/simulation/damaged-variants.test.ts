@@ -132,7 +132,7 @@ describe(`${VARIANTS} damaged variants of a partition (WALRUS_TEST_SEED=${SEED})
           }
           const key = `${mode}: ${outcome}`
           outcomes[key] = (outcomes[key] ?? 0) + 1
-          // Once a variant has opened, it must open again, in strict mode unless it needed skip mode.
+          // A variant that opened once must open again. The second open is strict unless the first one needed skip mode.
           if (outcome === 'opened')
             expect(tryOut(system, directory, mode === 'skip' ? 'skip' : 'strict')).toBe('opened')
         } catch (error) {

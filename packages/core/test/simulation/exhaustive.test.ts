@@ -6,7 +6,7 @@ import { SimulatedDisk } from '../support/simulated-disk.js'
 import { strideOf } from '../support/stride.js'
 import { type Action, Story } from './story.js'
 
-/** If set to N, faults are tried at every Nth call of the whole log's workload, and at every call of the partition's. */
+/** If set to N, faults are injected at every Nth call of the whole-log workload, and at every call of the partition workload. */
 const EXHAUSTIVE = Number(process.env['WALRUS_EXHAUSTIVE'] ?? 0)
 
 /** Covers every operation of a writer: append, sync, roll, late seal, reopen, resume and rollback. */
@@ -111,7 +111,7 @@ const WORKLOADS: Record<string, Workload> = {
 
 /** Every nth call is tried. The strides are prime, so that they do not keep hitting the same step of a repeated sequence. */
 const STRIDES = { 'a partition': strideOf(13), 'a whole log': EXHAUSTIVE || 61 }
-/** Writes are rare, so their stride is divided by this factor. */
+/** Writes are rare, so the stride for write faults is divided by this factor. */
 const WRITES_MORE_OFTEN = 5
 /** The minimum number of calls, and of writes, in each workload. */
 const CALLS_MIN = { 'a partition': { all: 100, writes: 20 }, 'a whole log': { all: 500, writes: 20 } }
@@ -127,7 +127,7 @@ interface Placement {
 /** Runs the workload with the fault at each selected call in turn. Returns the number of faults placed. */
 function everywhere({ run, stride, place, isPlaced, isEligible = () => true }: Placement): number {
   const calls: string[] = []
-  // Up to the fault, each run makes the same calls as this one.
+  // Up to its fault, every later run makes the same calls as this fault-free run.
   run(SEED, (disk) => {
     disk.trace = (line) => {
       const [number, what] = line.split(' ')

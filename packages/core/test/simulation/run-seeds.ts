@@ -21,8 +21,8 @@ const SEEDS_PER_REPORT = 2000
 const FAILURES_MAX = process.env['WALRUS_FIRST_FAILURE'] === '1' ? 1 : 10
 
 /**
- * Runs the story for each seed. A story throws if a guarantee is violated. Outside `npm run torture` the seeds are the fixed ones in
- * `usual`, so a failure points to a code change. `only` is the part of the caller's path that selects it for a replay.
+ * Runs the story for each seed. A story throws if a guarantee is violated. Except under `npm run torture`, the fixed seeds in `usual` are
+ * used, so a failure points to a code change. `only` is a part of the calling test's path, used to select that test for a replay.
  */
 export async function runSeeds(
   usual: { from: number; seeds: number; only: string },
@@ -56,7 +56,7 @@ export async function runSeeds(
   return { failed, counts }
 }
 
-/** Chooses fault rates. Stories range from crashes only to every kind of fault. */
+/** Chooses fault rates. Some stories have only crashes, and others have every kind of fault. */
 export function chooseFaults(disk: SimulatedDisk, random: Random): void {
   const kinds = random()
   for (const [fault, rate] of FAULT_RATES) if (random() < kinds) disk.rates.set(fault, rate * random())

@@ -5,7 +5,7 @@ import { strideOf, timesOf } from '../support/stride.js'
 
 /** The number of power failure outcomes to try. */
 const SEEDS = 20
-/** For stories with several crash points, each point uses every nth seed, starting at a different one. */
+/** In stories with several crash points, each point tries only every nth seed, and each starts at a different seed. */
 const STRIDE = strideOf(5)
 
 /** The number of random bit flips to try. */
@@ -22,7 +22,7 @@ function everyTime(end: number, story: (calls: number) => Action[], seeds = SEED
 }
 
 describe('after faults that once caused bugs, a log', () => {
-  it('does not bring back the records of an interrupted cut once it has reopened without them', () => {
+  it('does not bring back records that an interrupted cut removed, once it has reopened without them', () => {
     everyTime(8, (calls) => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: true, segmentEntries: 2 },
       { type: 'append', topic: 0, records: 1, bytes: 0, time: 0 },
@@ -139,7 +139,7 @@ describe('after faults that once caused bugs, a log', () => {
     ])
   })
 
-  it('opens in strict mode after all full segments are trimmed, at whichever call an append died', () => {
+  it('opens in strict mode if an append dies at any call and all full segments are then trimmed', () => {
     everyTime(24, (calls) => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },
       { type: 'open name', topic: 0, name: 0 },
@@ -167,7 +167,7 @@ describe('after faults that once caused bugs, a log', () => {
     )
   })
 
-  it('opens in strict mode after a repair dies on the index of the only segment left by a trim', () => {
+  it('opens in strict mode if a repair dies while fixing the index of the only segment left by a trim', () => {
     everyTime(16, (dieAfter) => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },
       { type: 'open name', topic: 0, name: 0 },

@@ -88,7 +88,7 @@ export class Story {
     else this.#attempt(() => this.#do(action))
   }
 
-  /** Fails the power once more, checks the recovery, and closes the log. */
+  /** Cuts the power once more, checks the recovery, and closes the log. */
   end(): void {
     this.#losePower()
     this.disk.calmly(() => {
@@ -159,7 +159,7 @@ export class Story {
     }
   }
 
-  /** The number of records that must survive. Dropped pages may be evicted, which loses unacknowledged records. */
+  /** The number of records that must survive. Unacknowledged records can be lost if the OS evicts dropped pages. */
   #leastOf(records: number): number {
     return this.disk.droppedIn.size === 0 ? records : this.#acknowledged
   }
@@ -251,7 +251,7 @@ export class Story {
     this.disk.calmly(() => this.#recover(least))
   }
 
-  /** Lists the files, except those that a full disk may defer to a later open: the state file and indexes. */
+  /** Lists the files, except for the state file and indexes, which may not be written until a later open if the disk is full. */
   #names(wasFull: boolean): string {
     return this.disk
       .list(DIRECTORY)
@@ -290,8 +290,8 @@ export class Story {
   }
 
   /**
-   * Checks read-only access without a writer. The latest watermark must expose exactly the acknowledged records, and a stale one no
-   * unacknowledged records. Returns the number of intact records.
+   * Checks read-only access without a writer. The latest watermark must expose exactly the acknowledged records. A stale watermark must not
+   * expose any unacknowledged record. Returns the number of intact records.
    */
   #checkReadOnly(): number {
     const readable = (watermark: Watermark | undefined): number =>

@@ -17,7 +17,7 @@ const endOf = (log: PartitionLog): KnownGood => ({
   offset: log.offsetNext,
 })
 
-/** Writes one partition through a WAL as a segment writer or a replica does, and knows what its files must contain. */
+/** Writes one partition through a WAL, like a segment writer or a replica. Tracks what the partition's files must contain. */
 export class WalPartition implements WalOwner {
   readonly directory: string
   /** Undefined after a failure, until `cut` succeeds. */

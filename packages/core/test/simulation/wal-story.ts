@@ -35,7 +35,7 @@ class WalStory {
   readonly #partitions: WalPartition[]
   readonly #writerOf = new Map<WalPartition, number>()
   readonly #wals: Wal[] = []
-  /** The time at which each WAL asked to be woken. It gets no turn before then. */
+  /** The time at which each WAL has asked to be woken. A WAL does not run before that time. */
   readonly #wakeMs: number[] = []
   readonly #hasLargeWrites: boolean
   #nowMs = 0
@@ -268,11 +268,11 @@ class WalStory {
   #end(): void {
     const disk = this.#disk
     disk.callsLeft = Number.POSITIVE_INFINITY
-    // Not `calmly`, which would hide a write-back that has already failed.
+    // Do not use `calmly` here, because it would hide a write-back that has already failed.
     disk.rates.clear()
     disk.coming.clear()
     const settle = (): void => {
-      // A write-back may have failed earlier, which the next sync reports.
+      // An earlier write-back may have failed. If so, the next sync reports it.
       do {
         this.#repairAll()
         for (const partition of this.#partitions) partition.requestSync()

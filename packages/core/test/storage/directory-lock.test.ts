@@ -16,7 +16,7 @@ const HOLDER = fileURLToPath(new URL('./lock-holder.mjs', import.meta.url))
 const BUILD = `${process.platform}-${process.arch}`
 const LOCKS = `fs-native-extensions/prebuilds/${BUILD}/fs-native-extensions.node`
 
-/** On Linux, the host name and PID namespace of this process. */
+/** The host name and PID namespace of this process. Used only on Linux. */
 const SPACE = process.platform === 'linux' ? `${os.hostname()} ${fs.readlinkSync('/proc/self/ns/pid')}\n` : ''
 
 const textOf = (directory: string) => fs.readFileSync(path.join(directory, 'LOCK'), 'utf8')
@@ -77,7 +77,7 @@ describe('a directory lock', () => {
   })
 
   it.runIf(process.platform === 'linux')(
-    'is detected even if a file reports a different device than its mount, as on btrfs',
+    'is detected even if the lock file and its mount report different devices, as on btrfs',
     async () => {
       const directory = temporaryDirectory()
       const holder = await holderOf(directory)
@@ -153,7 +153,7 @@ describe('a directory lock', () => {
     ['ENOLCK', 'its file system has no file locks'],
     ['MODULE_NOT_FOUND', `there are no file locks for Node on ${process.platform}-${process.arch}`],
     ['ERR_DLOPEN_DISABLED', 'start it without --no-addons'],
-  ])('that is unsupported (%s) refuses the directory, and explains what is missing', (code, message) => {
+  ])('fails with an explanation if locking is not supported (%s)', (code, message) => {
     const directory = temporaryDirectory()
     const native = createRequire(import.meta.url)(LOCKS) as { tryLock(): void }
     vi.spyOn(native, 'tryLock').mockImplementation(() => {

@@ -109,7 +109,7 @@ describe('the file system', () => {
     }
   })
 
-  it('syncs the parent of each new directory, and of the last existing one in case its creator crashed', () => {
+  it('syncs the parent of each new directory, and also the parent of the deepest existing one', () => {
     const top = temporaryDirectory()
     const synced: string[] = []
     vi.spyOn(system, 'syncDirectory').mockImplementation((directory) => {

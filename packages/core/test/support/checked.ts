@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib'
 
-/** Applies `change` to a copy of a small file and fixes the checksum at `checkAt`, so that only other checks can detect the damage. */
+/** Applies `change` to a copy of a small file, then recomputes the checksum at `checkAt`. Only the other checks can detect such damage. */
 export function withRightCheck(bytes: Uint8Array, checkAt: number, change: (bytes: Buffer) => unknown): Buffer {
   const copy = Buffer.from(bytes)
   change(copy)

@@ -35,7 +35,7 @@ export class DamagedFile {
     fs.writeFileSync(this.path, this.original.subarray(0, at))
   }
 
-  /** Simulates a crash after the file's length reached the disk but before its data did. */
+  /** Simulates a crash in which the file's length reached the disk but its data did not. */
   zeroFrom(at: number, to = this.length): void {
     this.#change((bytes) => bytes.fill(0, at, to))
   }

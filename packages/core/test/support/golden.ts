@@ -12,7 +12,7 @@ export const GOLDEN_BASE_OFFSET = 1000
 const CREATED_MS = 1_700_000_000_000
 const text = (value: string): Uint8Array => new TextEncoder().encode(value)
 
-/** One record with a key; then one with headers and an empty value, and a tombstone that is 5 ms older. */
+/** Two batches. The first has a keyed record. The second has a record with headers and an empty value, and a tombstone 5 ms older. */
 function batches(): EncodedBatch[] {
   const origin = { producerId: 0x0a0b_0c0d_0e0f, producerEpoch: 1, attributes: 3, timestampMs: CREATED_MS + 10 }
   return [

@@ -68,7 +68,7 @@ const withGetters = (...names: string[]): object =>
 
 const OPTION_NAMES = ['key', 'headers', 'from', 'partition', 'before', 'durability', 'max', 'checkpoint', 'producerId']
 
-/** Factories by name, so that each call gets a fresh value. */
+/** A factory for each hostile value, keyed by name. Each call returns a fresh value. */
 export const HOSTILE: Record<string, () => unknown> = {
   undefined: () => undefined,
   null: () => null,

@@ -115,7 +115,7 @@ export function refusal(code: WalrusErrorCode, action: () => unknown): WalrusErr
   throw new Error(`${code} was expected, nothing was thrown`)
 }
 
-/** False for a damaged file that a recovery or repair has preserved. */
+/** Whether a file is live, as opposed to a damaged original that a recovery or repair has preserved. */
 export const isInUse = (name: string): boolean => !name.includes('.damaged-')
 
 export function segmentsAndIndexes(directory: string): string[] {

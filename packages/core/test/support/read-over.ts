@@ -7,7 +7,7 @@ import type { FileSystem } from '#core/storage/file-system.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 
 export interface Found {
-  /** By offset. */
+  /** The values, keyed by offset. */
   values: Map<number, string>
   /** Formatted as `reason from-to`. */
   gaps: string[]

@@ -47,7 +47,7 @@ export class SimulatedDirectory {
     this.#pending.push(changes)
   }
 
-  /** Copies the visible, durable and pending state. An entry that is shared between them stays shared in the copy. */
+  /** Copies the visible, durable and pending state. An entry that appears in several of them is copied only once. */
   clone(copies = new Map<Entry, Entry>()): SimulatedDirectory {
     const copy = new SimulatedDirectory()
     copies.set(this, copy)

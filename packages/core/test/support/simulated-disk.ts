@@ -64,9 +64,9 @@ export class SimulatedDisk implements FileSystem {
   looks = 0
   /** An action that simulates another thread, run after this many more calls. */
   meanwhile: { calls: number; action: () => void } | undefined
-  /** Directories in which a segment had pages dropped since the last power failure. Readable data there may not be durable. */
+  /** The directories in which a segment's pages were dropped since the last power failure. Their data may be readable but not durable. */
   readonly droppedIn = new Set<string>()
-  /** The free space, which only writes to unallocated sectors consume. */
+  /** The free space. Only writes to unallocated sectors reduce it. */
   bytesFree = Number.POSITIVE_INFINITY
   readonly counts = new Map<Fault, number>()
   /** Receives a line for each call, for debugging a failure. */
@@ -233,7 +233,7 @@ export class SimulatedDisk implements FileSystem {
     }
   }
 
-  /** Like `#random`, but returns 0.5 instead of 1, which is all that the default source returns. */
+  /** Like `#random`, but maps 1 to 0.5, because the default random source always returns 1. */
   readonly #chance: Random = () => {
     const number = this.#random()
     return number === 1 ? 0.5 : number

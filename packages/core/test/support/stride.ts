@@ -1,8 +1,8 @@
 const isExhaustive = process.env['WALRUS_EXHAUSTIVE'] !== undefined
 
 /**
- * The stride between the failure points that a test tries: `usual` in a normal run, and 1 with `WALRUS_EXHAUSTIVE=1`, as in `npm run
- * torture -- --exhaustive`.
+ * The stride between the failure points that a test tries. It is `usual` in a normal run, and 1 with `WALRUS_EXHAUSTIVE=1`, which `npm run
+ * torture -- --exhaustive` sets.
  */
 export const strideOf = (usual: number): number => (isExhaustive ? 1 : usual)
 

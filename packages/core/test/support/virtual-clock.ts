@@ -1,7 +1,7 @@
 import { setImmediate as promisesSettle } from 'node:timers/promises'
 import type { Clock, Timer } from '#core/clock.js'
 
-/** One incarnation of a process on a simulated host. A simulated cluster drops its events once it has ended. */
+/** One incarnation of a process on a simulated host. Once the process has ended, a simulated cluster drops its events. */
 export interface Owner {
   /** The number of its host. */
   readonly host: number
@@ -45,7 +45,7 @@ export class VirtualClock implements Clock {
   readonly after = (ms: number, action: () => void): ClockEvent => this.afterFor(NO_OWNER, ms, action)
   readonly sleep = (ms: number): Promise<void> => new Promise((resolve) => this.after(ms, resolve))
 
-  // Tests override these when they need to.
+  // Tests may override these three functions.
   soon = (action: () => void): void => void this.after(0, action)
   random = (): number => 0
   randomBytes = (count: number): Buffer => Buffer.alloc(count, 1)
@@ -67,7 +67,7 @@ export class VirtualClock implements Clock {
     return event
   }
 
-  /** When the next event is due, even a cancelled one. Infinite if there is none. */
+  /** When the next event is due, including cancelled events. Infinity if there are none. */
   get nextMs(): number {
     return this.#events[0]?.atMs ?? Number.POSITIVE_INFINITY
   }

@@ -21,7 +21,7 @@ const PLACE = { topic: 't', partition: 0, directory: '/nowhere' }
 const TEXTS = ["''", "'../x'", 'NUL text', 'long text', 'lone surrogate']
 const PATHS = ["'../x'", 'long text', 'lone surrogate']
 
-/** One call for each argument under test, with the hostile values that are valid for it. */
+/** For each argument under test: a call that passes it, and the hostile values that are valid for that argument. */
 const CALLS: Record<string, { call: (value: Any) => unknown; accepts?: string[] }> = {
   'dumpSegment(fs)': { call: (value) => [...dumpSegment(value, 'x')] },
   'dumpSegment(name)': { call: (value) => [...dumpSegment(system, value)], accepts: PATHS },

@@ -26,7 +26,7 @@ const DIRECTORY = '/disk/space'
 const PARTITION = `${DIRECTORY}/t/0`
 /** The number of power failure outcomes to try. */
 const SEEDS = 6
-/** Each crash point uses every nth seed, starting at a different one. */
+/** Each crash point tries only every nth seed, and each starts at a different seed. */
 const STRIDE = strideOf(3)
 
 /** A fully synced log with one topic: sealed segments 0, 2 and 4 with two records each, and open segment 6 with one. */
@@ -77,7 +77,7 @@ describe('a repair with a power failure during or after it', () => {
     ['a producers file', (disk) => publishFile(disk, PARTITION, producersFileName(0), new Uint8Array(9))],
   ]
 
-  it.each(damages)('is durable once complete, can be rerun, and preserves every byte of %s', (_, damage) => {
+  it.each(damages)('is durable once complete, can be rerun, and preserves every original byte (%s)', (_, damage) => {
     for (const mode of ['skip', 'cut'] as const) {
       const disk = logOf()
       damage(disk)
@@ -112,7 +112,7 @@ describe('a repair with a power failure during or after it', () => {
   })
 })
 
-it('a log trimmed by a release that kept no producers file opens in strict mode after an interrupted repair is rerun', () => {
+it('an interrupted repair can be rerun on a log trimmed by an older release that kept no producers file', () => {
   const disk = new SimulatedDisk()
   disk.makeDirectory(DIRECTORY)
   new TopicStore(disk, DIRECTORY).open('t', { segmentBytes: 4096 }, { durability: 'disk' }, 1)

@@ -83,7 +83,7 @@ describe('verify', () => {
     expect(findings(directory)).toEqual([])
   }, 600_000)
 
-  it('removes corrupt files that the next open can rebuild or omit when asked to repair, and preserves the originals', () => {
+  it('in repair mode moves corrupt files aside if the next open can rebuild them or does not need them', () => {
     const { directory, partition, file } = logOf()
     writeState(nodeFs, partition, { offsetFirst: 1 })
     file('partition.state').flipByte(9)

@@ -16,15 +16,15 @@ export interface Boundaries {
   /** Position after the last record that ends in `bytes[from, to)`, or -1. Collects the records' spans for `takeSpans`. */
   last(bytes: Uint8Array, from: number, to: number): number
   /**
-   * Call when the current record has no end yet and the caller cannot wait for more bytes. If the record may have been misread (as after an
-   * unclosed quote), returns an earlier boundary. The next call must continue from there.
+   * Call this if the current record is unfinished and the caller cannot wait for more bytes. If the record may have been misread (for
+   * example, after an unclosed quote), returns an earlier boundary. The next call must continue from there.
    */
   giveUp(): number | undefined
-  /** The bytes before `positionBytes` were removed from the buffer, so that position is now 0. */
+  /** Call this after removing the bytes before `positionBytes` from the buffer. That position becomes 0. */
   rebase(positionBytes: number): void
-  /** The input ends at `to`. Returns whether the bytes after the last boundary form a record. */
+  /** Call this when the input ends at `to`. Returns whether the bytes after the last boundary form a record. */
   finish(bytes: Uint8Array, to: number): boolean
-  /** Start and end pairs of the records found since the last call. Undefined if separators alone delimit the records. */
+  /** The start and end positions of the records found since the last call. Undefined if separators alone delimit the records. */
   takeSpans(): Uint32Array<ArrayBuffer> | undefined
   /** Set once a fatal problem is found. */
   readonly problem: InputProblem | undefined

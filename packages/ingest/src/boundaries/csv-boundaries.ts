@@ -1,4 +1,4 @@
-// Finds where the rows of CSV end, without parsing their fields.
+// Finds where CSV rows end, without parsing their fields.
 
 import { RULES } from '../layout.js'
 import { type Boundaries, CARRIAGE_RETURN, NEWLINE, SPACE, TAB } from './boundaries.js'
@@ -31,7 +31,7 @@ export class CsvBoundaries implements Boundaries {
   /** The position after this row's first quoted newline. */
   #lineEnd = NONE
 
-  /** The byte to skip before an opening quote: a space with `isSpaced`, or else a carriage return, which is skipped anyway. */
+  /** The byte to skip before an opening quote. It is a space if `isSpaced` is set. Otherwise it is a carriage return, which is always skipped. */
   readonly #space: number
 
   /**

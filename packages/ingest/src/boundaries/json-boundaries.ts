@@ -1,4 +1,4 @@
-// Finds where the elements of a JSON array, or consecutive JSON values, end, without parsing them.
+// Finds the end of each element of a JSON array, or of each value in a JSON sequence, without parsing it.
 
 import { type Boundaries, type InputProblem, NEWLINE, skipSpace } from './boundaries.js'
 
@@ -16,7 +16,7 @@ const START = 0
 const IN_ARRAY = 1
 /** After an outermost array. Only white space and further arrays may follow. */
 const AFTER_ARRAY = 2
-/** Without a top-level array: between values, within an object, or within any other value (which ends with its line). */
+/** States for input without a top-level array: between values, in an object, and in any other value (which ends at the newline). */
 const BETWEEN = 3
 const IN_OBJECT = 4
 const IN_LINE = 5
@@ -132,7 +132,7 @@ export class JsonBoundaries implements Boundaries {
       if (isInString) {
         if (isEscaped) isEscaped = false
         else if (byte === BACKSLASH) isEscaped = true
-        // A string cannot contain a raw newline, so an unclosed string ends here and spoils only its own value.
+        // A string cannot contain a raw newline, so an unclosed string ends here. Only the value that contains it is invalid.
         else if (byte === QUOTE || byte === NEWLINE) isInString = false
       } else if (byte === QUOTE) {
         isInString = true

@@ -83,7 +83,7 @@ function formatOf(head: Head, hints: Hints): Format | undefined {
 }
 
 function likelyFormat(head: Head, { path = '', columns, resume }: Hints): Format | undefined {
-  // A resumed log keeps the format that it had before it was renamed.
+  // When resuming, a rotated log keeps the format that its original name implied.
   const named = formatOfName((resume && logOf(path)) || path)
   if (columns !== undefined) return 'csv'
   if (named !== undefined && named !== 'ndjson') return named

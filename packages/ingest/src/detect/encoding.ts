@@ -19,7 +19,7 @@ export async function problemOf({ bytes, isEnd }: Head, hints: Hints): Promise<s
   const utf16 = utf16Of(bytes)
   if (utf16) return `is ${utf16.toUpperCase()}: specify --encoding ${utf16}`
   if (bytes.some(isBinary)) {
-    // Check only binary content, because some file signatures are plain letters.
+    // Look for a file signature only in binary content, because some signatures are plain letters.
     const type = await fileTypeFromBuffer(bytes)
     if (type) return kindProblem(type.ext, hints)
   }
@@ -47,7 +47,7 @@ class Letters {
     return this.#characters + this.#strayBytes >= LETTERS_ENOUGH
   }
 
-  /** A few stray bytes count as corruption, which affects only their own records. */
+  /** Why the text is not UTF-8, if it is not. A few stray bytes are tolerated, because they affect only the records that contain them. */
   get problem(): string | undefined {
     if (this.#strayBytes * 2 <= this.#characters) return undefined
     return `is not UTF-8 (line ${this.#strayLine}): name its encoding, as in --encoding windows-1252 (or gbk, shift_jis …)`
@@ -68,7 +68,7 @@ class Letters {
   }
 }
 
-/** How much of a file is searched for non-ASCII characters, at several gigabytes per second. */
+/** How much of a file is searched for non-ASCII characters. The search runs at several gigabytes per second. */
 const SEARCHED_BYTES_MAX = 16 * 1024 * 1024
 const SEARCHED_BYTES = 512 * 1024
 
@@ -83,7 +83,7 @@ export async function checkLetters(input: Input): Promise<void> {
   }
 }
 
-/** Returns undefined for binary content, which `problemOf` reports by file type. */
+/** Counts the non-ASCII content of a source. Returns undefined for binary content, which `problemOf` reports instead. */
 async function lettersOf(source: Source): Promise<Letters | undefined> {
   const space = Buffer.allocUnsafe(SEARCHED_BYTES)
   const letters = new Letters()

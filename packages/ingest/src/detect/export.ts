@@ -1,4 +1,4 @@
-// Recognises an export of `walrus read --format` by the field that names its codec.
+// Recognises the output of `walrus read --format` by the field that names its codec.
 
 import type { Codec } from '@walrus-log/core'
 import { EXPORT_FIELD, isCodec } from '../export-parts.js'
@@ -8,10 +8,10 @@ import { invalid } from '../options.js'
 import type { Head, Hints } from './hints.js'
 import { ROWS_MAX, rowsOf } from './rows.js'
 
-/** How each line begins, unless a tool has sorted its fields. It shows the codec even if the line is longer than the head. */
+/** Matches the start of an exported line, unless a tool has sorted its fields. Finds the codec even if the line is longer than the head. */
 const LINE_START = new RegExp(`^\\s*\\{\\s*"${EXPORT_FIELD}"\\s*:\\s*"(\\w+)"`)
 
-/** If one of these columns were missing, part of each record would be silently lost. */
+/** The required columns. If one were missing, part of each record would be silently lost. */
 const COLUMNS_NEEDED = ['timestamp', 'key', 'value', 'keyBase64', 'valueBase64']
 
 /** Keyed by lower-case name without punctuation, since a spreadsheet user may have respelled a column, as in `Key Base64`. */
@@ -56,7 +56,7 @@ function linesOf(text: string): Found | null {
   return isCodec(codec) ? { codec, table: undefined, headBytes: 0 } : null
 }
 
-/** A spreadsheet may have changed the separator, the quotes and the order of columns, or added a title. */
+/** Detects the table layout of an export. A spreadsheet may have changed the separator, quotes or column order, or added a title. */
 function tableOf({ bytes, isLast }: Head, text: string, hints: Hints): Found | null | undefined {
   const isTable = (hints.format ?? formatOfName(hints.path ?? '')) === 'csv' || hints.format === 'export'
   let headBytes = 0

@@ -37,7 +37,7 @@ export function beginsWithValue(bytes: Buffer, isLast: boolean): boolean | undef
   return isJson(bytes.toString('utf8', from, lineEnd === -1 ? bytes.length : lineEnd))
 }
 
-/** Whether a line that begins with a bracket could start a JSON array, judging by its first element and by any text after its end. */
+/** Whether a line that begins with a bracket could start a JSON array. Checks the first element, and any text after the closing bracket. */
 function isList(bytes: Buffer, from: number, to: number): boolean {
   const boundaries = new JsonBoundaries()
   const end = boundaries.next(bytes, from, to)

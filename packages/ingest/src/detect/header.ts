@@ -1,4 +1,4 @@
-// Decides which row of CSV is the header.
+// Decides which row of a CSV file is the header.
 
 import { invalid } from '../options.js'
 import type { Head, Hints } from './hints.js'
@@ -16,7 +16,7 @@ const isValue = (cell: string): boolean => VALUE.test(cell)
 
 /** Returns the index of the header row, which is always 0. Throws if that row looks like a title or a row of values. */
 export function findHeader(rows: readonly Row[], { bytes }: Head, { name }: Hints): number {
-  // An unreadable header is reported by the caller that needs its names.
+  // If the header is unreadable, the caller reports that when it needs the column names.
   if (rows.length === 0 || rows[0].cells.length === 0) return 0
   const [first] = rows
   const refused = (what: string, todo: string) => invalid('files', `${name}: ${what}: ${todo}; nothing was written`)
@@ -52,7 +52,7 @@ function exampleNames(count: number): string {
   return [...names, ...(count > names.length ? ['…', `name${count}`] : [])].join(',')
 }
 
-/** The maximum number of cells in a row below this header. Allows only one unnamed column, since a title is often padded with many. */
+/** The maximum number of cells in a row below this header. Allows only one unnamed column, since a title row often has many empty cells. */
 const roomOf = ({ cells, width }: Row): number => cells.length + (cells.length > 1 && width > cells.length ? 1 : 0)
 
 /** The index of a later row that looks like the real header, if any. */

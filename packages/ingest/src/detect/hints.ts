@@ -1,4 +1,4 @@
-// The inputs of detection: a file's name, the user's options, and its first bytes.
+// The information that detection uses: a file's name, the user's options, and the file's first bytes.
 
 import type { Format } from '../format.js'
 
@@ -6,7 +6,7 @@ import type { Format } from '../format.js'
 export interface Hints {
   /** The name to show in messages. */
   name: string
-  /** Used in suggested commands. Undefined for standard input. */
+  /** The file's path, for use in suggested commands. Undefined for standard input. */
   path: string | undefined
   topic: string
   encoding?: string | undefined

@@ -19,7 +19,7 @@ const COLON = /\s*:\s*/y
 
 /** The result of scanning an object, which may be incomplete. */
 interface Found {
-  /** Excludes arrays nested in other arrays. */
+  /** The arrays found in the object, except those nested in other arrays. */
   lists: List[]
   /** Whether it is a GeoJSON `FeatureCollection`. */
   isCollection: boolean
@@ -27,7 +27,7 @@ interface Found {
   end: number | undefined
 }
 
-/** `text` has one character per byte. */
+/** Scans a JSON object for arrays. `text` must have one character per byte. */
 function scanObject(text: string, from: number): Found {
   const lists: List[] = []
   const names: string[] = []

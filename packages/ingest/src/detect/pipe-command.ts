@@ -4,7 +4,7 @@ import { formatOfName } from '../format.js'
 import type { Hints } from './hints.js'
 
 export function pipeCommand(command: string, { path, topic, format = formatOfName(path ?? '') }: Hints): string {
-  // Standard input has no file name from which to derive these options.
+  // Spell out these options, because standard input has no file name to derive them from.
   const options = `${format ? ` --format ${format}` : ''} --topic ${topic}`
   return `${command} ${path === undefined ? 'FILE' : shellWord(path)} | walrus ingest -${options}`
 }

@@ -1,11 +1,11 @@
-// Decides whether quotes in CSV enclose fields or are ordinary characters.
+// Decides whether the quotes in a CSV file enclose fields or are ordinary characters.
 
 import { type Quote, RULES } from '../layout.js'
 import { hasOpenQuote, ROWS_MAX, rowSpans } from './rows.js'
 
 /**
- * Quotes enclose fields in tab-separated files from spreadsheets, but are ordinary characters in those from databases. A file counts as the
- * latter if it has an unclosed quote and all its lines have the same number of fields.
+ * In tab-separated files, spreadsheets use quotes to enclose fields, but databases treat them as ordinary characters. A file is assumed to
+ * come from a database if it has an unclosed quote and all its lines have the same number of fields.
  */
 export function quoteOf(bytes: Buffer, from: number, to: number, separator: string): Quote {
   if (separator !== '\t') return 'around'

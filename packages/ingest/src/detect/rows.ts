@@ -12,10 +12,10 @@ const QUOTE = 0x22
 
 /** A row from the beginning of the input. */
 export interface Row {
-  /** Excludes trailing empty cells, which `width` includes. */
+  /** The row's cells, without trailing empty ones. `width` counts those too. */
   cells: string[]
   width: number
-  /** Counted from 0. */
+  /** The line number, counted from 0. */
   line: number
   /** The byte position at which the row ends. */
   end: number
@@ -25,7 +25,7 @@ export interface Row {
 /** How many rows detection examines: enough to find a table below a few lines of other text. */
 export const ROWS_MAX = 60
 
-/** Start and end pairs of the rows in `[from, to)`. Skips empty lines. */
+/** Returns the start and end positions of the rows in `[from, to)`. Skips empty lines. */
 export function rowSpans(
   bytes: Uint8Array,
   from: number,
@@ -50,7 +50,7 @@ function isEmpty(bytes: Uint8Array, start: number, end: number): boolean {
   return position === end || bytes[position] === NEWLINE
 }
 
-/** The first non-blank rows of a head. */
+/** Returns the first non-blank rows of an input. */
 export function rowsOf(bytes: Buffer, from: number, to: number, table: Quoting): Row[] {
   const spans = rowSpans(bytes, from, to, table, ROWS_MAX)
   const rows: Row[] = []
@@ -74,7 +74,7 @@ export function rowsOf(bytes: Buffer, from: number, to: number, table: Quoting):
   return rows
 }
 
-/** A tie goes to the larger width. */
+/** Returns the most frequent width. In a tie, the larger width wins. */
 export function mostFrequent(widths: readonly number[]): number {
   const counts = new Map<number, number>()
   for (const width of widths) counts.set(width, (counts.get(width) ?? 0) + 1)

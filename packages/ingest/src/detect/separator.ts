@@ -1,4 +1,4 @@
-// Decides which character separates the fields of CSV.
+// Decides which character separates the fields of a CSV file.
 
 import { NEWLINE, skipSpace } from '../boundaries/boundaries.js'
 import { RULES } from '../layout.js'

@@ -1,4 +1,4 @@
-// Detects the layout of CSV: separator, quoting, header and column names.
+// Detects the layout of a CSV file: separator, quoting, header and column names.
 
 import { countNewlines, NEWLINE } from '../boundaries/boundaries.js'
 import { type Layout, type Quoting, RULES, separatorText } from '../layout.js'
@@ -11,7 +11,7 @@ import { quoteOf } from './quote.js'
 import { mostFrequent, ROWS_MAX, type Row, rowSpans, rowsOf } from './rows.js'
 import { hasSpaces, separatorOf } from './separator.js'
 
-/** Maps the values of the `quote` option. */
+/** Maps each value of the `quote` option to its internal name. */
 const QUOTES = { double: 'around', none: 'none' } as const
 
 /** Detects the layout from the file's head, or returns undefined if it needs more bytes. */
@@ -93,7 +93,7 @@ export function looksLikeTable(head: Head, hints: Hints): boolean {
   return new Set(first.cells).size === first.width && first.cells.every((cell) => /^\p{L}[\w ./-]*$/u.test(cell))
 }
 
-/** MySQL and PHP escape a quote with a backslash, whereas CSV doubles it. */
+/** Rejects quotes that are escaped with a backslash, as MySQL and PHP write them. CSV escapes a quote by doubling it. */
 function checkEscapes(bytes: Buffer, from: number, separator: string, hints: Hints): void {
   const between = `\\u${separator.charCodeAt(0).toString(16).padStart(4, '0')}`
   const escaped = new RegExp(`(?:^|${between})"[^"\\r\\n]*\\\\"[^"\\r\\n${between}]`, 'm')
@@ -107,7 +107,7 @@ function checkEscapes(bytes: Buffer, from: number, separator: string, hints: Hin
   )
 }
 
-/** Rejects a mix of line feeds and the bare carriage returns of old programs, which would merge several lines into one row. */
+/** Rejects input that mixes line feeds with bare carriage returns, because several lines would be merged into one row. */
 function checkLineEnds(bytes: Buffer, from: number, to: number, quoting: Quoting, hints: Hints): void {
   if (!/\r[^\r\n]/.test(bytes.toString('latin1', from, to))) return
   const spans = rowSpans(bytes, from, to, quoting, ROWS_MAX)

@@ -14,11 +14,11 @@ export interface Chunk {
   /** The records are in `[0, length)`. The array owns its buffer, so it can be transferred to another thread. */
   bytes: Uint8Array<ArrayBuffer>
   length: number
-  /** Start and end pairs of the records, unless newlines delimit them. */
+  /** The start and end positions of the records. Undefined if newlines delimit the records. */
   spans: Uint32Array<ArrayBuffer> | undefined
   /** The number of source bytes that the chunk accounts for. */
   sourceBytes: number
-  /** The chunk's last record ends the source, and has no newline. */
+  /** Whether the chunk's last record is at the end of the source and has no newline. */
   endsWithinLine: boolean
 }
 
@@ -26,7 +26,7 @@ export interface Chunk {
 export interface Refusal {
   kind: 'refusal'
   reason: string
-  /** The line in which it begins, counted from 0 at the end of the previous chunk. */
+  /** The line on which the rejected part begins, counted from 0 at the end of the previous chunk. */
   line: number
   newlines: number
   sourceBytes: number
@@ -113,8 +113,8 @@ export class ChunkCutter {
   }
 
   /**
-   * Returns the remaining cuts at the end of the source. The last record goes in the same chunk with or without a final newline, so that
-   * its partition does not change if the file grows later.
+   * Returns the remaining cuts at the end of the source. The last record goes into the same chunk whether or not it ends with a newline, so
+   * that its partition does not change if the file grows later.
    */
   finish(): Cut[] {
     if (this.#isAtStart) this.filled(0)
@@ -140,7 +140,7 @@ export class ChunkCutter {
     return cuts
   }
 
-  /** Call if the source ended early. Returns the complete records, and a refusal for the missing rest. */
+  /** Call this if the source ended early. Returns the complete records, and a refusal for the missing part. */
   breakOff(reason: string): Cut[] {
     if (this.#isAtStart) this.filled(0)
     if (this.#skipped) this.#endSkip()
@@ -170,7 +170,7 @@ export class ChunkCutter {
       this.#giveUp()
   }
 
-  /** A single unfinished record fills the buffer at its maximum size. Its real end may have been missed, as after an unclosed quote. */
+  /** Handles an unfinished record that fills the largest allowed buffer. Its real end may have been missed, as after an unclosed quote. */
   #giveUp(): void {
     const end = this.#boundaries.giveUp()
     if (end === undefined) return

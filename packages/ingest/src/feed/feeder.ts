@@ -10,10 +10,10 @@ import { openSource } from '../source.js'
 import { ChunkCutter, type Cut } from './chunk-cutter.js'
 import { CHUNK_BYTES, type Sink } from './sink.js'
 
-/** Limit on a line or row of an export. JSON escapes a control character as six characters, and the line must fit into one string. */
+/** The size limit for a line or row of an export. JSON escapes a control character as six characters, and the line must fit into one string. */
 const EXPORTED_BYTES_MAX = 7 * RECORD_BYTES_MAX
 
-/** An input whose layout is known; still open if it can be read only once. */
+/** An input whose layout is known. Its source is kept open if it can be read only once. */
 export interface OpenInput extends Input {
   layout: Layout
   /** The file's full size. `sizeBytes` excludes a last line that is still being written. */
@@ -139,14 +139,14 @@ class InputFeed {
 
   async #cutAll(): Promise<void> {
     for (;;) {
-      // Where a file is cut depends only on its bytes, even if a producer is idle, so that every run cuts it the same way.
+      // Cut a file by its bytes alone, even if a producer is idle, so that every run produces the same chunks.
       const cut = this.cutter.cut(this.#input.sizeBytes === null && this.#sink.isStarved)
       if (!cut) return
       await this.#submit(cut)
     }
   }
 
-  /** `missingBytes` is positive if the file shrank while it was read. */
+  /** Ends the input. `missingBytes` is positive if the file shrank while it was being read. */
   async finish(missingBytes: number): Promise<void> {
     this.#isComplete = missingBytes === 0
     const cuts =

@@ -4,7 +4,7 @@ import { NEWLINE } from '../boundaries/boundaries.js'
 import type { Format } from '../format.js'
 import { logOf } from '../rotation.js'
 
-/** A longer last line is assumed to be complete. */
+/** A last line that is longer than this is assumed to be complete. */
 const LINE_BYTES_MAX = 1024 * 1024
 
 /** The start of a JSON value whose truncation can be detected. */
@@ -14,8 +14,8 @@ const BEGINNING = /^\s*[{["]/
 const RENAMED_MS = 3_600_000
 
 /**
- * The length of the file without a last line that seems to be still being written. A line counts as such if it has no newline, and is
- * either incomplete JSON or in a log file.
+ * The length of the file, excluding the last line if it seems to be unfinished. A line is considered unfinished if it has no newline and is
+ * either incomplete JSON or part of a log file.
  */
 export async function wholeLinesBytes(path: string, sizeBytes: number, format: Format): Promise<number> {
   const isLog = format === 'lines' && logOf(path) !== undefined

@@ -2,8 +2,8 @@ import type { ParserInput } from '../parse/parsed-record.js'
 import type { Cut } from './chunk-cutter.js'
 
 /**
- * Large enough that a message between threads (about 30 µs) is cheap compared with parsing the chunk (a few ms). Small enough that a file
- * of a few MB keeps every producer busy.
+ * The chunk size. It is large enough that a message between threads (about 30 µs) is cheap compared with parsing the chunk (a few ms), and
+ * small enough that a file of a few MB keeps every producer busy.
  */
 export const CHUNK_BYTES = 256 * 1024
 
@@ -12,7 +12,7 @@ export interface FileCut {
   cut: Cut
   file: string
   fileIndex: number
-  /** The cut's number in its file, from 0. It determines the stream of its records. */
+  /** The cut's index in its file, from 0. It determines which stream its records belong to. */
   number: number
   /** See `ParserInput`. */
   rowsStart: number
