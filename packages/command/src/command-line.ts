@@ -111,7 +111,7 @@ export async function runCommandLine(argv: readonly string[], context = createCo
   addDirectoryOptions(addAdopt(addCluster(program, context, action), context, action))
   addCredentialOptions(program, context.env)
   addHelpHints(program, 'walrus')
-  // Set last, because subcommands inherit their parent's settings when they are added.
+  // Set this last, because subcommands inherit their parent's settings when they are added.
   program.configureHelp({ formatHelp: formatHelpTree })
   forgetEmptyVariables(program)
   try {

@@ -7,7 +7,7 @@ import type { GivenCredentials } from './options/hints.js'
 import { Output } from './output/output.js'
 
 export interface CommandContext {
-  /** Used in the commands that messages suggest. Set once the command line is parsed. */
+  /** The user's credential flags, to repeat in suggested commands. Set once the command line is parsed. */
   givenCredentials?: GivenCredentials
   stdout: Output
   stderr: Output

@@ -3,7 +3,7 @@
 import { isWalrusError, systemErrorCode } from '@walrus-log/core'
 
 export const EXIT_OK = 0
-/** For example rejected records, a failed verification, or an unreachable log. */
+/** The command failed, for example because of rejected records, a failed verification, or an unreachable log. */
 export const EXIT_FAILED = 1
 /** Invalid arguments or missing files. Nothing was changed. */
 export const EXIT_USAGE = 2
@@ -16,7 +16,7 @@ export const EXIT_INTERRUPTED = 130
 
 const codesOfUsage: readonly string[] = ['INVALID_ARGUMENT', 'TOPIC_MISMATCH', 'UNKNOWN_TOPIC', 'UNKNOWN_GROUP']
 
-/** Errors that may clear up by themselves. They must not cause `EXIT_USAGE`, after which a service manager does not restart the node. */
+/** Errors that may clear up by themselves. They must not map to `EXIT_USAGE`, or a service manager would not restart the node. */
 const TRANSIENT_CAUSES: readonly string[] = [
   'EADDRINUSE',
   'EADDRNOTAVAIL',
@@ -28,7 +28,7 @@ const TRANSIENT_CAUSES: readonly string[] = [
 
 const codesOfDenial: readonly string[] = ['UNAUTHENTICATED', 'FORBIDDEN', 'UNTRUSTED_NODE']
 
-/** Also recognizes an error whose message is a text-protocol reply. */
+/** Whether access was denied. Also recognizes an error whose message is a text-protocol reply. */
 export function isDenial(error: unknown): boolean {
   if (isWalrusError(error)) return codesOfDenial.includes(error.code)
   return error instanceof Error && isDenialAnswer(error.message)

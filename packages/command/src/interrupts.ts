@@ -4,7 +4,7 @@
 // forward the signals that they receive. The sender is unknown, so a signal that closely follows the first counts as an echo. A user who
 // wants an immediate exit presses Ctrl-C again only after waiting a moment.
 
-/** Echoes arrive within milliseconds. This allows for a busy host, but is shorter than a user waits before a second Ctrl-C. */
+/** How long a repeated signal counts as an echo. It is long enough for a busy host, but shorter than a user's pause between Ctrl-Cs. */
 export const ECHO_MS = 1000
 
 /** `stop`: shut down gracefully. `echo`: ignore the signal. `now`: exit immediately. */

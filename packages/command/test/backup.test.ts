@@ -14,7 +14,7 @@ async function liveLog(): Promise<{ dir: string; target: string; log: Walrus }> 
 }
 
 describe('walrus backup', () => {
-  it('backs up a live log incrementally; the backup verifies, and includes groups and producers', async () => {
+  it('backs up a live log incrementally, including its groups and producers', async () => {
     const { dir, target, log } = await liveLog()
     const topic = await log.topic<string>('t', { codec: 'utf8', partitions: 2, segmentBytes: 4096 })
     const producer = topic.producer()

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { ClusterStatus, NodeState, PartitionStatus } from '#cluster/net/calls/node-calls.js'
 import { exitCodeOfHealth, healthOf } from '#command/cluster/cluster-health.js'
 
-/** A status with nodes 1, 2, … in these states, and a topic with replicas on the first three. */
+/** Builds a status in which nodes 1, 2, … have these states, and one topic has replicas on the first three nodes. */
 function cluster(states: NodeState[], partition: Partial<PartitionStatus> = {}): ClusterStatus {
   const nodes = states.map((state, index) => {
     return { id: index + 1, address: 'h:1', state, isLeader: index === 0, isVoter: true }
@@ -49,7 +49,7 @@ test('a cluster counts as failed rather than degraded if a partition or the meta
   for (const status of [noMajority, silentLeader]) expect(exitCodeOfHealth(healthOf(status))).toBe(1)
 })
 
-test('a topic needs no more replicas than there are nodes, and a drained node must have none', () => {
+test('a cluster is degraded if a topic lacks replicas that it could have, or a drained node still has replicas', () => {
   expect(healthOf(cluster(['up', 'up', 'up', 'up'], { copies: [1, 2] })).lacks).toEqual(['trips/0 has 2 of 3 replicas'])
   expect(healthOf(cluster(['up', 'up'])).lacks).toEqual([])
   const drained = 'node 1 is drained, and still has replicas of 1 partition'
@@ -62,7 +62,7 @@ test('a status without any known node does not count as healthy', () => {
   expect(exitCodeOfHealth(status)).not.toBe(0)
 })
 
-test('the status includes replicas and leader as well as their former names', () => {
+test('the status reports replicas and leader under both their current and their former names', () => {
   expect(healthOf(cluster(['up', 'up', 'up'], { holder: 2 })).topics).toMatchObject([
     {
       replicasWanted: 3,

@@ -8,7 +8,7 @@ import { describe, expect, it } from 'vitest'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { commandFile, walrus } from './support/walrus-command.js'
 
-/** Creates a log with the numbers from 0 up in a topic with two partitions. */
+/** Creates a log whose two-partition topic contains consecutive numbers, starting at 0. */
 async function logOf(records: number, padding = ''): Promise<string> {
   const dir = path.join(temporaryDirectory(), 'data')
   const log = await Walrus.open(dir)
@@ -77,7 +77,7 @@ describe('walrus read --group', () => {
     expect(linesOf(stderr)).toEqual([expect.stringContaining('trimmed: records 0 to 2 are missing')])
   })
 
-  it('commits exactly the printed records when it is interrupted, as stats confirms', async () => {
+  it('commits exactly the printed records when it is interrupted', async () => {
     const records = 20_000
     const dir = await logOf(records, 'x'.repeat(100))
     const options = ['read', 't', '--dir', dir, '--group', 'g', '--checkpoint', '1000', '--values']

@@ -111,7 +111,7 @@ describe.each(FORMATS)('an export as %s', (format) => {
     await fc.assert(property, { numRuns: 3 })
   })
 
-  it('can be ingested with --resume after it has grown, with a large record and a producer thread', async () => {
+  it('can be ingested with --resume after it has grown', async () => {
     const { log, dir } = await openLog()
     const values = ['"=\n'.repeat(100_000), 'b', 'c', 'd', 'e']
     const records = values.map((value, at) => ({ value, key: at % 2 ? 'k' : null, headers: { at } }))
@@ -126,7 +126,7 @@ describe.each(FORMATS)('an export as %s', (format) => {
     expect(await contentOf(await (await openLog(dir)).log.topic('copy'))).toEqual(content)
   })
 
-  it('is rejected for a topic with another codec, together with a plain file, or with a key option', async () => {
+  it('is rejected if the topic has another codec, or if a plain file or a key option is also given', async () => {
     const { log } = await openLog()
     const files = [fileOf(await exportOf(await fill(log, 't', 'json', [{ value: 1 }]), format))]
     await log.topic('text', { codec: 'utf8' })
@@ -158,7 +158,7 @@ it('an export encodes JSON as the msgpack codec does', async () => {
   expect(packJson(value).toString('latin1')).toBe(stored.value)
 })
 
-it('no exported cell starts a formula, whatever the separator, and every cell round-trips', () => {
+it('no exported cell can be read as a spreadsheet formula, and every cell round-trips', () => {
   fc.assert(
     fc.property(signs, (text) => {
       const cell = guardCell(text)
@@ -169,7 +169,7 @@ it('no exported cell starts a formula, whatever the separator, and every cell ro
   )
 })
 
-it('a redriven record is marked, is not truncated in a pipe, and reaches every group after an ingest', async () => {
+it('a redriven record is marked in the output, and reaches every group after it is exported and ingested', async () => {
   const { log, dir } = await openLog()
   const value = 'x'.repeat(500)
   await fill(log, 't', 'utf8', [{ value, timestamp: 0, headers: { 'walrus-redriven': { topic: 't', group: 'g' } } }])
@@ -186,7 +186,7 @@ it('a redriven record is marked, is not truncated in a pipe, and reaches every g
   expect(JSON.parse(stdout).headers).toEqual({ 'walrus-was-redriven': { topic: 't', group: 'g' } })
 })
 
-it('the output of --json is ingested as plain NDJSON, and is rejected as an export', async () => {
+it('the output of --json is ingested as plain NDJSON, and is rejected if it is declared to be an export', async () => {
   const { log } = await openLog()
   const line = '{"partition":0,"offset":0,"timestamp":5,"key":"k","value":{"walrusExport":"json"}}'
   const files = [fileOf(`${line}\n`)]
@@ -227,7 +227,7 @@ it('an ingest into an open log leaves it usable, counts only its own records, an
   const options = { walrus: log, files: [fileOf('{"a":1}\n{"a":2}\n', 't.ndjson')], resume: true }
   await expect(ingest({ ...options, dir })).rejects.toMatchObject({ field: 'dir' })
   const runs = await Promise.allSettled([ingest(options), ingest(options)])
-  // Either the second was refused, or it began after the first had finished.
+  // Either the second run was refused, or it began after the first had finished.
   const summaries = runs.flatMap((run) => (run.status === 'fulfilled' ? [run.value] : []))
   for (const run of runs) if (run.status === 'rejected') expect(run.reason.code).toBe('LOCKED')
   expect(summaries.filter(({ records }) => records > 0)).toMatchObject([

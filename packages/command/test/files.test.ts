@@ -465,7 +465,7 @@ describe('ingest rejects an unreadable or ambiguous file with advice, and writes
   })
 })
 
-it('layout detection on an unfinished pipe either matches the result for the file or waits for more input', async () => {
+it('layout detection on an open pipe either gives the same result as on a file or waits for more input', async () => {
   for (const { name, content, options = {} } of [...accepted, ...refused]) {
     if (options.encoding !== undefined) continue
     const hints = { name, path: name, topic: 't', ...options } as Parameters<typeof detectLayout>[1]

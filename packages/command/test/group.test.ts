@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { walrus } from './support/walrus-command.js'
 
-/** An open log with three records in each of two partitions, which the group `billing` has handled. */
+/** Opens a log with three records in each of two partitions. The group `billing` has handled them all. */
 async function handledLog() {
   const dir = temporaryDirectory()
   const log = await Walrus.open(dir, { writers: 'inline' })

@@ -17,7 +17,7 @@ test("--help sets the text protocol apart, and explains that 'get' consumes and 
   expect(stdout).toMatch(/consumes the entry for every client.*'walrus read /s)
 })
 
-test('--help lists --replicas, and --copies only as its former name', async () => {
+test('--help lists --replicas, and mentions --copies only as its former name', async () => {
   const { stdout } = await walrus(['topic', 'create', '--help'])
   expect(stdout).toMatch(/^ {2}--replicas <number> /m)
   expect(stdout).not.toMatch(/^ {2}--copies/m)

@@ -9,7 +9,7 @@ import { ECHO_MS, Interrupts } from '#command/interrupts.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { startWalrus } from './support/walrus-command.js'
 
-/** Writes the numbers from 0 up, one per line, until stopped. It is throttled, because the test reads them all back. */
+/** Writes consecutive numbers from 0, one per line, until stopped. It is throttled, because the test reads them all back. */
 function countInto(stream: Writable): { stop(): void } {
   let next = 0
   const timer = setInterval(() => {
@@ -52,7 +52,7 @@ it.each(['SIGINT', 'SIGTERM'] as const)('%s ends an ingest once every sent recor
   expect(summary.position).toMatchObject({ file: '<stdin>', line: numbers.length })
 })
 
-it('an idle source delays neither the records read so far nor an interrupt', async () => {
+it('an idle source does not delay an interrupt, or the records that were already read', async () => {
   const dir = temporaryDirectory()
   const {
     child,
@@ -102,7 +102,7 @@ it.runIf(process.platform === 'linux')('an idle named pipe does not delay an int
 })
 
 describe('Ctrl-C', () => {
-  it('counts once however many processes forward it, and a later Ctrl-C forces an exit', () => {
+  it('counts once even if several processes forward it, and a later Ctrl-C forces an exit', () => {
     const interrupts = new Interrupts()
     expect([5000, 5000, 5003, 5000 + ECHO_MS - 1].map((nowMs) => interrupts.take(nowMs))).toEqual([
       'stop',
@@ -139,7 +139,7 @@ describe('Ctrl-C', () => {
       waitForStderr: told,
       ended,
     } = startWalrus(['ingest', '-', '--format', 'ndjson', '--dir', temporaryDirectory()])
-    child.stdin!.write('[') // After '{' the command would wait for the whole line, to check for an export.
+    child.stdin!.write('[') // Send '[', because after '{' the command would wait for the whole line to check whether it is an export.
     await told('<stdin> (ndjson)')
     child.kill('SIGINT')
     const { code, stdout, stderr } = await ended

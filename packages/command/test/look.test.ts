@@ -62,7 +62,7 @@ describe('walrus topics and stats', () => {
     expect(stderr).toContain('there is no log in')
   })
 
-  it("work while another process writes, whereas a write fails with that process's id", async () => {
+  it('work while another process writes the log, whereas a writing command fails and names that process', async () => {
     const log = await Walrus.open(dir)
     const stats = await walrusProcess(['stats', 'trips', '--dir', dir, '--json'])
     const topics = await walrus(['topics', '--dir', dir, '--json'])

@@ -77,7 +77,7 @@ test('read, stats, topics, verify and backup work on a bucket with read-only cre
   expect((await asReader('dump', segmentOf(dir, 0), '--json')).match(/"type":"record"/g)).toHaveLength(10)
 })
 
-test('verify reports a corrupt or missing object for each segment stored in it', async () => {
+test('verify reports every segment whose object is corrupt or missing', async () => {
   const { server, url, dir, walrus, run } = await mirroredLog()
   await walrus.close()
   const store = openStore(storeSettings(server.options))

@@ -172,7 +172,7 @@ test('two commands that read as one group through the application print each rec
   ).toEqual(numbers)
 })
 
-test('LOCKED says why the application cannot run a command', async () => {
+test('a LOCKED error explains why the application cannot run the command', async () => {
   const { walrus: log, dir } = await openLog()
   const topic = await log.topic('t', { codec: 'utf8' })
   await topic.producer().append('a')
@@ -202,7 +202,7 @@ test('LOCKED says why the application cannot run a command', async () => {
     [noteOf(process.pid + 1, closedPort), /call listenConsole/],
     [noteOf(process.pid, closedPort), /cannot be reached \(connect ECONNREFUSED/],
     [noteOf(process.pid, (other.address() as AddressInfo).port), /another server has its port/],
-    // A note that was copied from another directory.
+    // This note was copied from another directory.
     [noteOf(process.pid, closedPort, '0'), /call listenConsole/],
     ['{"pid":', /call listenConsole/],
   ] as const) {
@@ -242,7 +242,7 @@ test('a command reaches an application that has opened its log by a URL, and doe
   expect(await application.ended).toEqual({ code: 0, stdout: 'true 1\n', stderr: 'ready\n' })
 })
 
-test('walrus console holds no lock, and its actions run wherever the log is open', async () => {
+test('walrus console holds no lock, and runs its actions in whichever process has the log open', async () => {
   const { walrus: first, dir } = await openLog()
   const written = await first.topic('t', { codec: 'utf8' })
   await written.producer().append('a')

@@ -72,7 +72,7 @@ function chunksOf(source: string[]): string[][] {
   return chunks
 }
 
-it("resuming an earlier version's run with several producers per partition appends the rest in order, but reports the topic as unordered", async () => {
+it('resuming an old run that had several producers per partition appends the rest in order, but reports the topic as unordered', async () => {
   const source = lines(20_000)
   const { dir, file } = setUp(source)
   const chunks = chunksOf(source)

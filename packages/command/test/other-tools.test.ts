@@ -86,7 +86,7 @@ it('disk metrics use the fragment size if Node reports it', () => {
   expect(sizes({ bsize: 512 })).toEqual([5120, 512])
 })
 
-/** What the command prints at a terminal that reports no width. */
+/** Returns what the command prints to a terminal that reports no width. */
 async function atTerminal(words: string[]): Promise<string> {
   let text = ''
   const write = (chunk: Buffer, _encoding: string, done: () => void): void => {
@@ -100,7 +100,7 @@ async function atTerminal(words: string[]): Promise<string> {
   return text
 }
 
-it('control characters of a record are escaped at a terminal, and only there', async () => {
+it("a record's control characters are escaped only when it is printed to a terminal", async () => {
   const cluster = ['--cluster', (await startNode()).addresses.client]
   const value = 'a\u001b]0;title\u0007\u009b2Jb'
   await walrus(['register', 't', ...cluster])

@@ -41,7 +41,7 @@ function hasBatch(directory: string): boolean {
   })
 }
 
-/** Starts an ingest and kills it at some moment after it has begun to write, if it does not end before that. */
+/** Starts an ingest, and kills it at some point after it has begun to write, unless it finishes first. */
 async function killedIngest(commandArguments: string[], dir: string, random: () => number): Promise<void> {
   const { child, ended } = startWalrus(['ingest', ...commandArguments, '--dir', dir])
   let isOver = false

@@ -37,7 +37,7 @@ class Logs {
       .sort()
   }
 
-  /** What cron runs: `walrus ingest --resume app.log*`. */
+  /** Runs `walrus ingest --resume app.log*`, as a cron job would. */
   resume(names = this.names(), options: IngestOptions = {}): Promise<IngestSummary> {
     const files = names.map((name) => this.file(name))
     return ingest({ files, dir: this.dir, partitions: 1, durability: 'os', resume: true, ...options })
@@ -68,7 +68,7 @@ describe('each line of a rotated log is ingested once, in order,', () => {
       write(`day ${day}, line 1`)
     }
     expect(await logs.resume()).toMatchObject({ records: 4, resumed: 3, verified: true })
-    // Rotated with no new lines, so `app.log.1` is the glob's first match.
+    // The log is rotated and gets no new lines, so `app.log.1` is the glob's first match.
     logs.rotate()
     expect(await logs.resume()).toMatchObject({ topic: 'app', records: 0, resumed: 7, verified: true })
     expect(await logs.values()).toEqual(written)

@@ -26,7 +26,7 @@ function succeeded({ code, stdout, stderr }: CommandResult): string {
   return stdout
 }
 
-/** One node with a new secret. In the lines given to `run`, `@name` is a file in the test's directory. */
+/** Starts one node with a new secret. In the lines passed to `run`, `@name` stands for a file in the test's directory. */
 async function secured(...flags: string[]) {
   const dir = temporaryDirectory()
   const file = (name: string): string => path.join(dir, name)
@@ -45,7 +45,7 @@ async function secured(...flags: string[]) {
     fs.writeFileSync(file(name), token)
     return token.trim()
   }
-  /** As deploy/prometheus.yaml does. */
+  /** Scrapes the metrics as deploy/prometheus.yaml does. */
   const scrape = async (ca: string, token: string): Promise<string> => {
     const headers = { authorization: `Bearer ${token}` }
     const options = { host: '127.0.0.1', port: httpPort, path: '/metrics', servername: 'localhost', agent: false }
@@ -56,7 +56,7 @@ async function secured(...flags: string[]) {
   return { nodes, address, file, local, run, admin, save, scrape, ca }
 }
 
-it('an unchanged application connects with a token in its environment, and has only its rights', async () => {
+it("an unchanged application connects with a token from its environment, and gets only that token's rights", async () => {
   const { nodes, address, file, admin, save } = await secured()
   await admin('register orders-eu')
   await admin('put orders-eu hello')
@@ -148,7 +148,7 @@ it('tokens are listed, extended, replaced and revoked', async () => {
   succeeded(await run('put t x'))
 })
 
-it('cluster secure ends --allow-plain, lists the tokens, and can be undone', async () => {
+it('cluster secure stops plain connections despite --allow-plain, lists the tokens, and can be undone', async () => {
   const { address, run, admin, save } = await secured('--allow-plain')
   await save('early', 'early --monitor')
   expect(succeeded(await run('cluster status'))).toMatch(/security: migrating.*TLS and plain.*127\.0\.0\.1/s)

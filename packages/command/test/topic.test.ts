@@ -40,7 +40,7 @@ test('an ingest by key cannot be resumed after partitions were added to its topi
   expect(await ingest()).toMatchObject({ code: 2, stderr: expect.stringContaining('had 2 partitions') })
 })
 
-test('a change to a log that an application has locked fails with advice for command users', async () => {
+test('changing a log that an application has locked fails with advice that suits the command line', async () => {
   const dir = temporaryDirectory()
   await using running = await Walrus.open(dir)
   await running.topic('trips')
@@ -50,7 +50,7 @@ test('a change to a log that an application has locked fails with advice for com
   })
 })
 
-test('--replicas and --copies set the same setting, and must not differ', async () => {
+test('--replicas and --copies are aliases, and must not be given different values', async () => {
   const dir = temporaryDirectory()
   const run = (words: string) => walrus(['topic', ...words.split(' '), '--dir', dir])
   const jsonOf = async (words: string) => JSON.parse((await run(`${words} --json`)).stdout)

@@ -51,7 +51,7 @@ export interface Loaded<Value> {
 /** Fires after an action, so that every view reloads. The event's `detail` is the topic. */
 export const changes = new EventTarget()
 
-/** Calls `step` repeatedly, after the delay that it returns, until the view unmounts. Slow calls back off, and a hidden tab pauses. */
+/** Calls `step` until the view unmounts, waiting for the delay that it returns. Polling backs off if calls are slow, and pauses in a hidden tab. */
 export function usePolling(
   step: (signal: AbortSignal, changed?: string) => Promise<number | undefined>,
   key: string,

@@ -29,7 +29,7 @@ export function relative(ms: number): string {
   return seconds > 0 ? `in ${duration(seconds)}` : `${duration(-seconds)} ago`
 }
 
-/** Always UTC, as in the commands and in most servers' logs. */
+/** Formats a time in UTC, to match the commands and most server logs. */
 export function utc(ms: number): string {
   const date = new Date(ms)
   return Number.isNaN(date.getTime()) ? `${ms} ms` : date.toISOString().replace('T', ' ')

@@ -23,7 +23,7 @@ const SILENT_SECONDS = 4
 export const LiveContext = createContext<Live>({ history: [], cluster: {}, silentSeconds: 0 })
 export const useLive = (): Live => useContext(LiveContext)
 
-/** Delays the first overview for views that do not need it, because sampling a thousand topics would slow them down. */
+/** How long the first overview is delayed in views that do not need it. Sampling a thousand topics would slow those views down. */
 const HEAD_START_MS = 1000
 
 export function useLiveSource(isAwaited: boolean): Live {

@@ -11,7 +11,7 @@ import { shared } from './support/shared.js'
 
 const open = sharedBrowser()
 
-/** A shared incident that no test repairs. */
+/** An incident that the tests share. No test repairs it. */
 const unrepaired = shared(async (atEnd) => {
   const { walrus } = await openLog(atEnd)
   const server = await listenConsole(walrus)

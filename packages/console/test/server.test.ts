@@ -141,7 +141,7 @@ describe('listenConsole', () => {
     expect(created.result.created).toBe(true)
   })
 
-  test('refuses only the actions with readOnly, and leaves commands to an earlier writable console', async () => {
+  test('refuses only actions if readOnly is set, and lets an earlier writable console keep serving the commands', async () => {
     const { walrus } = await log()
     const commandUrl = commandUrlOf(walrus)
     await using server = await listenConsole(walrus, { readOnly: true })
@@ -213,7 +213,7 @@ describe('consoleHandler', () => {
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   }
 
-  /** The cookie is the verdict, as JSON. */
+  /** Returns the value of the cookie, parsed as JSON, so that each request chooses its own result. */
   const authorize = async ({ headers }: Pick<IncomingMessage, 'headers'>) => JSON.parse(headers.cookie ?? 'false')
 
   async function expectConsoleAt(url: string): Promise<void> {

@@ -1,4 +1,4 @@
-/** Keeps the multiplier finite, since 0 × Infinity is NaN. */
+/** Caps the exponent so that the multiplier stays finite, since 0 × Infinity is NaN. */
 const DOUBLINGS_MAX = 60
 
 /**

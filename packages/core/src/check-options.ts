@@ -11,7 +11,7 @@ interface Issue {
   errors?: Issue[][]
 }
 
-/** The parts of a zod schema from which to describe the valid values. If the schema has a description, that is used instead. */
+/** The parts of a zod schema that are used to describe the valid values. If the schema has a description, that is used instead. */
 interface Schema {
   description?: string | undefined
   _zod: { def: Definition }
@@ -99,7 +99,7 @@ function errorOf(issue: Issue, root: Schema, options: unknown, { name, confident
   }
   const field = path.join('.') || (name ?? 'options')
   if (confidential?.includes(path[0])) return invalid(field, `${field} must be ${wantedBy(schema)}`)
-  // A string in place of the options may be a URL or a file's text, with credentials.
+  // A string passed instead of the options may be a URL or a file's contents, and so may contain credentials.
   if (field === 'options' && typeof options === 'string')
     return invalid(field, 'options must be an object; got a string')
   const value = issue.path.reduce((outer, key) => (outer as Record<PropertyKey, unknown>)[key], options)

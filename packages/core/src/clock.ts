@@ -8,7 +8,7 @@ export interface Clock {
   after(ms: number, action: () => void): Timer
   /** Runs the action in the next turn of the event loop. */
   soon(action: () => void): void
-  /** At least 0, and less than 1. */
+  /** Returns a number that is at least 0 and less than 1. */
   random(): number
   randomBytes(count: number): Buffer
 }

@@ -21,7 +21,7 @@ const DENIAL = /^ERR (UNAUTHENTICATED|FORBIDDEN|UNTRUSTED_NODE)/
 /** The longest allowed gap between acknowledgements in a story without faults. A failover would exceed it. */
 const GAP_MS_MAX = 1500
 const PUT_EVERY_MS = 250
-/** One seed in this many has no faults. */
+/** The story runs without faults for one out of this many seeds. */
 const FAULTLESS_EVERY = 4
 
 /** Faults that these stories omit. Without them, no node has a valid reason to be excluded from the cluster. */
@@ -83,7 +83,7 @@ class Securing implements Load {
   readonly #isFaultless: boolean
   readonly #programs: Programs | undefined
   readonly #clients: Client[]
-  /** Tokens that may be denied. Undefined stands for a plain connection. */
+  /** The tokens that nodes are allowed to deny. Undefined stands for a plain connection. */
   readonly #withdrawn = new Set<string | undefined>()
   readonly #stale = new Set<StaleCallers>()
   #secret: string
@@ -166,7 +166,7 @@ class Securing implements Load {
       for (const { flags } of [world, ...world.nodes]) flags.allowPlain = world.random() < 0.7
       return
     }
-    // Wait for all nodes, or a retry that is still queued at a frozen node could run after the next command.
+    // Wait for all nodes. Otherwise a retry that is still queued at a frozen node could run after the next command.
     await operator.untilAll('all nodes are secured', ({ security }) => security?.isSecured === true)
     plain.stop()
     this.#stale.delete(plain)
@@ -214,12 +214,12 @@ class Securing implements Load {
       await operator.command(`token revoke ${name} --older`, (cluster) => cluster.revokeToken(name, true))
     await operator.pause(2000)
     this.#useTextToken(this.#textToken, 1)
-    // Wait for all nodes, or a retry that is still queued at a frozen node could revoke the next tokens.
+    // Wait for all nodes. Otherwise a retry that is still queued at a frozen node could revoke tokens that are created later.
     await operator.until('the token is refused everywhere', () => leaked.isAppliedEverywhere)
     this.#world.count('(revoked)')
   }
 
-  /** Native clients keep running, and reread their token file when their connections close. */
+  /** Renews the tokens. Native clients keep running, and reread their token file when their connections close. */
   async #renewTokens(): Promise<void> {
     this.#withdrawn.add(this.#textToken)
     this.#useTextToken(await this.#operator.createToken(this.#secret, 'text', {}, true), 0.5)

@@ -8,10 +8,10 @@ import type { Owner, VirtualClock } from '../../../core/test/support/virtual-clo
 const SEND_BUFFER_BYTES = 64 * 1024
 /** The length of the prefix that names the recipient of a message between nodes. */
 const ADDRESS_BYTES = 20
-/** How much a slow link delivers at a time. */
+/** The number of bytes that a slow link delivers at a time. */
 const PACKET_BYTES = 1448
 export const RAFT_PORT = 6000
-/** Ephemeral ports start here: even ones for nodes, and odd ones for clients. */
+/** The first ephemeral port. Even ports accept connections from nodes, and odd ports from clients. */
 const THREAD_PORT_MIN = 30_000
 /** The first retransmission delay, which doubles with each attempt. */
 const RETRANSMIT_MS_MIN = 200
@@ -48,12 +48,12 @@ export class SimulatedNet {
   readonly walled = new Set<number>()
   /** Hosts whose firewall allows only the main ports. It refuses connections to thread ports, or drops their packets. */
   readonly closedThreadPorts = new Map<number, 'refuses' | 'drops'>()
-  /** How many chunks have reached thread ports from nodes and from clients, and how often a firewall blocked one. */
+  /** Counts the chunks that reached thread ports from nodes and from clients, and the times that a firewall blocked such a port. */
   readonly atThreadPorts = { fromNodes: 0, fromClients: 0, stopped: 0 }
   delayMsMax = 5
   /** Bandwidth per connection. */
   bytesPerMs = Number.POSITIVE_INFINITY
-  /** Links that deliver packet by packet, as `from>to`, with each connection's bytes per millisecond. */
+  /** Slow links, keyed by `from>to`. They deliver packet by packet, and the value is each connection's rate in bytes per millisecond. */
   readonly slow = new Map<string, number>()
   lossRate = 0
   repeatRate = 0
@@ -105,7 +105,7 @@ export class SimulatedNet {
       new SimulatedServer(
         { owner, accept: args.at(-1), options: args.at(-2) ?? {} } as Listener,
         this.#listeners,
-        // Only the client listener passes options, so the extra argument gives it an odd port.
+        // Only the listener for clients passes options. That extra argument makes its port odd.
         () => THREAD_PORT_MIN + 2 * this.#ports++ + args.length - 1,
       ) as unknown as Server
     return { connect, createServer } as unknown as NodeMachine['net']
@@ -178,7 +178,7 @@ export class SimulatedNet {
   }
 }
 
-/** Has no stack, because capturing one would dominate the cost of a simulated connection. */
+/** Creates an error without a stack trace, because capturing the stack would dominate the cost of a simulated connection. */
 const systemError = (code: string): Error => ({ name: 'Error', message: code, code }) as Error
 
 class SimulatedServer {
@@ -266,7 +266,7 @@ export class SimulatedSocket extends Duplex {
     this.#net.isStirred = true
   }
 
-  /** A flight of a TLS handshake, which is neither lost nor repeated. */
+  /** Sends one flight of a TLS handshake. Flights are never lost or duplicated. */
   sendHandshake(bytes: Buffer): void {
     if (!this.connecting) this.#put(bytes)
     else if (this.#flights.push(bytes) === 1) {
@@ -276,7 +276,7 @@ export class SimulatedSocket extends Duplex {
     }
   }
 
-  /** Whether the process at the other end has exited, which this end may not have noticed. */
+  /** Whether the process at the other end has exited. This end may not have noticed yet. */
   get isOrphan(): boolean {
     return this.#other?.owner.isOver ?? false
   }

@@ -14,7 +14,7 @@ const UNANSWERED_MAX = 5
 
 interface Line {
   connection: RawConnection
-  /** By call id: whether the node had already withdrawn the access when the call was sent. */
+  /** The unanswered calls, by id. The value is true if the node had already withdrawn access when the call was sent. */
   open: Map<number, boolean>
 }
 
@@ -47,7 +47,7 @@ export class StaleCallers {
     this.#run().catch((error: Error) => world.fail(error))
   }
 
-  /** Call before the operator's first attempt. */
+  /** Call this before the operator first tries to withdraw access. */
   withdraw(): void {
     this.#isWithdrawn = true
   }

@@ -52,7 +52,7 @@ test.each(['marked', 'unmarked'])(
       expect(await ask(`PUT ${topic} 1`)).toEqual([ERR])
       expect(await codeOf(client.trim(place, 0))).toBe(REFUSED)
       expect(await codeOf(client.trim(place, 0, true))).toBe(isStates ? REFUSED : 'done')
-      // Entities of an earlier version trim with this call.
+      // Earlier versions use this call to trim the topics of entities.
       const isRefused = isStates || (topic === 'stock' && age === 'marked')
       expect(await codeOf(calls.trim(`${topic}/0`, 0))).toBe(isRefused ? REFUSED : 'done')
     }
@@ -105,7 +105,7 @@ test('when two nodes concurrently create names that differ only in case, only on
   expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected'])
 })
 
-test('a topic with an invalid name from an earlier version breaks neither listings nor nodes, and can be deleted', async () => {
+test('a topic that an earlier version created with an invalid name does no harm, and can be deleted', async () => {
   const { world, node, metadata, done, calls, client, ask, requireNew } = await startCluster()
   const lease = metadata.registers.get('lease/trips/0/1')!.value
   const set = ['watermarks', 'node.json', 'Trips'].flatMap((name): Change['set'] => [

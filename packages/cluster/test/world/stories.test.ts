@@ -7,7 +7,7 @@ import { Client, newLedger, Traffic } from './clients.js'
 import { joinedCluster } from './quiet-cluster.js'
 import { World, type WorldNode } from './world.js'
 
-/** A cluster with active readers and writers. */
+/** Starts a cluster with active readers and writers. */
 async function clusterOf(count: number, seed = 1): Promise<{ world: World }> {
   const world = new World(seed)
   while (world.nodes.length < count) world.add()
@@ -53,7 +53,7 @@ test("a connection's entries stay in order even if the node learns of the topic 
 })
 
 test('concurrent removals of two nodes leave no topic without replicas', async () => {
-  // Use no other topic, because the removals would have to consult its leader.
+  // Create no other topic, because the removals would have to consult that topic's leader too.
   const world = new World(1)
   const [leader, holder, copy, last] = [1, 2, 3, 4].map(() => world.add())
   const ask = (node: WorldNode, request: string) => world.settled(request, new Client(world, node).ask(request))
@@ -62,7 +62,7 @@ test('concurrent removals of two nodes leave no topic without replicas', async (
   await ask(holder, 'REGISTER orders')
   await ask(holder, 'PUT orders one')
   await world.pass(500)
-  // One removal has checked the replicas, but reaches the Raft leader late.
+  // One removal has already checked the replicas, but its request reaches the Raft leader late.
   const { remove } = RaftVoters.prototype
   const asking = vi.spyOn(RaftVoters.prototype, 'remove').mockImplementationOnce(async function (
     this: RaftVoters,
@@ -74,7 +74,7 @@ test('concurrent removals of two nodes leave no topic without replicas', async (
   onTestFinished(() => asking.mockRestore())
   const late = world.at(last).remove(holder.id)
   await world.pass(100)
-  // The partition leader misses the other removal, and continues with the same replicas.
+  // The partition leader does not learn of the other removal, and continues with the same replicas.
   holder.isHanging = true
   const early = world.at(leader).remove(copy.id)
   await world.pass(1500)
@@ -107,7 +107,7 @@ test('a node that first started without --join rejoins even if the given member 
   await world.until('the node has started over and joined', () => world.serving.length === 2)
 })
 
-test('an entry sent to a node that was cut off is not stored after its client has disconnected', async () => {
+test('an entry that was sent to an isolated node is not stored after its client has disconnected', async () => {
   const { world, requireWell, ask, holderOf } = await quietClusterOf(3)
   const node = await holderOf('trips')
   const others = world.nodes.filter((other) => other !== node)
@@ -118,7 +118,7 @@ test('an entry sent to a node that was cut off is not stored after its client ha
   await world.pass(12_000)
   world.net.cut.clear()
   await requireWell()
-  // The other nodes may see it as up before it has detected the majority again.
+  // The other nodes may consider this node up before the node itself has detected the majority again.
   await world.until('it knows of the majority', () => node.node!.obstacle === undefined)
   expect(await ask(node, 'PUT trips next', 'GET trips')).toEqual(['OK', 'OK next'])
 })
@@ -145,7 +145,7 @@ test("a leader continues when both followers have lost the topic's files", async
   await requireWell()
 })
 
-test('after a disk is rolled back, the last replica with the acknowledged records reports and preserves them', async () => {
+test('after a disk is rolled back, the last replica with the acknowledged records keeps them and reports the problem', async () => {
   const { world, lines, ask, holderOf, requireWell } = await quietClusterOf(3)
   // Rolling a disk back violates the rules.
   world.rules = undefined
@@ -185,7 +185,7 @@ test("no entry is delivered twice when the coordinator's commit is very slow", a
   await world.pass(500)
   for (const node of others) node.slowMs = 0
   await world.settled('one is answered', second)
-  // The next coordinator answers the first client's node from the cursor log.
+  // The next coordinator finds the reply for the first client's node in the cursor log.
   await world.settled('the coordinator has stopped', world.stop(coordinator))
   world.unpause(others[0])
   expect((await world.settled('both are answered', Promise.all([first, second]))).sort()).toEqual([
@@ -265,7 +265,7 @@ test.each(['restarted', 'drained'])(
       world.kill(holder, false)
       world.start(holder)
     } else {
-      // Drain the others, so that the same node takes the next lease when this one is full.
+      // Drain the other nodes, so that the same node takes the next lease once the current lease is used up.
       for (const { id } of others) await world.settled('it is drained', world.at(holder).drain(id))
       holder.slowMs = 2500
       const client = new Client(world, holder)
@@ -286,7 +286,7 @@ test('an entry is delivered even if the first read of it fails', async () => {
   expect(node.disk.counts.get('read error')).toBe(1)
 })
 
-test('a late reply to an entry that a node sent before a restart does not acknowledge a new entry', async () => {
+test('a late reply to an entry from before a restart does not acknowledge a new entry', async () => {
   const { world, ask, holderOf } = await quietClusterOf(3)
   await world.pass(2000)
   const holder = await holderOf('trips')
@@ -302,7 +302,7 @@ test('a late reply to an entry that a node sent before a restart does not acknow
   expect(world.rules!.offsetOf('trips/0', 'late')).toBe(2)
 })
 
-test("a node that closes during a GET's cursor commit reports an unknown outcome", async () => {
+test('a GET reports an unknown outcome if its node closes while the cursor is being committed', async () => {
   const { world, ask, holderOf } = await quietClusterOf(3)
   await world.pass(2000)
   const coordinator = await holderOf('__cursors')
@@ -353,7 +353,7 @@ test.each([0, 1])(
   },
 )
 
-test("a lease that is proposed before its node's removal and decided after it is refused", async () => {
+test('a lease is refused if its node is removed while the proposal is pending', async () => {
   onTestFinished(() => void vi.restoreAllMocks())
   const { world, requireNew, requireWell, statusAt } = await quietClusterOf(3)
   const [first, , last] = world.nodes

@@ -11,7 +11,7 @@ import {
 
 const IDLE: ThreadLoad = { load: 0, costs: [] }
 
-/** A thread with replicas `p0`, `p1` and so on, whose calls make up half of its load. */
+/** Returns the load of a thread with replicas `p0`, `p1` and so on. Calls to the replicas account for half of that load. */
 function threadOf(load: number, shares: number[]): ThreadLoad {
   const total = shares.reduce((sum, share) => sum + share, 0)
   return { load, costs: shares.map((share, index) => [`p${index}`, (load * share) / total / 2]) }
@@ -30,7 +30,7 @@ test('a thread that is not busy keeps its replicas', () => {
   expect(planOf([threadOf(0.69, equal(8)), IDLE], { idleCores: 4 })).toEqual([])
 })
 
-test('short bursts of load move no replica', () => {
+test('short bursts of load do not cause replicas to move', () => {
   const placement = new Placement()
   for (const load of [1, 0.1, 1, 0.1, 1])
     expect(
@@ -92,7 +92,7 @@ test('a moved replica stays for a minute, and a pinned replica never moves', () 
   expect(planOf(threads, { nowMs: STAY_MS, mayMove }, placement)).toEqual([{ partition: 'p0', to: 1 }])
 })
 
-test('an uneven load is corrected only shortly after a move', () => {
+test('a slight imbalance is corrected only if a replica has moved recently', () => {
   const threads = [threadOf(0.5, equal(4)), { load: 0.25, costs: [] }, { ...IDLE, isUnstarted: true }]
   const movesAt = (nowMs: number): Move[] => {
     const placement = new Placement()
@@ -118,7 +118,7 @@ test.each([
   [{ clientThreadPort: 8080 }, 'clientThreadPort', 'overlap with --client-port 8080'],
   [{ clientThreadPort: 9099, httpPort: 9100 }, 'clientThreadPort', 'overlap with --http-port 9100'],
   [{ raftThreadPort: 7000, clientThreadPort: 7002 }, 'clientThreadPort', 'overlap with --raft-thread-port 7000'],
-])("the threads' ports %o are refused", (ports, field, text) => {
+])('the thread port options %o are refused', (ports, field, text) => {
   const check = (threads: number) => () => checkThreadPorts({ threads, raftPort: 6000, clientPort: 8080, ...ports })
   expect(check(4)).toThrow(
     expect.objectContaining({ code: 'INVALID_ARGUMENT', field, message: expect.stringContaining(text) }),

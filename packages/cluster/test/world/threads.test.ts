@@ -19,7 +19,7 @@ import { WorldStory } from './world-story.js'
 
 const JOBS = 'jobs/0'
 
-/** Nodes with up to three threads, and a client that appends to `jobs`. */
+/** Starts nodes with up to three threads each, and a client that appends to `jobs`. */
 async function scene(size = 3, ways: Partial<Ways> = {}, partitions = 1) {
   const cluster = await quietCluster(size, { threads: 3, leaseEntriesMax: 1_000_000, ...ways })
   const { world, statusAt, lines } = cluster
@@ -66,7 +66,7 @@ async function scene(size = 3, ways: Partial<Ways> = {}, partitions = 1) {
 }
 
 test.each([1, 3])(
-  'a leader that moves under load stays the leader, and its appends wait briefly: %i nodes',
+  'a leader that changes threads under load stays the leader, and delays appends only briefly: %i nodes',
   async (size) => {
     const { world, add, done, keepAdding, requireAllStored, leaseOf, threadOf, holderOf } = await scene(size)
     const leader = await holderOf('jobs')
@@ -88,7 +88,7 @@ test.each([1, 3])(
   },
 )
 
-test('a move is cancelled while the records in flight have no majority', async () => {
+test('a move is cancelled if the records in flight cannot reach a majority', async () => {
   const { world, add, done, requireAllStored, holderOf, threadOf } = await scene()
   const leader = await holderOf('jobs')
   for (const node of world.nodes) node.slowMs = node === leader ? 0 : 2500
@@ -112,7 +112,7 @@ test('a large open segment is rolled before a move', async () => {
   expect(node.disk.list('/data/node-1/jobs/0').filter((name) => name.endsWith('.log'))).toHaveLength(2)
 })
 
-test("nodes and clients use the threads' ports, and those appends count in the metrics", async () => {
+test("nodes and clients use the threads' ports, and appends through them appear in the metrics", async () => {
   const { world, add, done, spread, requireAllStored } = await scene()
   const leader = await spread()
   // Simulated time does not wait for a real disk.
@@ -197,19 +197,22 @@ test('with an advertised address, clients are not routed to ephemeral thread por
   expect(world.net.atThreadPorts.fromClients).toBe(0)
 })
 
-test.each([1, 3])('a thread that dies loses nothing, and thread 0 takes its replicas: %i nodes', async (size) => {
-  const { world, keepAdding, spread, requireAllStored, threadOf, linesWith } = await scene(size, { entriesMax: 10 })
-  const leader = await spread()
-  const walFiles = (): string[] =>
-    leader.disk.list(`/data/node-${leader.id}/.wal`).filter((name) => name.startsWith('1-'))
-  await keepAdding(20, 2)
-  expect(walFiles()).not.toEqual([])
-  leader.program!.killThread(leader.program!.threads[0])
-  await keepAdding(1000, 100)
-  await requireAllStored()
-  expect([await threadOf(leader), walFiles(), linesWith('thread 1 has failed').length]).toEqual([0, [], 1])
-  await world.until('it is ready', () => leader.node!.obstacle === undefined)
-})
+test.each([1, 3])(
+  'a thread that dies loses no records, and thread 0 takes over its replicas: %i nodes',
+  async (size) => {
+    const { world, keepAdding, spread, requireAllStored, threadOf, linesWith } = await scene(size, { entriesMax: 10 })
+    const leader = await spread()
+    const walFiles = (): string[] =>
+      leader.disk.list(`/data/node-${leader.id}/.wal`).filter((name) => name.startsWith('1-'))
+    await keepAdding(20, 2)
+    expect(walFiles()).not.toEqual([])
+    leader.program!.killThread(leader.program!.threads[0])
+    await keepAdding(1000, 100)
+    await requireAllStored()
+    expect([await threadOf(leader), walFiles(), linesWith('thread 1 has failed').length]).toEqual([0, [], 1])
+    await world.until('it is ready', () => leader.node!.obstacle === undefined)
+  },
+)
 
 test('a leader that is idle when its thread dies does not resume the same lease', async () => {
   const { world, add, leaseOf, requireAllStored, holderOf } = await scene()
@@ -257,7 +260,7 @@ test('a data thread stops replicating without heartbeats from its main thread', 
   expect(sends.mock.calls.filter(([, message]) => message.to === 'copy' && message.partition === JOBS)).toEqual([])
 })
 
-test("a backup's write hold applies at a thread's port", async () => {
+test("a backup's write hold also delays appends at a thread's port", async () => {
   const { world, add, done, spread } = await scene()
   const leader = await spread()
   await done(world.at(leader).holdWrites(1, 2000))
@@ -286,7 +289,7 @@ test("without a majority, a thread's port refuses appends before they are writte
   expect(submissions).not.toHaveBeenCalled()
 })
 
-test('deleting a topic in a data thread removes its files', async () => {
+test('deleting a topic removes its files even if it runs in a data thread', async () => {
   const { world, client, add, done, spread } = await scene()
   await spread()
   await done(client.destination.deleteTopic('jobs'))
@@ -305,7 +308,7 @@ test('a clean stop closes the write-ahead logs of all threads', async () => {
   expect(walFiles()).toEqual([])
 })
 
-test('the seeded stories move replicas, use and close the ports, and kill and hang threads', async () => {
+test('the seeded stories cover replica moves, thread ports and thread failures', async () => {
   const wanted = new Set(['replica-moved', 'thread killed', 'thread hung', 'thread-failed'])
   for (const way of ['fromNodes', 'fromClients', 'stopped']) wanted.add(`thread ports: ${way}`)
   for (let seed = 1; wanted.size > 0 && seed <= 40; seed++) {

@@ -59,7 +59,7 @@ test('an interrupted backup is not adopted, and resumes', async () => {
   expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 0, next: 61 })
 })
 
-test("a backup from an earlier release is completed with the bucket's records", async () => {
+test('a backup made by an earlier release gets the missing records from the bucket', async () => {
   const { world, store, client, stop } = await tiered(1)
   const node = await stop(world.nodes[0])
   node.disk.makeDirectory(BACKUP)
@@ -69,7 +69,7 @@ test("a backup from an earlier release is completed with the bucket's records", 
   expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 0, next: 61 })
 })
 
-test("the backup of a node without a replica has the bucket's records, and warns about the rest", async () => {
+test("backing up a node without a replica copies the bucket's records, and warns that the rest are missing", async () => {
   const { world, store, client, done, stop } = await tiered(2, { copies: 1 })
   const { holder } = await done(world.nodes[0].node!.parts.reads.partitionStatus(TOPIC, 0))
   const node = await stop(world.nodes[2 - holder])
@@ -113,7 +113,7 @@ test.each(Object.keys(LOSSES))(
   },
 )
 
-test('wrong credentials fail a backup even if it is partial', async () => {
+test('wrong credentials make even a partial backup fail', async () => {
   const { world, store, stop } = await tiered(1)
   const node = await stop(world.nodes[0])
   store.bucket.outage = 'credentials'

@@ -17,7 +17,7 @@ import { batchOf, valuesOf } from '#cluster/replication/values.js'
 import { addressOf, CLIENT_PORT, type World, type WorldNode } from './world.js'
 
 export const TOPIC = 'orders'
-/** All sealed segments except the last are removed from the local disks. */
+/** Topic settings under which all sealed segments except the last are removed from the local disks. */
 export const TIERED = { codec: 'utf8', segmentEntries: 8, localRetention: { bytes: 0 } } as const
 const BATCH_RECORDS = 2
 
@@ -25,12 +25,12 @@ const BATCH_RECORDS = 2
 export const firstOnDisk = ({ id, disk }: WorldNode, partition = 0): number =>
   loadState(disk, `/data/node-${id}/${TOPIC}/${partition}`).offsetFirst
 
-/** A client with one topic and one named producer. It records what it writes. */
+/** A client with one topic and one named producer. It remembers everything that it writes. */
 export class TierClient {
   readonly machine: NodeMachine
   readonly cluster: ClusterDestination
   place!: DistantPartition
-  /** By offset. Registering the producer's name uses offset 0. */
+  /** The written records, by offset. Offset 0 has none, because it is used to register the producer's name. */
   records: ({ value: string; timestampMs: number } | undefined)[] = []
   #producer!: { id: number; epoch: number }
   #sequence = 0
@@ -41,7 +41,7 @@ export class TierClient {
     this.cluster = new ClusterDestination(this.machine, addresses, 30_000)
   }
 
-  /** Returns a client for a copy of the cluster, with the same producer and the first `count` offsets. */
+  /** Returns a client for a copy of the cluster. It has the same producer, and remembers only the first `count` offsets. */
   in(world: World, count = this.records.length): TierClient {
     const client = Object.assign(new TierClient(world), { place: this.place, records: this.records.slice(0, count) })
     client.#producer = this.#producer

@@ -10,7 +10,7 @@ import { WorldStore } from './world-store.js'
 const COPIED = 'because its nodes run on copied or moved directories'
 const SUPERSEDED = 'because another copy of this cluster has used the store since'
 
-/** One cluster, its client, and the keys that it has written or deleted. */
+/** Bundles one cluster with its client and the object keys that the cluster has written or deleted. */
 function sideOf(world: World, store: WorldStore, client: TierClient) {
   const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   const changes: string[] = []
@@ -31,7 +31,7 @@ function sideOf(world: World, store: WorldStore, client: TierClient) {
       for (const node of world.nodes) world.start(node)
       await serves()
     },
-    /** Appends, and waits until those records have left the disks. */
+    /** Appends records, and waits until they have been offloaded from the disks. */
     async offload(batches = 12): Promise<void> {
       await done(client.append(batches))
       const first = client.records.length - 20
@@ -101,7 +101,7 @@ test.each([
   expect(await original.done(original.client.readAll())).toBe(0)
 })
 
-test('a snapshot of running nodes is recognized although the original is idle, and old claims are deleted', async () => {
+test('a disk snapshot of running nodes is recognized as a copy even if the original is idle', async () => {
   const { original, copyOf, logged } = await tiered(1)
   const snapshot = original.world.nodes.map(({ disk }) => disk.clone())
   await original.world.pass(32_000)
@@ -113,7 +113,7 @@ test('a snapshot of running nodes is recognized although the original is idle, a
   expect(original.store.bucket.keys('shop/owners/')).toHaveLength(3)
 })
 
-test('disks that move one at a time need no takeover', async () => {
+test('no takeover is needed if the disks are moved one at a time', async () => {
   const { original, logged } = await tiered(3)
   for (const node of original.world.nodes) {
     original.world.kill(node, false)
@@ -127,7 +127,7 @@ test('disks that move one at a time need no takeover', async () => {
   expect(logged('neither uploads')).toBe(false)
 })
 
-test('a claim whose node dies before the store replies is completed after the restart', async () => {
+test('a claim is completed after a restart if its node died before the store replied', async () => {
   const { original, logged } = await tiered(1)
   const { world, store, changes } = original
   store.bucket.intercept = ({ method }) => (method === 'put' ? 'lost' : undefined)
@@ -179,7 +179,7 @@ test("an original that has not noticed a takeover deletes none of the new owner'
 })
 
 test.each([5, 14, 23, 36, 47, 58, 80])(
-  'a restored backup loses only what the original has deleted, after a trim to %i',
+  'a restored backup loses only the records that the original deleted by trimming to %i',
   async (before) => {
     const { original, copyOf } = await tiered(1)
     const backup = original.stop()
@@ -218,7 +218,7 @@ test('a cluster copied from an earlier release does not claim the store once the
   const lines: string[] = []
   const world = new World(1, (line) => lines.push(line))
   const store = new WorldStore(world)
-  // An earlier release writes no claim, and its copy finds none.
+  // Simulate an earlier release, which writes no claim. A copy of that cluster therefore finds no claim.
   store.bucket.intercept = ({ key }) => (key.includes('owners/') ? 'failed' : undefined)
   await world.grow(1)
   await world.settled('the topic is created', new TierClient(world).create())

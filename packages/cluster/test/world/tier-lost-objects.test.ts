@@ -1,11 +1,11 @@
-// Objects that vanish from a cluster's bucket before the replicas drop their records.
+// Tests of objects that vanish from a cluster's bucket while the replicas still have their records.
 
 import { expect, test } from 'vitest'
 import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'
 import { World } from './world.js'
 import { WorldStore } from './world-store.js'
 
-/** The bucket has most of the 61 offsets, and the disks have all of them. */
+/** Starts a cluster with 61 offsets. The bucket has most of them, and the disks have all of them. */
 async function uploaded() {
   const lines: string[] = []
   const world = new World(1, (line) => lines.push(line))
@@ -37,7 +37,7 @@ test.each([
 })
 
 test.each(['put back', 'trimmed'])(
-  'if a lost index page covers records that have left the disks, the remaining records stay on disk until the page is %s',
+  'if an index page for offloaded records is lost, the remaining records stay on disk until the page is %s',
   async (how) => {
     const { world, store, client, lines, done, retain, dropped } = await uploaded()
     const page = store.objects().findLast(({ level, first }) => level === 2 && first < 16)!

@@ -24,7 +24,7 @@ const LOSSES: Record<string, (node: WorldNode) => void> = {
   },
 }
 
-/** The only node is down, and has lost records that the bucket has. */
+/** Sets up a single-node cluster whose node is down and has lost records that the bucket still has. */
 async function shortened(loss: string, midway = async (_client: TierClient): Promise<unknown> => undefined) {
   const lines: string[] = []
   onTestFailed(() => console.error(lines.join('\n')))
@@ -43,7 +43,7 @@ async function shortened(loss: string, midway = async (_client: TierClient): Pro
   expect(firstOnDisk(node)).toBeLessThan(storedEnd - 20)
   world.kill(node, false)
   LOSSES[loss](node)
-  // The node's error advises this for a replica that was restored from an older backup.
+  // Remove this file, as the node's error message advises for a replica that was restored from an older backup.
   node.disk.remove(`${FOLDER}/.synced/${TOPIC}.0`)
   return { world, node, client, bucket: store.bucket, store, storedEnd, lines, done }
 }
@@ -98,7 +98,7 @@ test.each(Object.keys(LOSSES))(
   },
 )
 
-test('the only replica continues without a lost last object once a takeover has accepted the loss', async () => {
+test('if the last object is lost, the only replica continues once a takeover has accepted the loss', async () => {
   const { world, node, client, store, storedEnd, lines, done } = await shortened('its folder is removed')
   const { key, name } = store.objects().findLast(({ level }) => level === 0)!
   store.bucket.objects.delete(key)

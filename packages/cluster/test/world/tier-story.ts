@@ -350,7 +350,7 @@ export class TierStory {
       ({ name }, at) => !objects.some((one) => one.name === name) || listed.findIndex((one) => one.name === name) < at,
     )
     if (lost !== undefined) return `an unused page lists ${lost.name}`
-    // A segment has up to 10 records. One is open, and the last sealed one stays.
+    // A segment has up to 10 records. The open segment and the last sealed segment stay on disk.
     if ((next ?? first) < end - 10) return `the bucket ends at ${next}, and the log at ${end}`
     const fat = copies.find((id) => firstOnDisk(world.nodes[id - 1]) < end - 20)
     return fat === undefined

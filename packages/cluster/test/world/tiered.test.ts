@@ -10,7 +10,7 @@ import { firstOnDisk, TIERED, TierClient, TOPIC } from './tier-client.js'
 import { World, type WorldNode } from './world.js'
 import { STORE_URL, WorldStore } from './world-store.js'
 
-// Scripted stories of a cluster with an object store. tier.test.ts has the seeded one.
+// Scripted stories of a cluster with an object store. The randomized story is in tier.test.ts.
 
 const unlocked = (fs: SimulatedDisk) => ({ fs, lock: () => ({ release() {} }), dateMs: () => 0 })
 
@@ -34,7 +34,7 @@ function begin() {
   return { world, store, bucket: store.bucket, lines, done, logged, restart }
 }
 
-/** The topic has 61 offsets, of which the first 40 or more have left the disks. */
+/** Starts a cluster whose topic has 61 offsets. At least the first 40 have been offloaded from the disks. */
 async function tiered(nodes: number, settings = {}, threads = 1) {
   const scene = begin()
   const { world, done } = scene
@@ -91,7 +91,7 @@ test('a new replica starts at the local tail, and knows the producers when it be
   expect(await done(client.readAll())).toBe(0)
 })
 
-test('during a store outage, appends, hot reads and restarts work, metrics show the lag, and uploads resume afterwards', async () => {
+test('the cluster keeps working during a store outage, and uploads resume afterwards', async () => {
   const { world, client, done, logged, restart, bucket } = await tiered(1)
   const [node] = world.nodes
   const metric = async (name: string): Promise<number> => {
@@ -146,7 +146,7 @@ test('reads that wait for an unresponsive store do not block other reads on thei
 })
 
 test.each(['flip', 'cut', 'remove'] as const)(
-  'the error names a corrupt object, and a trim skips it: %s',
+  'the error names a corrupt object, and a trim can skip that object: %s',
   async (how) => {
     const { client, done, store, bucket, logged } = await tiered(1)
     const { key, name, next } = store.objects()[0]
@@ -162,7 +162,7 @@ test.each(['flip', 'cut', 'remove'] as const)(
   },
 )
 
-test('trims, retention and deletion reach the bucket without a sweep', async () => {
+test('trims, retention and topic deletion remove objects from the bucket without waiting for a sweep', async () => {
   const { world, client, done, store, status } = await tiered(1)
   await done(client.cluster.trim(client.place, 20))
   await world.until('the trimmed objects are gone', () => store.objects()[0].next! > 20)
@@ -351,7 +351,7 @@ test('nothing is uploaded until all members have the store, and afterwards no no
   await logged('restart node 3 with it')
   await world.pass(3000)
   expect(store.objects()).toEqual([])
-  // Node 3 registers with the store, but dies before it records that the cluster depends on the store.
+  // Node 3 registers as having the store, but dies before it records that the cluster depends on the store.
   expect(await restart(three, { store: STORE_URL })).toBe('')
   world.kill(three, false)
   await world.until('the disks have only the tail', () => firstOnDisk(one) >= 40)
@@ -364,7 +364,7 @@ test('nothing is uploaded until all members have the store, and afterwards no no
 
   expect(await restart(one, { store: undefined })).toContain(`keeps records in the object store ${STORE_URL}`)
   expect(await restart(one, { store: 's3://bucket/empty' })).toContain('start node 1 with that store')
-  // An earlier release exits with this text.
+  // An earlier release would exit with this message.
   const file = one.disk.open('/data/node-1/node.json', 'read')
   const text = Buffer.alloc(4096)
   expect(JSON.parse(text.toString('utf8', 0, file.read(text, 0, text.length, 0))).excluded).toContain('cannot read')
@@ -377,7 +377,7 @@ test('nothing is uploaded until all members have the store, and afterwards no no
   expect(store.bucket.keys('empty/')).toEqual([])
 })
 
-test('a node refuses to start with wrong credentials, a missing bucket, or the prefix of a log or another cluster', async () => {
+test('a node refuses to start if its credentials are wrong, its bucket is missing, or its prefix is already in use', async () => {
   const { world, bucket, restart } = begin()
   await world.grow(1)
   const [node] = world.nodes

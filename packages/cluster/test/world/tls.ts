@@ -72,7 +72,7 @@ class Handshake {
     this.#socket.sendHandshake(Buffer.concat([HEADER, Buffer.from(text.padEnd(RECORD_BYTES - HEADER.length))]))
   }
 
-  /** `otherwise` is the failure to report if anything other than a flight arrives. */
+  /** Waits for the next flight. If anything else arrives, the handshake fails with `otherwise`. */
   receive(otherwise: HandshakeFailure['failure'], onFlight: (text: string) => void): void {
     this.#expected = { otherwise, onFlight }
   }

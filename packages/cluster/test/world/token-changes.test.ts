@@ -5,10 +5,10 @@ import { World, type WorldNode } from './world.js'
 
 const CANNOT_KNOW = /^ERR NOT_CONNECTED: this node cannot check credentials now/
 
-/** Three nodes with a secret. `follower` is not the Raft leader. */
+/** Starts three nodes with a secret. `follower` is a node other than the Raft leader. */
 async function cluster() {
   const world = new World(1)
-  // Snapshots are frequent, so a node starts with some of the tokens.
+  // Take frequent snapshots, so that a restarted node already knows some of the tokens.
   world.ways.entriesMax = 3
   const secret = world.useSecret()
   await world.grow(3)
@@ -43,7 +43,7 @@ test('a node that has missed a new token fails with a retryable error, and accep
   expect(await answerTo(token)).toMatch(/^\{/)
 })
 
-test('a node that starts from a snapshot with a revoked token does not accept it', async () => {
+test('a node does not accept a revoked token even if it starts from a snapshot that contains the token', async () => {
   const { world, leader, follower, done, create, isolate, answerTo, untilHealed } = await cluster()
   const token = await create('leaked')
   for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) await create(name)

@@ -6,7 +6,7 @@ import { type NewToken, tokenKeysOf } from '#cluster/security/token-entries.js'
 import { randomBytes } from '../../../core/test/support/random.js'
 import type { World } from './world.js'
 
-/** Creates a token as `walrus token create` does, along with the argument for `createToken`. */
+/** Creates a token as `walrus token create` does. Also returns the request to pass to `createToken`. */
 export function newToken(world: World, secret: string, name: string, rights: Partial<Rights>, isAgain = false) {
   const random = (count: number): Buffer => randomBytes(world.random, count)
   const token = makeToken(name, caKeyOf(secret), random)

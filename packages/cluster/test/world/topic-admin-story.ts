@@ -36,7 +36,7 @@ interface Known {
   place: DistantPartition
   producer: { id: number; epoch: number }
   sequence: number
-  /** By offset. A value is `INCARNATION SEQUENCE`, and null is a tombstone. */
+  /** The records, by offset. Each value has the form `INCARNATION SEQUENCE`, or is null for a tombstone. */
   records: ({ key: number; value: string | null } | undefined)[]
   trimmed: number
   mayRetain: boolean
@@ -219,7 +219,7 @@ export class TopicAdminStory {
     })
   }
 
-  /** Asserts that the log from `first` has every record, or at least the last of each key if compacted, and nothing else. */
+  /** Asserts that the log has exactly the expected records from `first` on. A compacted log needs only the last record of each key. */
   async #requireRecords(who: string, first: number, read: (offset: number) => Promise<Parameters<typeof valuesOf>[0]>) {
     const { records, trimmed, mayRetain, mayCompact } = this.#known
     const firstMax = mayRetain ? Math.max(records.length - 30, trimmed) : trimmed

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { quietCluster } from './quiet-cluster.js'
 
-test('a partition that continued with one replica adds a second one as soon as it has caught up', async () => {
+test('a partition that is down to one replica adds a second one as soon as the new replica has caught up', async () => {
   const { world, ask, holderOf } = await quietCluster(3, { leaseCheckMs: 3_600_000 })
   const [first] = world.nodes
   await world.settled('it has two replicas', world.at(first).openTopic('pairs', { copies: 2, codec: 'utf8' }))

@@ -17,7 +17,7 @@ const TASK_MS_MAX = 20
 /** A world's bucket. All nodes that are added afterwards use it. */
 export class WorldStore {
   readonly bucket: SimulatedBucket
-  /** Small, so that a few batches fill an object, and a few objects need a multi-level index. */
+  /** The limits are small, so that a few batches fill an object, and a few objects need a multi-level index. */
   limits: TierLimits = { objectBytes: 1024, blockBytes: 512, fanout: 2 }
   sweepMs = 30_000
   readonly #world: World
@@ -73,7 +73,7 @@ export class WorldStore {
     return this.#world.settled('the backup is made', backupTieredNode({ ...options, openBucket }))
   }
 
-  /** All objects but the claims, in the order of their offsets. `next` is undefined for an index page. */
+  /** Lists all objects except the claims, in offset order. `next` is undefined for an index page. */
   objects() {
     const prefix = prefixOf(STORE_URL)
     return this.bucket.keys(`${prefix}topics/`).map((key) => {
@@ -90,7 +90,7 @@ const folderIds = new WeakMap<SimulatedDisk, string>()
 let folders = 0
 
 function folderIdOf(disk: SimulatedDisk): string {
-  // Fixed length, so that a story does not depend on earlier stories.
+  // The id has a fixed length, so that a story does not depend on how many stories ran before it.
   if (!folderIds.has(disk)) folderIds.set(disk, String(++folders).padStart(9, '0'))
   return folderIds.get(disk)!
 }

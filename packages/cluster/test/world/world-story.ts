@@ -17,14 +17,14 @@ const EVENTS_MAX = 40
 
 /** The share of long stories. Most are short, because most bugs show early and a story's cost grows with its virtual time. */
 const LONG_SHARE = 1 / 25
-/** The share of stories whose last faults run their course. In the others, all faults end at once. */
+/** The share of stories in which the last faults are left to end by themselves. In the other stories, all faults end at once. */
 const LASTING_SHARE = 1 / 4
 /** The share of stories that end with a lasting outage of one node. */
 const OUTAGE_SHARE = 1 / 8
 /** The share of stories that poll the status during the faults. */
 const MONITORED_SHARE = 1 / 3
 
-/** How long faults continue while a load is busy. The load then has the same time again to finish without faults. */
+/** How long faults continue while a load is busy. The load then gets the same amount of time to finish without faults. */
 const BUSY_MS = 100_000
 
 /** An additional workload on a story's cluster. */
@@ -87,7 +87,7 @@ export class WorldStory {
       await this.#disturbWhileBusy()
       await this.#heal()
       if (this.world.random() < OUTAGE_SHARE) await this.#requireOneDispensable()
-      // A node that was flapping has to stay up first.
+      // Allow extra time, because a node that was flapping must first stay up for a while.
       await requireBalanced(this.world, HEALED_MS + DOWN_MS)
       await this.#requireKept()
       if (this.#load) await this.world.settled('the load passes its checks', this.#load.check(), HEALED_MS)
@@ -125,7 +125,7 @@ export class WorldStory {
     this.#moveReplicas(100)
   }
 
-  /** Each story uses only a few kinds of events, so that rare ones coincide. */
+  /** Injects the faults. Each story uses only a few kinds of events, so that rare events get a chance to coincide. */
   async #disturb(): Promise<void> {
     const { world } = this
     const { random } = world
@@ -180,7 +180,7 @@ export class WorldStory {
     return this.#traffic.flatMap(({ clients }) => clients)
   }
 
-  /** For a lasting fault, returns a function that ends it. */
+  /** Injects an event. If it is a lasting fault, returns a function that ends the fault. */
   #inject([name, , action]: WorldEvent, node: WorldNode): (() => void) | undefined {
     const { world } = this
     const other = oneOf(world.random, world.nodes)

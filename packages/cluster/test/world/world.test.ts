@@ -3,7 +3,7 @@ import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { maybeSecured, runStory } from './run-story.js'
 import { WorldStory } from './world-story.js'
 
-/** Enough seeds to exercise the WAL. A third of the stories use the real thresholds, which their few partitions never reach. */
+/** The number of seeds needed to exercise the WAL. A third of the stories use the real thresholds, and have too few partitions to reach them. */
 const SEEDS_FOR_WAL = 20
 
 describe('clusters with clients, under node, disk and network faults', () => {
@@ -28,6 +28,6 @@ it('a node that loses power during a TLS handshake catches up afterwards', async
   await expect(maybeSecured(91_259, new WorldStory(91_259)).run()).resolves.toBeUndefined()
 })
 
-it('a node that was cut off until the end of a story does not hide entries from the last check', async () => {
+it('the final check finds all entries even if a node was cut off until the end of the story', async () => {
   await expect(new WorldStory(3620).run()).resolves.toBeUndefined()
 })

@@ -38,7 +38,7 @@ const DEFAULTS: Ways = {
 /** A host and a disk that run one node. */
 export interface WorldNode {
   readonly id: number
-  /** Can change, because a node may restart on another host. */
+  /** The host can change, because a node may restart on another host. */
   host: number
   disk: SimulatedDisk
   /** The node's secret files, by path. Changes are visible at once. */
@@ -58,15 +58,15 @@ export interface WorldNode {
   slowMs: number
   /** The log output of the current or last incarnation. */
   log: SimulatedLog | undefined
-  /** Its log output is not being read, as after Ctrl-S. */
+  /** Nothing is reading the node's log output, as after Ctrl-S. */
   isUnread: boolean
-  /** Overrides the default flags from the next start. */
+  /** Flags that override the defaults. They take effect at the next start. */
   flags: Partial<FilledNodeOptions>
-  /** Its join address does not answer. */
+  /** The node's `--join` address does not answer. */
   isMisled: boolean
-  /** Why its last incarnation exited. */
+  /** Why the node's last process exited. */
   ending: string
-  /** Until it first serves, the node starts without `--join`: it is the first node, or the operator forgot the flag. */
+  /** The node starts without `--join` until it first serves clients. Either it is the first node, or the operator forgot the flag. */
   isAlone: boolean
   /** The node has founded its own cluster by mistake, and clients ignore it. */
   isAstray: boolean
@@ -90,18 +90,18 @@ export class World {
   events = 0
   /** Counts of data thread events, by name. */
   readonly threadCounts = new Map<string, number>()
-  /** Change before adding the first node. */
+  /** The world's settings. Change them before adding the first node. */
   readonly ways = { ...DEFAULTS }
   /** The zone of each node that is added. */
   zoneOf: (node: number) => string | undefined = () => undefined
-  /** Each node that is added gets a copy of these flags and files. Other programs read the files here. */
+  /** Each new node gets a copy of these flags and files. Programs other than nodes read the files directly from this map. */
   readonly flags: Partial<FilledNodeOptions> = {}
   readonly files = new Map<string, string>()
-  /** The default for operators and clients. */
+  /** The default credentials for operators and clients. */
   credentials: Credentials = {}
   /** Invariants to check after each event. Set before adding the first node. */
   rules: Rules | undefined
-  /** The object store of nodes with the flag `store`. */
+  /** The object store for nodes that are started with the `store` flag. */
   store: { threadOf(node: WorldNode, machine: NodeMachine, url: string): TierThread } | undefined
   /** Once set, no further faults or operator commands start. */
   isCalm = false
@@ -117,7 +117,7 @@ export class World {
     this.#trace = trace
   }
 
-  /** An empty world with the same time and settings, for the cluster that replaces this one. */
+  /** Returns an empty world with the same time and settings, for the cluster that replaces this one. */
   successor(): World {
     const world = new World(Math.floor(this.random() * 2 ** 31), this.#trace)
     world.clock.moveTo(this.clock.nowMs())
@@ -157,7 +157,7 @@ export class World {
     this.#failure ??= error
   }
 
-  /** Fails the story at an uncaught error or rejection during `run`, because either would end a node's process. */
+  /** Fails the story if an error or rejection goes uncaught during `run`, because either would end a node's process. */
   async catching(run: () => Promise<void>): Promise<void> {
     const fail = (error: Error): void => this.fail(error)
     process.on('unhandledRejection', fail).on('uncaughtException', fail)
@@ -268,7 +268,7 @@ export class World {
           node.node = joined
           node.isAlone = false
           node.isMisled &&= node.isAstray
-          // As in `walrus serve`.
+          // Close the node if it is excluded, as `walrus serve` does.
           joined.excluded.catch((error: Error) =>
             joined.close().finally(() => this.#ended(node, program, error.message)),
           )
@@ -403,7 +403,7 @@ export class World {
   async pass(ms: number, isOver?: () => boolean): Promise<void> {
     const { clock } = this
     const endMs = clock.nowMs() + ms
-    // First settle the effects of the caller's own actions.
+    // First let the nodes finish any work that the caller has just triggered.
     for (const { program } of this.nodes) if (program !== undefined && !program.isStopped) await program.settle()
     this.#watch()
     this.#throwIfFailed()

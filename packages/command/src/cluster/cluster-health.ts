@@ -8,7 +8,7 @@ import { counted } from '../output/numbers.js'
 
 /** A cluster's status, with the health derived from it. */
 export interface ClusterHealth extends ClusterStatus {
-  /** `neededFor`: the parts that would stop accepting writes without the node. If it is empty, the node may be stopped. */
+  /** `neededFor` lists the partitions or metadata that would stop accepting writes without the node. If it is empty, the node may be stopped. */
   nodes: (ClusterStatus['nodes'][number] & { neededFor: string[] })[]
   /** The parts that currently accept no writes: partitions, or the metadata. */
   stopped: string[]

@@ -65,7 +65,7 @@ async function fetchStatus(options: ClusterOptions, timeout = ALIVE_S): Promise<
   return (await nodeAt(await chooseNode({ ...options, timeout }))).balance(false)
 }
 
-/** Ends early if balancing is off, because nothing would change. */
+/** Waits for balancing to finish. Returns early if balancing is off, because nothing would change. */
 async function waitFor(options: ClusterOptions, seconds: number, { stderr }: CommandContext): Promise<BalanceStatus> {
   const endMs = performance.now() + seconds * 1000
   let printed = { text: '', atMs: performance.now() }

@@ -17,7 +17,7 @@ import { securityLines } from './security-text.js'
 type Width = Pick<Output, 'colours' | 'columns'>
 
 const POLL_MS = 500
-/** During a handover the partition has no leader, and the replicas' lag is unknown. */
+/** How long to allow for a handover, during which the partition has no leader and the replicas' lag is unknown. */
 const HAND_OVER_S = 2
 /** The minimum timeout of a poll, so that the last poll has time to succeed. */
 const POLL_TIMEOUT_S_MIN = 1

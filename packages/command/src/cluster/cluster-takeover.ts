@@ -9,7 +9,7 @@ import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { clusterFlags } from '../options/hints.js'
 import { type ClusterOptions, chooseNode, clusterOption, nodeAt, timeoutOption } from '../text-protocol/ask.js'
 
-/** Long, because the node lists all of the cluster's objects twice. */
+/** The timeout is long, because the node lists all of the cluster's objects twice. */
 const TIMEOUT_S = 600
 
 interface TakeoverOptions extends ClusterOptions {

@@ -31,7 +31,7 @@ export function addCluster(program: Command, context: CommandContext, action: Co
       .argument('<node>', 'id of the node', countFrom(1, Number.MAX_SAFE_INTEGER))
       .addOption(timeoutOption().default(ALIVE_S))
       .addOption(clusterOption())
-  /** Adds no timeout. The call has its own, and that error explains what may still happen. */
+  /** Waits without a timeout of its own. The call already has one, whose error explains what may still happen. */
   const patiently = <Answer>(answer: Promise<Answer>, { cluster }: NodeOptions): Promise<Answer> =>
     awaitAnswer(answer, { cluster }, context)
   nodeCommand('drain', "move a node's leases and replicas to other nodes")

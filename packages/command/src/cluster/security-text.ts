@@ -7,7 +7,7 @@ import type { Output } from '../output/output.js'
 import { renderTable } from '../output/table.js'
 
 const DAY_MS = 86_400_000
-/** As in deploy/alerts.yaml. */
+/** How long before an expiry to warn. The same threshold is used in deploy/alerts.yaml. */
 const EXPIRY_WARNING_MS = 14 * DAY_MS
 const HOSTS_SHOWN_MAX = 10
 

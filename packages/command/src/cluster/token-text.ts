@@ -19,7 +19,7 @@ export function rightsText(rights: Rights): string {
 
 const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
 
-/** One row per token, and one for each name without a token. */
+/** Formats a table with one row per token. A name that has no token also gets a row. */
 export function tokensText(
   names: readonly TokenListing[],
   nowMs: number,

@@ -19,7 +19,7 @@ export type SecretOptions = ClusterOptions & CredentialFlags
 type RightsFlags = Partial<Rights> & { ask?: string[]; entities?: string[] }
 
 interface CreateOptions extends SecretOptions, RightsFlags {
-  /** In milliseconds. */
+  /** The token's lifetime, in milliseconds. */
   expires?: number
   again?: boolean
   certificate?: boolean
@@ -143,7 +143,7 @@ async function create(name: string, options: CreateOptions, context: CommandCont
       stderr.line(`warning: unlike an older token of ${name}, this one never expires; to limit it, pass --expires`)
   }
   const keyId = keyIdOf(caKeyOf(newest))
-  // The token is stored and printed, so a failure of this check must not fail the command.
+  // The token has already been stored and printed, so a failure of this check must not fail the command.
   for (const { id, security } of (await node.status().catch(() => undefined))?.nodes ?? []) {
     if (security !== undefined && !security.keyIds.includes(keyId))
       stderr.line(`warning: the token does not work at node ${id} until its secret file has the key ${keyId}`)
@@ -167,7 +167,7 @@ export async function nodeWithSecret(options: SecretOptions, env: NodeJS.Process
 export const repeatIfUnknown = (error: unknown): never =>
   throwUnknown(error, 'it may still take effect; repeat the command, which is safe')
 
-/** Throws `UNKNOWN_OUTCOME` with this advice if the node may have received the call, and otherwise the error itself. */
+/** Throws `UNKNOWN_OUTCOME` with this advice if the node may have received the call. Otherwise rethrows `error`. */
 function throwUnknown(error: unknown, advice: string): never {
   if (!isWalrusError(error) || !['ASK_TIMEOUT', 'UNKNOWN_OUTCOME'].includes(error.code)) throw error
   throw new WalrusError('UNKNOWN_OUTCOME', `the cluster has not confirmed the change: ${advice}`, { cause: error })

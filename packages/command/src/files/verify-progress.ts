@@ -30,7 +30,7 @@ export function withProgress(
       onProgress({ bytes, bytesTotal })
       return length
     })
-  // `verifyLog` does not accept a proxy.
+  // Forward each method explicitly, because `verifyLog` does not accept a proxy.
   return {
     open: (name, mode) => (unread.has(name) ? counted(fs.open(name, mode), name) : fs.open(name, mode)),
     list: (name) => fs.list(name),

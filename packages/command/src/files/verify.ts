@@ -51,7 +51,7 @@ async function verify(topics: string[], options: VerifyCommandOptions, context: 
   const check = (directory: string, beside: boolean): Promise<number> =>
     withFiles(directory, (fs) => verifyFiles({ fs, directory, topics: chosen, beside }, options, context))
   if (isUrl(options.dir)) {
-    // The log is opened as stubs in a scratch directory, which keeps following the bucket's commits during the check.
+    // Open the log as stubs in a scratch directory. That directory keeps following the bucket's commits during the check.
     return withLog(options, ({ directory }) => check(directory, true), { readOnly: true, stderr: context.stderr })
   }
   const directory = existingLogDirectory(options)
@@ -63,7 +63,7 @@ interface Files {
   fs: FileSystem
   directory: string
   topics: string[] | undefined
-  /** The files may change during the check. */
+  /** Another process is writing the log, so the files may change during the check. */
   beside: boolean
 }
 
@@ -99,7 +99,7 @@ function hideDirectory(finding: Finding, directory: string): void {
   finding.what = finding.what.replaceAll(directory + path.sep, '')
 }
 
-/** Why a backup is incomplete. A node's folder is exempt, because a node need not have a replica of every partition. */
+/** Explains why a backup is incomplete. A node's folder is not checked, because a node need not have a replica of every partition. */
 function whyIncomplete(fs: FileSystem, directory: string, topics: string[] | undefined): string | undefined {
   if (isNodeFolder(fs, directory)) return undefined
   try {

@@ -47,7 +47,7 @@ function isDirectory(file: string): boolean {
   return existsSync(file) && statSync(file).isDirectory()
 }
 
-/** Opening a log creates its lock file first. */
+/** Checks for the lock file, which is the first file that opening a log creates. */
 function isLog(directory: string): boolean {
   return existsSync(path.join(directory, LOCK_FILE))
 }

@@ -7,7 +7,7 @@ import { type FileSystem, NodeFileSystem, STORE_NOTE, WalrusError } from '@walru
 import type { CommonOptions } from '../context.js'
 import { isUrl, logDirectory } from './log-directory.js'
 
-/** `directory` is the directory of a namespace. */
+/** Whether a namespace's directory is mirrored to an object store. */
 const isMirrored = (directory: string): boolean => existsSync(path.join(directory, STORE_NOTE))
 
 /** Whether some of the log's records may be in an object store. */

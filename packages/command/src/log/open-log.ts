@@ -81,7 +81,7 @@ export async function openLog(options: CommonOptions, opening: Opening): Promise
   return Cluster.connect(cluster, { ...credentials, onEvent, signal, timeoutMs: timeoutMsOf(options) })
 }
 
-/** Replaces the library's advice to use `readOnly`, which is not a flag and does not help a command that writes. */
+/** Rewords a `LOCKED` error. The library advises `readOnly`, which is not a flag and does not help a command that writes. */
 function explainLock(error: unknown): never {
   if (!isWalrusError(error) || error.code !== 'LOCKED' || error.pid === undefined) throw error
   const message = `process ${error.pid} writes the log; stop it first, or use the API in that application`

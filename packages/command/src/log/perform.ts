@@ -49,7 +49,7 @@ export type RunInApplication = <Name extends OperationName>(
   call?: Call,
 ) => Promise<OutputOf<Name>>
 
-/** Connects to the console of the lock's holder after an action failed with `LOCKED`. Rethrows any other `error`. */
+/** Connects to the console of the process that holds the lock, if `error` is `LOCKED`. Rethrows any other error. */
 export async function reachLockHolder(
   error: unknown,
   options: CommonOptions,

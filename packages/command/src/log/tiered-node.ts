@@ -1,11 +1,11 @@
-// A tiered node's folder looks like a complete log, but its older records are in the cluster's object store.
+// Warns that a tiered node's folder only looks like a complete log: its older records are in the cluster's object store.
 
 import path from 'node:path'
 import { NodeFileSystem, nodeFolderOf, WalrusError } from '@walrus-log/core'
 import type { CommonOptions } from '../context.js'
 import type { Output } from '../output/output.js'
 
-/** Subcommands that need no notice, because they read the store themselves, refuse such a folder, or only concern its files. */
+/** Subcommands that need no notice, because they read the store themselves, refuse such a folder, or work only on its local files. */
 const UNAFFECTED = ['backup', 'restore', 'adopt', 'trim']
 
 function noticeOf({ dir, namespace, cluster }: Partial<CommonOptions>): string | undefined {

@@ -1,4 +1,4 @@
-// `walrus dead-letters`, `redrive` and `discard`: the pending dead letters of a topic, chosen by the same flags.
+// `walrus dead-letters`, `redrive` and `discard`. All three use the same flags to select a topic's pending dead letters.
 
 import type { OutputOf } from '@walrus-log/console/internal/operations/table.js'
 import type { Command } from 'commander'
@@ -61,7 +61,7 @@ export function addDeadLetters(program: Command, context: CommandContext, action
     )
 }
 
-/** Users often name the source topic instead of its dead-letter topic. */
+/** Suggests other topics, because users often name the source topic instead of its dead-letter topic. */
 async function hintAtOtherTopics(topic: string, options: CommonOptions, stderr: Output): Promise<void> {
   for (const hint of lettersHints(await perform('groups', { topic }, options).catch(() => []))) stderr.line(hint)
 }

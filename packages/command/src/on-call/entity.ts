@@ -16,7 +16,7 @@ import { renderTable } from '../output/table.js'
 
 type ListOptions = CommonOptions & { prefix?: string; limit?: number }
 
-/** A longer table is slow to render and too long to read. */
+/** The row limit of a table. A longer table would be slow to render and too long to read. */
 const TABLE_ROWS = 1_000
 const TOPIC = 'the topic of the entity type, as given to walrus.entities'
 

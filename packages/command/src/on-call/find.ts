@@ -15,7 +15,7 @@ import { reminderText } from './entity.js'
 
 type FindOptions = CommonOptions & { limit: number }
 
-/** A shorter search shows no progress. */
+/** Progress is shown only once a search has run for this long. */
 const QUIET_MS = 1000
 
 export function addFind(program: Command, context: CommandContext, action: CommandAction): Command {

@@ -56,7 +56,7 @@ function tlsOf(caFile: string): ClientTls {
   })
 }
 
-/** Rejects a token or secret in any argument but a payload, because it could be quoted in an error or sent to a DNS server. */
+/** Rejects a token or secret in any argument except a payload, because an argument could be quoted in an error or sent to a DNS server. */
 export function refusePastedSecret(command: Command): void {
   const operands = command.args.filter((_, index) => command.registeredArguments[index]?.name() !== 'payload')
   if (looksSecret(JSON.stringify([operands, command.opts()]))) command.error(PASTED_SECRET)

@@ -40,6 +40,6 @@ function pathFlag(flag: string, path: string | undefined): string {
   return ` ${flag} ${/^[\w./:@+-]+$/.test(path) ? path : `"${path.replace(/["$`]/g, '\\$&')}"`}`
 }
 
-/** Nodes and the library suggest commands without an address or credentials, because they do not know the user's flags. */
+/** Adds the user's address and credential flags to the commands suggested in `text`. Nodes and the library do not know those flags. */
 export const withCluster = (text: string, cluster: GivenCluster, given?: GivenCredentials): string =>
   text.replace(HINT, (command) => command + clusterFlags(cluster, given, NEEDS_SECRET.test(command)))

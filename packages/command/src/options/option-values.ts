@@ -20,7 +20,7 @@ function parseWithin(text: string, min: number, max: number, wanted: string): nu
   return count
 }
 
-/** Node fires a timer with a longer delay immediately. */
+/** The longest delay that a timer supports. Node fires a timer with a longer delay immediately. */
 const SECONDS_MAX = Math.floor((2 ** 31 - 1) / 1000)
 
 export function parseSeconds(text: string): number {
@@ -33,7 +33,7 @@ export function parseSeconds(text: string): number {
 const UNITS_MS: Record<string, number> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 const LIFETIME_DAYS_MAX = 36_500
 
-/** Returns milliseconds. */
+/** Parses a duration such as `30d` into milliseconds. */
 export function parseLifetime(text: string): number {
   const [, amount, unit] = /^(\d+)([smhd])$/.exec(text) ?? []
   const ms = Number(amount) * UNITS_MS[unit]
@@ -75,7 +75,7 @@ const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', '
 const CALENDAR_DAY = /^(\d{4})-\W*(\d+|[a-z]+)[^\w:]+(\d+)(?![\d:])/i
 const LOCAL_TIME = /^[\d-]+[T ](\d\d?):(\d\d)(?::[\d.]+)?$/i
 
-/** `new Date` silently rolls 31 February over into March. */
+/** Whether the date exists. `new Date` would silently roll 31 February over into March. */
 function isOnCalendar(text: string): boolean {
   const [, year, month, day] = CALENDAR_DAY.exec(text) ?? []
   if (day === undefined) return true
@@ -107,7 +107,7 @@ export function parseAddress(text: string): Address {
   return { host: bracketed ?? plain, port: Number(port) }
 }
 
-/** The text protocol separates words with spaces, so a name with a space would be read as two words. */
+/** Rejects a topic name with a space, which the text protocol would read as two words. */
 export function parseTopicWord(text: string): string {
   if (!/^\S+$/.test(text)) throw new InvalidArgumentError('Expected a name without white space.')
   return text

@@ -3,7 +3,7 @@
 import { assert } from '@walrus-log/core'
 import type { Command, Help } from 'commander'
 
-/** Not indented, so that scripts do not mistake these lines for commands. */
+/** These lines are not indented, so that scripts do not mistake them for commands. */
 const TEXT_PROTOCOL = `Text protocol of the original Walrus (for compatibility; clusters only)
 'get' consumes an entry for every client. To look at records, use 'read'.`
 

@@ -6,7 +6,7 @@ import { isFile } from './output.js'
 
 /** The system calls that `LineLog` uses. Simulations replace them. */
 export interface LogSystem {
-  /** Limit on the lines that wait for a slow reader or disk. */
+  /** The maximum number of lines to queue for a slow reader or disk. */
   linesMax: number
   write(file: number, bytes: Buffer, done: (error: NodeJS.ErrnoException | null, written: number) => void): void
   after(ms: number, action: () => void): unknown
@@ -34,7 +34,7 @@ export class LineLog {
   #hasFailed = false
   #wake: () => void = () => {}
 
-  /** `lostOf` formats the line that reports dropped lines. `onFailed` is called for the first of a run of failed writes. */
+  /** `lostOf` formats the line that reports dropped lines. `onFailed` is called only for the first of consecutive write failures. */
   constructor(
     file: number,
     lostOf: (count: number) => string,

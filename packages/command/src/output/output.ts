@@ -26,7 +26,7 @@ export class Output {
   /** The descriptor, if the stream is a file. It is written directly, because Node's stream treats a partial write to a full disk as success. */
   readonly #file: number | undefined
   readonly colours: Colours
-  /** Kept here, because Node's standard streams clear their error after emitting it. */
+  /** The error is saved here, because Node's standard streams clear it after emitting it. */
   #error: NodeJS.ErrnoException | undefined
   /** Resumes a write that is waiting for the reader. */
   #wake: () => void = () => {}
@@ -59,7 +59,7 @@ export class Output {
     return this.isClosed && this.#error?.code !== 'EPIPE' ? this.#error : undefined
   }
 
-  /** Undefined also for a terminal that reports a width of 0, as in a container. */
+  /** The terminal's width. Undefined if there is no terminal or it reports a width of 0, as in a container. */
   get columns(): number | undefined {
     return (this.#stream as WriteStream).columns || undefined
   }

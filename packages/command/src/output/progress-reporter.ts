@@ -93,7 +93,7 @@ export class ProgressReporter {
 }
 
 function createBar(output: Output, hideCursor: boolean): SingleBar {
-  // Loaded here, because only a terminal has a bar.
+  // Loaded on demand, because the bar is shown only on a terminal.
   const cliProgress: typeof import('cli-progress') = createRequire(import.meta.url)('cli-progress')
   return new cliProgress.SingleBar(
     {
@@ -102,7 +102,7 @@ function createBar(output: Output, hideCursor: boolean): SingleBar {
       barsize: Math.min(Math.max((output.columns ?? 0) - TEXT_LENGTH_MAX - 1, 0), BAR_LENGTH_MAX),
       clearOnComplete: true,
       hideCursor,
-      // Writing a line erases the bar.
+      // Always redraw, because writing a line erases the bar.
       forceRedraw: true,
       // The command handles Ctrl-C itself.
       gracefulExit: false,

@@ -59,7 +59,7 @@ export function isRedriven(record: Partial<Pick<LogRecord, 'isRedriven'>>): bool
   try {
     return record.isRedriven === true
   } catch {
-    // Its headers cannot be decoded.
+    // The record's headers cannot be decoded.
     return false
   }
 }
@@ -73,7 +73,7 @@ export function recordAsLine(record: PrintedRecord, codec: Codec, columns: numbe
   return line.length <= columns ? line : `${line.slice(0, Math.max(columns - 1, 20))}…`
 }
 
-/** Earlier versions accepted timestamps outside the range of `Date`. */
+/** Formats a timestamp. Falls back to milliseconds, because earlier versions accepted timestamps outside the range of `Date`. */
 export function timeText(ms: number): string {
   const date = new Date(ms)
   return Number.isNaN(date.getTime()) ? `${ms} ms` : date.toISOString()

@@ -19,7 +19,7 @@ export function renderTable(
   const lengths = head.map((text, column) =>
     rows.reduce((most, row) => Math.max(most, row[column].length), text.length),
   )
-  // The width is unlimited outside a terminal, or if the terminal reports none.
+  // The width is unlimited if there is no terminal, or if the terminal reports no width.
   const widthMax = columns || Number.POSITIVE_INFINITY
   const widths = widthOf(lengths) > widthMax ? narrowed(lengths, keys, widthMax) : lengths
   // Loaded here, because most commands show no table.

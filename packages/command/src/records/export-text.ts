@@ -28,7 +28,7 @@ function textPart(bytes: Uint8Array | null, fits: Fits): Part {
   return text !== undefined && fits(text) ? { text } : { base64: toBase64(bytes) }
 }
 
-/** `describe` returns JSON and whether it is exact, and throws if the bytes cannot be decoded. */
+/** `describe` returns the JSON text and whether that text is exact. It throws if the bytes cannot be decoded. */
 function jsonPart(bytes: Uint8Array | null, describe: (bytes: Uint8Array) => [string, boolean]): Part {
   if (bytes === null) return {}
   try {

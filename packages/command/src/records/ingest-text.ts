@@ -55,7 +55,7 @@ export function summaryTables(summary: IngestSummary, output: Pick<Output, 'colo
   return parts.join('\n')
 }
 
-/** Printed instead of a table of zeros. */
+/** The message that replaces the summary table if no records were ingested. */
 function nothingText({ topic, files, resumed }: IngestSummary): string {
   const from = files.length > 1 ? `${count(files.length)} files` : files[0]
   if (resumed > 0) return `topic ${topic}: nothing new; ${counted(resumed, 'record')} of ${from} already ingested`
@@ -122,7 +122,7 @@ function interruptedText({ records, position }: IngestSummary): string {
   return `interrupted: ${counted(records, 'record')} acknowledged; ${position ? readText(position) : 'nothing read'}`
 }
 
-/** Shows only bytes if no line is complete, as in a JSON array on a single line. */
+/** Says how much of the file was read. Shows only bytes if no line is complete yet, as in a JSON array on a single line. */
 function readText({ file, line, byte }: NonNullable<IngestSummary['position']>): string {
   const bytes = counted(byte, 'byte')
   return `${line > 0 ? `${counted(line, 'line')} (${bytes})` : bytes} of ${file} read`

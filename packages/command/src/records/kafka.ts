@@ -110,7 +110,7 @@ function check(field: string, rule: string, use: () => unknown): void {
   }
 }
 
-/** The directory is deleted on exit, even if a second signal forces the exit. */
+/** Creates a directory that is deleted on exit, even if a second signal forces the exit. */
 function temporaryDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), 'walrus-kafka-'))
   process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }))
@@ -153,7 +153,7 @@ function passwordsOf(json: string): Record<string, string> {
     if (passwords.length > 0 && passwords.every((password) => typeof password === 'string' && password !== ''))
       return users
   } catch {
-    // The parser's message may quote a password.
+    // Discard the parser's message, because it may quote a password.
   }
   const message = '--users-file must hold a JSON object of users and passwords, such as {"ada": "secret"}'
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'usersFile' })

@@ -163,7 +163,7 @@ function printerOf({ json, values, format }: ReadOptions, codec: Codec, stdout: 
   return (record) => recordAsLine(record, codec, columns)
 }
 
-/** Undefined if all records are wanted. */
+/** Builds the record filter. Resolves to undefined if all records are wanted. */
 async function matcherFor(
   { key, grep, where, redriven, from, to }: ReadOptions,
   codec: Codec,

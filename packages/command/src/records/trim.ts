@@ -85,7 +85,7 @@ async function trimInOutage(
   return partitions
 }
 
-/** A node's folder is never opened as a log, because opening may append to it. */
+/** Trims a node's folder without opening it as a log, because opening may append to it. */
 async function trimNode(
   directory: string,
   topic: string,

@@ -19,7 +19,7 @@ export interface WatchedTopic {
   topic: string
   records: number
   bytes: number
-  /** Counts acknowledged records. */
+  /** The rate of acknowledged records. */
   recordsPerSecond: number | null
   bytesPerSecond: number | null
   groups: WatchedGroup[]
@@ -46,7 +46,7 @@ export interface WatchedWriter {
   bytesPerSecond: number | null
   writesPerSecond: number | null
   syncsPerSecond: number | null
-  /** Since the log was opened. */
+  /** Acknowledgement latencies since the log was opened. */
   ackLatencyMs: { p50: number; p99: number; p999: number }
   lanes: number
   /** How full the lanes are, 0 to 1. */
@@ -85,7 +85,7 @@ async function takeReading(walrus: Walrus, only: string | undefined): Promise<Re
     try {
       topics.push(await (await existingTopic(walrus, name)).stats())
     } catch (error) {
-      // Deleted since it was listed.
+      // Skip a topic that was deleted after it was listed.
       if (only !== undefined || !isWalrusError(error) || error.code !== 'UNKNOWN_TOPIC') throw error
     }
   }

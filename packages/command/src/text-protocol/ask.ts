@@ -134,7 +134,7 @@ export async function chooseNode(options: ClusterOptions): Promise<NodeOptions> 
   throw new WalrusError('NOT_CONNECTED', message)
 }
 
-/** Whether the other nodes would also deny the request. `UNTRUSTED_NODE` is not final, because the address may now belong to another cluster. */
+/** Whether the other nodes would also deny the request. `UNTRUSTED_NODE` does not count: the address may now belong to another cluster. */
 export const isFinal = (error: unknown): boolean =>
   isDenial(error) && !(isWalrusError(error) && error.code === 'UNTRUSTED_NODE')
 
@@ -182,7 +182,7 @@ export async function awaitAnswer<Answer>(
   })
 }
 
-/** Connects to a node with the binary protocol, which is loaded on demand. A probe comes first, for a clear error if nothing is listening. */
+/** Connects to a node with the binary protocol, which is loaded on demand. Probes first, to give a clear error if nothing is listening. */
 export async function nodeAt({ cluster, credentials, timeout = ALIVE_S }: NodeOptions): Promise<Remote<NodeCalls>> {
   await probe({ cluster, credentials, timeout })
   const { clusterAt } = await import('@walrus-log/cluster/internal/net/calls/ask-cluster.js')

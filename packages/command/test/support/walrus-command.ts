@@ -55,12 +55,12 @@ export function startWalrus(commandArguments: string[], options: StartOptions = 
   // Ignore write errors: a command that exits early does not read its input, and its exit code shows the failure.
   child.stdin.on('error', () => {})
   const ended = once(child, 'close').then(([code]) => ({ code: code as number | null, ...output }))
-  // Wait for the exit, or the command might create a file in a directory that is being removed.
+  // Wait for the command to exit, or it might create a file in a directory that is being removed.
   atEnd(async () => {
     try {
       process.kill(-child.pid!, 'SIGKILL')
     } catch {
-      // It has already exited.
+      // The command has already exited.
     }
     await ended
   })

@@ -19,7 +19,7 @@ function consumerOf(id: string): Consumer<unknown> {
 }
 
 export const CONSUMER_OPERATIONS = {
-  /** Reports the consumer's id as progress. The consumer stays open as long as this call, so it closes when the command exits. */
+  /** Opens a consumer, and reports its id as progress. The consumer lives as long as this call, so it closes when the command exits. */
   holdConsumer: operation(
     FOR_COMMANDS,
     {

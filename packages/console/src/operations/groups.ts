@@ -67,7 +67,7 @@ async function forEachTopic(
     try {
       await use(await walrus.topic<unknown>(name, { create: false }))
     } catch (error) {
-      // It was deleted since it was listed.
+      // Skip a topic that was deleted after it was listed.
       if (!mayFail && systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
     }
   }

@@ -42,7 +42,7 @@ export const LETTER_OPERATIONS = {
   ),
 }
 
-/** No setting marks a dead-letter topic, so this inspects the first and last records. Undefined if the topic is empty. */
+/** Whether the topic holds dead letters, judging by its first and last records. Undefined if the topic is empty. */
 export async function holdsLetters(topic: Topic<unknown>, signal?: AbortSignal): Promise<boolean | undefined> {
   if (topic.config.owner != null) return false
   const filled = topic.offsets().find(({ first, next }) => first < next)

@@ -15,14 +15,14 @@ export interface Context {
 export interface Traits {
   /** The operation changes the log, so a read-only console rejects it. */
   isAction?: true
-  /** Best run in the writing process, which also knows the members, threads and actors. */
+  /** The operation should run in the writing process if possible, because that process also knows the members, threads and actors. */
   prefersWriter?: true
   /** Requires the commands' token. The page's token is rejected. */
   isForCommands?: true
 }
 
 export interface Operation<Input = unknown, Output = unknown> extends Traits {
-  /** Validates the input first. */
+  /** Validates the input, and runs the operation. */
   run(context: Context, input: Input): Promise<Output>
 }
 
@@ -50,7 +50,7 @@ export const wholeUpTo = (most: number, otherwise: number) => z.int().min(0).max
 
 const ISO_TIME = /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d))?$/
 
-/** `new Date` rolls 31 February over into March, and parses other formats in this process's time zone. */
+/** Whether the text is a valid ISO time. `new Date` alone would accept 31 February, and parse other formats in the local time zone. */
 function isTime(given: string): boolean {
   const day = ISO_TIME.exec(given)?.[1]
   return day !== undefined && !Number.isNaN(Date.parse(given)) && new Date(day).toJSON()?.startsWith(day) === true

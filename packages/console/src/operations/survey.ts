@@ -61,11 +61,11 @@ const ANSWER_MS = 100
 /** The minimum pause between rounds, so that several pages share one round. */
 const ROUND_MS = 1500
 const LISTING_MS = 5000
-/** How many high-priority topics each round samples, and how many of the others, which take turns. */
+/** How many topics each round samples: the high-priority topics, and the remaining topics in rotation. */
 const BUSY_TOPICS = 30
 const OTHER_TOPICS = 30
 const SAMPLES_AT_ONCE = 8
-/** A count reads a whole topic, so the pause before the next count is its duration times this factor. */
+/** Counting reads a whole topic, so the pause after a count lasts this many times as long as the count took. */
 const COUNT_PAUSE_FACTOR = 50
 const LETTERS_EXAMINED_MAX = 2000
 const ERRORS_SHOWN = 20

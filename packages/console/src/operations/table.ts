@@ -69,7 +69,7 @@ type ListedActor = Pick<
   depth: number
 }
 
-/** Lists parents first, with only the children that have the fullest mailboxes, since a shard can have thousands of entities. */
+/** Flattens the tree, parents first. Keeps only the children with the fullest mailboxes, since a shard can have thousands of entities. */
 function* flatActors(actors: readonly ActorNode[], depth = 0): Generator<ListedActor> {
   for (const { path, name, thread, state, mailbox, handled, restarts, busyMs, children } of actors) {
     yield { path, name, thread, state, mailbox, handled, restarts, busyMs, depth }

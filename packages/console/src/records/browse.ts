@@ -6,9 +6,9 @@ import { type ShownRecord, showRecord } from './shown.js'
 
 export interface PageRequest {
   partition?: number | undefined
-  /** By partition: only records before these offsets. */
+  /** Limits the page to records before these offsets, by partition. */
   before?: Record<string, number> | undefined
-  /** By partition: only records from these offsets on. */
+  /** Limits the page to records at or after these offsets, by partition. */
   after?: Record<string, number> | undefined
   limit: number
 }
@@ -25,7 +25,7 @@ export interface RecordPage {
 
 /** The approximate read budget of a page. Its first record may exceed it. */
 const PAGE_BYTES = 8 * 1024 * 1024
-/** Limit on the backward reads of a page. Each covers more offsets than the last, because a compacted topic has few records per offset. */
+/** The maximum number of backward reads per page. Each read covers more offsets than the last, because a compacted topic is sparse. */
 const STEPS_MAX = 12
 
 export async function readPage(topic: Topic<unknown>, request: PageRequest, signal: AbortSignal): Promise<RecordPage> {
@@ -62,7 +62,7 @@ export async function readPage(topic: Topic<unknown>, request: PageRequest, sign
   return page
 }
 
-/** All records of a range from `readFrom` on. */
+/** The end of a range: all of its records at or after `readFrom`. */
 interface Tail {
   records: ShownRecord[]
   readFrom: number

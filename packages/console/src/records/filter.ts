@@ -26,7 +26,7 @@ export const FILTER_SHAPE = {
 }
 
 export interface Matcher {
-  /** False only if no record of the batch matches. */
+  /** Returns false only if no record of the batch can match. */
   mayMatch(batch: Batch<unknown>): boolean
   matches(record: LogRecord<unknown>): boolean
 }
@@ -42,7 +42,7 @@ const JSON_STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 /** The escapes that JSON allows for characters that need no escaping. */
 const JSON_ESCAPES = [Buffer.from('\\u'), Buffer.from('\\/')]
 
-/** Timestamps may be out of order, as after a backfill, so a period has no definite last offset. */
+/** A time range. It has no definite last offset, because timestamps may be out of order, as after a backfill. */
 export interface Period {
   fromMs?: number | undefined
   toMs?: number | undefined
@@ -129,7 +129,7 @@ function hasText(value: unknown, text: string, depth = 0): boolean {
   return parts.some((part) => hasText(part, text, depth + 1))
 }
 
-/** Byte sequences, one of which occurs in every matching value. Undefined if a match cannot be ruled out without decoding. */
+/** Returns byte sequences such that every matching value contains at least one. Undefined if only decoding can rule out a match. */
 function tracesOf(wanted: string, codec: Codec): Buffer[] | undefined {
   const digits = /^(?:-?[1-9])(\d*[1-9])0*$/.exec(wanted)?.[1]
   const number = Number(wanted)
@@ -175,7 +175,7 @@ function having(path: string, wanted: string, codec: Codec, traces: Buffer[] | u
 
 function memberOf(value: unknown, name: string): unknown {
   if (types.isMap(value)) return value.get(name)
-  // Excludes an array's length. It is not stored as a field, so `mayMatch` could skip its batch.
+  // Exclude an array's length. It is not stored as a field, so `mayMatch` could skip a batch that matches on it.
   const isOwn = typeof value === 'object' && value !== null && Object.prototype.propertyIsEnumerable.call(value, name)
   return isOwn ? (value as Record<string, unknown>)[name] : undefined
 }

@@ -45,14 +45,14 @@ interface LetterSighting {
 }
 
 interface ReminderSighting {
-  /** A reminder, placed at the time of its next attempt. */
+  /** A reminder. Its time in the timeline is that of its next attempt. */
   kind: 'reminder'
   /** The reminder. */
   reminder: ShownReminder
 }
 
 interface ScheduledSighting {
-  /** A scheduled record, placed at its due time. */
+  /** A scheduled record. Its time in the timeline is its due time. */
   kind: 'scheduled'
   /** The id to pass to `topic.unschedule`. */
   id: string

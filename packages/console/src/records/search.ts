@@ -11,7 +11,7 @@ export type { OffsetRange }
 
 /** Options of `searchTopic`. */
 export type SearchOptions = RecordFilter & {
-  /** The partition. Default: all partitions. */
+  /** The partition to search. Default: all partitions. */
   partition?: number | undefined
   /** Only the records at or after this offset in each partition, or at or after this time. */
   from?: ConsumeTo | undefined
@@ -23,7 +23,7 @@ export type SearchOptions = RecordFilter & {
   newest?: boolean | undefined
   /** Values are truncated to this many characters. Default: 400. */
   lengthMax?: number | undefined
-  /** The `covered` of an earlier result, to continue that search. */
+  /** Pass `covered` from an earlier result to continue that search. */
   covered?: readonly OffsetRange[] | undefined
   /** Called with the result so far each time a thread has searched a few megabytes. */
   onProgress?: ((result: SearchResult) => void) | undefined
@@ -37,7 +37,7 @@ export interface SearchResult {
   records: ShownRecord[]
   /** The number of matches. With `newest`, it can exceed the length of `records`. */
   matches: number
-  /** The offsets that were searched, including those of the option `covered`. */
+  /** The offsets that were searched, including those passed in the `covered` option. */
   covered: OffsetRange[]
   /** The number of offsets searched. */
   searched: number
@@ -158,7 +158,7 @@ export const byTime = (one: ShownRecord, other: ShownRecord): number =>
 
 /** The current offset range of each partition, even if another process is writing. */
 export async function currentOffsets(topic: Topic<unknown>, partition?: number): Promise<OffsetRange[]> {
-  // A read catches up with the writer, and rejects an unknown partition.
+  // Reading makes the topic catch up with the writer, and fails if the partition is unknown.
   await topic.read({ from: 'end', partition }).next()
   return topic
     .offsets()

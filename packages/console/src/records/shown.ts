@@ -151,7 +151,7 @@ export function showValue(value: unknown, lengthMax = PREVIEW_LENGTH): Shown {
     : { form: 'msgpack', text }
 }
 
-/** Undefined for a container, such as an array or an object. */
+/** Formats a scalar. Returns undefined for a container, such as an array or an object. */
 function scalarText(value: unknown, lengthMax: number): string | undefined {
   if (typeof value === 'string') return JSON.stringify(value.slice(0, lengthMax))
   if (typeof value !== 'object' || value === null) return Object.is(value, -0) ? '-0' : String(value)
@@ -163,7 +163,7 @@ function scalarText(value: unknown, lengthMax: number): string | undefined {
   return types.isRegExp(value) ? `RegExp(${JSON.stringify(String(value))})` : undefined
 }
 
-/** Undefined if a record cannot be decoded. */
+/** Returns the result of `decode`, or undefined if it throws. */
 export function attempt<Result>(decode: () => Result): Result | undefined {
   try {
     return decode()

@@ -5,7 +5,7 @@ import type { Walrus } from '@walrus-log/actors'
 import { performOn } from '../operations/table.js'
 import { isKnownHost, Responder, refuse, UNKNOWN_HOST } from './respond.js'
 
-/** Options of `consoleHandler`. `Request` and `Response` are your framework's. */
+/** Options of `consoleHandler`. `Request` and `Response` are your framework's types. */
 export type ConsoleHandlerOptions<Request = IncomingMessage, Response = ServerResponse> = {
   /**
    * Called for every request. Return `true` to admit it, or `'readOnly'` to admit it without actions. Any other result causes a 403, unless

@@ -1,8 +1,8 @@
-// Separate from listen.ts, whose declarations refer to unpublished types.
+// These types are separate from listen.ts, whose declarations refer to unpublished types.
 
 /** Options of `listenConsole`. */
 export type ConsoleOptions = {
-  /** Default: any free port. */
+  /** The port to listen on. Default: any free port. */
   port?: number | undefined
   /** The address to bind. There is no TLS, so use a tunnel for remote access. Default: `'127.0.0.1'`. */
   host?: string | undefined

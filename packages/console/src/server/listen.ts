@@ -29,7 +29,7 @@ export async function listenConsole(walrus: Walrus, options: ConsoleOptions = {}
       field: 'walrus',
     })
   const filled = checkOptions(consoleOptions, options)
-  // Throws once the log is closed.
+  // This call throws if the log is already closed.
   walrus.handle()
   const readOnly = filled.readOnly || walrus.isReadOnly
   const { server, commandUrl } = await serveConsole(performOn(walrus), {
@@ -60,7 +60,7 @@ export async function listenConsole(walrus: Walrus, options: ConsoleOptions = {}
   return { ...server, close, [Symbol.asyncDispose]: close }
 }
 
-/** Also used by `walrus console`, which decides where each operation runs. */
+/** Starts the server. `walrus console` also calls this, with a `perform` that decides where each operation runs. */
 export async function serveConsole(
   perform: Perform,
   options: ConsoleOptions,

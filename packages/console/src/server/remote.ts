@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline'
 import { decodeError, inOrder, LOCK_FILE, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import type { Call } from '../operations/table.js'
 
-/** Topic names cannot begin with a dot, so this name is free. */
+/** Topic names cannot begin with a dot, so this name cannot collide with a topic. */
 const NOTE_FILE = '.console'
 const NOTE_BYTES_MAX = 4096
 
@@ -62,7 +62,7 @@ export const lockOf = (directory: string): Promise<string | undefined> =>
     () => undefined,
   )
 
-/** Undefined if there is none, or this user may not read it. A killed application leaves its note behind. */
+/** Returns undefined if there is no note, or this user may not read it. The note may be stale if its application was killed. */
 export async function readNote(directory: string): Promise<ConsoleNote | undefined> {
   const file = path.join(directory, NOTE_FILE)
   try {

@@ -26,7 +26,7 @@ export interface PageSettings {
 const CALL_HEADER = 'x-walrus-console'
 const BODY_BYTES_MAX = 1024 * 1024
 const PROGRESS_MS = 200
-/** Each search uses one thread per core. */
+/** The limit on concurrent searches. It is low, because each search uses one thread per core. */
 const SEARCHES_MAX = 2
 
 const HEADERS = {

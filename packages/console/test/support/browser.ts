@@ -4,7 +4,7 @@ import { launchChromium } from '../../../../examples/support/chromium.js'
 import { type Incident, PATIENT, UNLUCKY } from './logs.js'
 import { shared } from './shared.js'
 
-/** Generous, because it only has to catch hangs. */
+/** The timeout is generous, because it only has to catch hangs. */
 const WAIT_MS = 120_000
 
 /** Runs in the page. It saves the result of an action, which the page shows for only a few seconds. */

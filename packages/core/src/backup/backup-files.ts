@@ -5,7 +5,7 @@ import { copyInPieces } from '../storage/copy-file.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, readWholeFile } from '../storage/publish-file.js'
 
-/** A copy that yields after each piece, so that the caller can do other work or cancel it. */
+/** A copy operation that yields after each piece, so that the caller can do other work or cancel it. */
 export type Copying<Result = void> = Generator<number, Result, undefined>
 
 /**

@@ -76,7 +76,7 @@ interface Planned {
   others: Map<string, Uint8Array>
 }
 
-/** A generous limit. Each round copies only what the previous one missed, so two rounds are nearly always enough. */
+/** A generous limit on the rounds of copying. Each copies only what the previous one missed, so two are nearly always enough. */
 const ROUNDS_MAX = 32
 
 /**
@@ -278,7 +278,7 @@ function planTopics({ fs, directory }: BackupOptions, topics: readonly CutTopic[
   }
 }
 
-/** A backup is a complete local log. It must open without an object store, even in a release that does not support stores. */
+/** Removes the store settings. A backup is a complete local log, and must open even in a release that does not support object stores. */
 function withoutStore(bytes: Uint8Array): Uint8Array {
   if (checkSettings(bytes) !== 'sound') return bytes
   const { version: _version, check: _check, localRetention, ...config } = JSON.parse(new TextDecoder().decode(bytes))

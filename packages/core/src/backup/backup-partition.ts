@@ -43,7 +43,7 @@ export interface BackupTally {
 /** The staging directory for a segment's files, inside the partition's backup. Nothing else reads it. */
 const STAGE = '.copying'
 
-/** Retention may delete a segment that is about to be copied. The next attempt copies the remaining segments. */
+/** The limit on attempts. If retention deletes a segment that is about to be copied, the next attempt copies the remaining segments. */
 const ATTEMPTS_MAX = 16
 
 /**
@@ -175,7 +175,7 @@ function* copySegment(backup: PartitionBackup, base: number, next: number | unde
   fs.makeDirectory(stage)
   const index = loadIndex(fs, directory, base)
   let end = Math.min(next ?? readable.offset, readable.offset)
-  // A segment that extends past the view and has been compacted is copied in full, because the view's byte position no longer applies.
+  // Copy a compacted segment in full even if it extends past the view, because the view's byte position no longer applies.
   const isCompacted = (): boolean => loadSegmentHeader(fs, directory, base)?.generation !== undefined
   if (index !== undefined && (base + index.recordCount <= readable.offset || isCompacted())) {
     end = Math.max(end, base + index.recordCount)
@@ -212,7 +212,7 @@ function* copySealed(backup: PartitionBackup, base: number, tally: BackupTally):
     for (const name of filesOfSegment(fs.list(view.directory), base)) yield* copyCounted(backup, name, undefined, tally)
     const index = loadIndex(fs, stage, base)
     if (index !== undefined && isSegmentOf(fs, stage, index)) return
-    // A crash interrupted a replacement. Only the next open finishes it, which may not happen soon.
+    // A crash interrupted the segment's replacement. It is finished only when the log is next opened, which may not happen soon.
     const pendingIndex = loadNextIndex(fs, view.directory, base)
     if (pendingIndex === undefined || !isSegmentOf(fs, stage, pendingIndex)) continue
     publishFile(fs, stage, indexFileName(base), encodeIndex(pendingIndex))

@@ -32,7 +32,7 @@ export interface CutOptions {
   directory: string
   /** Returns the folder of an existing copy of this sealed segment, if any. Such a segment need not be held open. */
   copyOf?: (topic: string, partition: number, base: number) => string | undefined
-  /** Limit on the files that are held open. */
+  /** The maximum number of files to hold open. */
   filesMax?: number
 }
 
@@ -53,13 +53,13 @@ export interface Cut {
   close(): void
 }
 
-/** A quarter of the usual limit on a process's open files. */
+/** The default limit on pinned files: a quarter of the usual limit on a process's open files. */
 const FILES_MAX = 256
-/** A read takes microseconds, so two reads agree long before this limit, even if a writer commits continuously. */
+/** The limit on reads of the watermarks. A read takes microseconds, so two reads agree much sooner, even under continuous commits. */
 const READS_MAX = 100_000
 const ATTEMPTS_MAX = 1000
 
-/** Changes nothing and never blocks a writer. Throws `SEGMENT_CORRUPT`. */
+/** Takes a cut of the log without changing anything or blocking a writer. Throws `SEGMENT_CORRUPT`. */
 export function cutLog(options: CutOptions): Cut {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const pins: PinnedPartition[] = []

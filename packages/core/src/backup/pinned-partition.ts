@@ -27,7 +27,7 @@ export class PinnedPartition {
   readonly #fs: FileSystem
   readonly #directory: string
   readonly #budget: FileBudget
-  /** By file name: the open file, or the path to open instead. */
+  /** Maps each file name to the open file, or to a path that is opened on demand. */
   readonly #files = new Map<string, OpenFile | string>()
   /** By base offset: the generations of the segments that are not held open. */
   readonly #unpinned = new Map<number, number>()
@@ -63,7 +63,7 @@ export class PinnedPartition {
       if (copy !== undefined && fs.exists(path.join(copy, name))) this.#files.set(name, path.join(copy, name))
       else this.#hold(name)
     }
-    // Read the state after listing, because a trim updates it before deleting files. It is overwritten in place, so keep its bytes.
+    // Read the state after listing, because a trim updates it before deleting files. Keep a copy, as the file is overwritten in place.
     if (names.includes(STATE_FILE))
       this.#files.set(STATE_FILE, fileOf(readWholeFile(fs, path.join(directory, STATE_FILE))))
   }

@@ -56,7 +56,7 @@ export class StagedBackup implements FileSystem {
     }
   }
 
-  /** Undefined for a path outside the backup. */
+  /** The file's path in the stage, or undefined if the file is outside the backup. */
   #staged(file: string): string | undefined {
     const relative = path.relative(this.#target, file)
     const isOutside = relative === '..' || relative.startsWith(`..${path.sep}`) || path.isAbsolute(relative)
@@ -159,7 +159,7 @@ export class StagedBackup implements FileSystem {
     removeIfExists(fs, path.join(this.#stage, BASE_FILE))
     fs.syncDirectory(this.#stage)
     this.#moveBeside(this.#stage, this.#target, NEXT_PREFIX)
-    // Opening the backup as a log creates this file. Remove it now, so that its presence later shows a new open.
+    // Opening the backup as a log creates this file. Remove it now, so that if it reappears, the backup has been opened since.
     removeIfExists(fs, path.join(this.#target, WATERMARKS_FILE))
     fs.syncDirectory(this.#target)
     publishFile(fs, this.#stage, READY_FILE, new Uint8Array())

@@ -7,7 +7,7 @@ import { segmentBases } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, removeIfExists } from '../storage/publish-file.js'
 
-/** Exists in a backup while its partitions may be from different moments. */
+/** This file marks a backup whose partitions may have been copied at different moments. */
 export const INCOMPLETE_FILE = '.incomplete'
 const INCOMPLETE_TEXT = 'This backup is not one consistent cut. Run the backup again.\n'
 

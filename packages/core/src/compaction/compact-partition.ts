@@ -110,7 +110,7 @@ export function loadCompactionState(fs: FileSystem, directory: string): Compacti
   return decodeCompactionState(readWholeFile(fs, name, COMPACTION_STATE_BYTES), name)
 }
 
-/** Tombstones may outlive their grace period by this fraction of it. */
+/** The fraction of the grace period by which a pass may be delayed, so that tombstones are removed together. */
 const GRACE_SHARE_MIN = 1 / 8
 
 function isDue(
@@ -204,6 +204,6 @@ function rewriteBelow(
   pass.dueMs = Math.max(pass.dueMs, nowMs + deleteGraceMs * GRACE_SHARE_MIN)
   state.tombstonesDueMs = pass.dueMs
   publishFile(fs, directory, COMPACTION_STATE_FILE, encodeCompactionState(state))
-  // If this pass could not reach `end`, neither could the next one.
+  // If this pass stopped short of `end`, another pass would too.
   return { ...pass, isMore: state.cleanedTo === end && end < endOf(indexes.at(-1)!) }
 }

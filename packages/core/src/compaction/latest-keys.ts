@@ -1,6 +1,6 @@
 import type { Region } from '../format/region.js'
 
-/** More distinct keys than this need several passes. Each key takes about 100 bytes of memory plus its own length. */
+/** The limit on distinct keys per pass. Each key takes about 100 bytes of memory plus its own length. */
 export const COMPACTION_KEYS_MAX = 1_000_000
 const KEY_BYTES_MAX = 128 * 1024 * 1024
 

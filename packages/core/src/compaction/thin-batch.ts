@@ -105,7 +105,7 @@ export function beginFiller(region: Region, at: number, target: Region): void {
 export function extendFiller(region: Region, at: number, target: Region): void {
   const [baseOffset, acknowledgedOffset] = [batchBaseOffset(target, 0), batchAcknowledgedOffset(target, 0)]
   fill(target, batchRecordCount(target, 0) + batchRecordCount(region, at), batchTimestampFirst(target, 0))
-  // Lease epochs never decrease, so use the later batch's.
+  // Lease epochs never decrease, so use the epoch of the later batch.
   const [leaseEpoch, segmentId] = [batchEpoch(region, at), batchSegmentId(region, at)]
   stampBatch(target, 0, { baseOffset, acknowledgedOffset, leaseEpoch, segmentId })
 }

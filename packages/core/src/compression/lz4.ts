@@ -26,7 +26,7 @@ export const lz4: BlockCodec = {
     if (stored.length < LENGTH_BYTES) return false
     const length = new DataView(stored.buffer, stored.byteOffset, LENGTH_BYTES).getUint32(0, true)
     if (length !== target.length) return false
-    // Outside the `try`: a failure to load the library does not mean that the block is corrupt.
+    // Load the library outside the `try`, because a failure to load it does not mean that the block is corrupt.
     const { decompress } = library()
     try {
       const bytes = decompress(stored)

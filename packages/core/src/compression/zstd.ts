@@ -56,7 +56,7 @@ class WasmZstd implements Zstd {
     const module = this.#module
     module.HEAPU8.set(source, this.#sourceAt)
     const bytes = module._ZSTD_compress(this.#targetAt, this.#targetBytes, this.#sourceAt, source.length, LEVEL)
-    // Read as unsigned, an error code is far larger than any block.
+    // When read as unsigned, an error code is far larger than any block size.
     return bytes >>> 0 > this.#targetBytes ? source : module.HEAPU8.subarray(this.#targetAt, this.#targetAt + bytes)
   }
 
@@ -101,7 +101,7 @@ function startModule(): WasmModule {
   return module
 }
 
-/** Loads a private copy of the module. The cached one is shared with the application, which would break ours by initialising it again. */
+/** Loads a private copy of the module. The cached copy is shared with the application, which could break it by initialising it again. */
 function loadUncached(require: NodeJS.Require, name: string): WasmModule {
   const { cache } = require
   const file = require.resolve(name)

@@ -1,7 +1,7 @@
 /** The running calls of a consumer that has a `timeoutMs`. All have the same limit, so the oldest expires first. Pure. */
 export class CallDeadlines<Call> {
   readonly #timeoutMs: number
-  /** In the order in which the calls started. */
+  /** The deadline of each call, in the order in which the calls started. */
   readonly #deadlines = new Map<Call, number>()
 
   constructor(timeoutMs: number) {

@@ -86,7 +86,7 @@ export class ConsumerGroup<Member extends GroupStart> {
   readonly #inOrder = inOrder()
   /** The number of unfinished actions in `#inOrder`. */
   #pending = 0
-  /** A change has verified that no partition is owned, but its cursors are not in the table yet. */
+  /** Set while a change is in progress: it has verified that no partition is owned, but its cursors are not in the table yet. */
   #isChanging = false
   /** The error of the last attempt to grant partitions. The grants are retried when a member asks for its assignment. */
   #failure: unknown
@@ -210,7 +210,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     return [...this.members].map(([id, { identity }]) => ({ id, partitions: partitionsOf(id), ...identity }))
   }
 
-  /** The member's partitions. If the last grants failed, it tries them again first, and rejects if they fail again. */
+  /** Returns the member's partitions. If the last grants failed, retries them first, and rejects if they fail again. */
   async share(number: number): Promise<Share[]> {
     if (this.#failure !== undefined) await this.#run(() => this.#advance())
     return this.#shareOf(number)

@@ -6,7 +6,7 @@ import type { ReadyQueues } from './ready-queues.js'
 
 /** Tracks the first handler calls in a newly assigned partition. Any record that crashed the previous owner is likely among them. */
 interface Watch {
-  /** The calls run one at a time. */
+  /** Whether the calls run one at a time. */
   isIsolating: boolean
   startsLeft: number
   /** How many watched calls are running, and the highest call number among them. */
@@ -44,7 +44,7 @@ export class CrashGuard<Item> {
   #suspect: Delivery<Item> | undefined
   #isAdmitted = false
 
-  /** `repeatsMax` is how many attempts a crash can repeat. One extra call is watched, since a retry may precede the bad record. */
+  /** `repeatsMax` is how many attempts may be repeated after a crash. One more call is watched, since a retry may precede the bad record. */
   constructor(repeatsMax: number) {
     this.#watchedCalls = repeatsMax + 1
   }
@@ -182,7 +182,7 @@ export class CrashGuard<Item> {
   }
 }
 
-/** Keeps a mark left by a crashed owner until the crash has been reported. */
+/** Clears `RUNS_ALONE`, unless a crashed owner left the mark and the crash has not been reported yet. */
 function unmark<Item>(delivery: Delivery<Item>): void {
   if (!delivery.isInterrupted) delivery.of.suspect(delivery, delivery.suspicion & ~RUNS_ALONE)
 }

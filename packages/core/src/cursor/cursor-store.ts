@@ -35,7 +35,7 @@ export const CURSOR_TOPIC_REQUEST: TopicRequest = {
 
 /** The log is shortened after this many commits. That is about 3 MB, which the next open reads in a few milliseconds. */
 const COMMITS_MAX = 16_384
-/** The minimum number of commits per live cursor between trims, so that the copies are a fraction of all writes. */
+/** The minimum number of commits per live cursor between trims, so that copied cursors are only a fraction of all writes. */
 const COMMITS_PER_CURSOR = 4
 
 /** The number of records to append before the log is shortened again. */
@@ -125,7 +125,7 @@ export function trimCursorLog(fs: FileSystem, directory: string, before: number)
   // Stop at a segment that the sync thread is still sealing. The next trim removes that segment.
   while (count + 1 < bases.length && bases[count + 1] <= before && names.has(indexFileName(bases[count]))) count++
   if (count === 0) return 0
-  // Store the new first offset first, as every trim does. Missing segments above the stored offset count as data loss.
+  // Store the new first offset before removing files, as every trim does. Missing segments above that offset count as data loss.
   writeState(fs, directory, { offsetFirst: Math.max(loadState(fs, directory).offsetFirst, bases[count]) })
   for (const base of bases.slice(0, count)) {
     // A crash may leave only the segment or only its index. Recovery handles both: it seals a segment without an index, and treats an index
