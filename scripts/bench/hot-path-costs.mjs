@@ -18,7 +18,7 @@ const KEYS = 1_000
 const CALLERS = 500
 const VALUE = new Uint8Array(100)
 const CLOCK_STEP_MS = 0.005
-/** Timers at least this long are periodic work, such as publishing statistics. They are disabled, as they would fire only on slow machines. */
+/** Timers with at least this delay do periodic work, such as publishing statistics. They are disabled, as only slow machines would run them. */
 const PERIODIC_MS = 100
 const NEVER_MS = 2 ** 30
 

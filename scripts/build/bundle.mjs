@@ -27,7 +27,7 @@ const SHARED_ENTRIES = [
   'log/raw/raw-log.js',
   'log/groups/kafka-group-client.js',
 ]
-/** This thread is bundled with only its own package's modules. Bundling lets a new process serve Kafka clients sooner. */
+/** This thread's bundle contains only modules of its own package. Bundling lets a new process serve Kafka clients sooner. */
 const KAFKA_THREAD = 'kafka/dist/embedded/listener.worker.js'
 /** The folder in `dist` that holds the shared entry points and their chunks. */
 export const SHARED_FOLDER = 'bundle'
@@ -140,8 +140,8 @@ function publishAll(folder, output) {
 }
 
 /**
- * Bundles from the source, because the compiler's output may already have been replaced by a bundle of an older library version. The
- * library's license is included, as it requires.
+ * Bundles from the source, because the compiler's output may already have been replaced by a bundle of an older library version.
+ * Includes the library's license text, as the license requires.
  *
  * @param {typeof import('rolldown').rolldown} rolldown
  * @param {string} packages

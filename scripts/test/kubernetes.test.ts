@@ -31,7 +31,7 @@ describe.skipIf(process.platform === 'win32')('a pod', () => {
     expect(pod('walrus-0')().stdout).toMatch(/--node-id \d{4,6} .* --join walrus-1\./)
   })
 
-  it('is allowed to create a cluster only on its first start with a /data/begin file', () => {
+  it('may create a cluster only on its first start, and only if /data/begin exists', () => {
     const start = pod('walrus-0', 'node-1234', 'begin')
     expect(start().stdout).toMatch(/--node-id 1234 .* --log-format json\n/)
     expect(start().stdout).toContain('--join')

@@ -8,7 +8,7 @@ import { cacheDirectory, readJson } from '../prepare.mjs'
 export const majorsSupported = ['20', '22', '24', '26']
 const isWindows = process.platform === 'win32'
 
-// Names the platform's binary package. Installing it directly avoids the install script of the `node` package.
+// Returns the name of this platform's Node binary package. Installing it directly avoids the install script of the `node` package.
 function nodePackageName() {
   const platform = isWindows ? 'win' : process.platform
   const prefix = process.platform === 'darwin' && process.arch === 'arm64' ? 'node-bin' : 'node'

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url'
 const SOURCES = fileURLToPath(new URL('../../packages/kafka/test/clients', import.meta.url))
 const CACHE = path.join(process.env['XDG_CACHE_HOME'] || path.join(os.homedir(), '.cache'), 'walrus-log/kafka-clients')
 
-/** For short runs: the optimizing compiler and a parallel collector cost more than they save. */
+/** JVM flags for short runs, in which the optimizing compiler and a parallel collector cost more than they save. */
 const CHEAP_JVM = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-XX:-UsePerfData', '-Xshare:auto', '-Xmx256m']
 
 /** @typedef {{ file: string, args: string[], env?: Record<string, string> }} Command `env` adds to the caller's variables. */

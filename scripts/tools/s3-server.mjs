@@ -77,7 +77,7 @@ export async function startS3Server({ parent = os.tmpdir() } = {}) {
   // No flag can change the location of these sockets.
   const leftovers = [directory, ...parts.map(({ name, grpc }) => `/tmp/seaweedfs-${name}-grpc-${grpc}.sock`)]
   const kill = () => {
-    // Shutdown after SIGTERM takes many seconds.
+    // Kill the server, because a shutdown after SIGTERM takes many seconds.
     child.kill('SIGKILL')
     for (const name of leftovers) fs.rmSync(name, { force: true, recursive: true, maxRetries: 5 })
   }

@@ -28,8 +28,8 @@ export interface CheckReport {
 }
 
 /**
- * Concurrent races of two writers each. SeaweedFS 4.09 let both writers win 61 of 64 such races. More writers per key would add little and
- * take longer: SeaweedFS 4.18 makes each additional loser wait at least 2 s for a lock.
+ * The number of concurrent races, each between two writers. SeaweedFS 4.09 let both writers win in 61 of 64 such races. More writers per
+ * key would add little and take longer: SeaweedFS 4.18 makes each additional loser wait at least 2 s for a lock.
  */
 const RACES_PER_ROUND = 16
 const ROUNDS_IN_REPORT = 3
@@ -173,7 +173,7 @@ class Check {
     return 'the objects of this check are deleted'
   }
 
-  /** Works even after an abort. */
+  /** Deletes every key that the check may have written, even after an abort. */
   async removeAll(): Promise<void> {
     await allSucceed([...this.#written].map((key) => this.#store.delete(key).then(() => this.#written.delete(key))))
   }
@@ -215,7 +215,7 @@ class Check {
   }
 }
 
-/** 251 is prime, so a shifted range differs. */
+/** The pattern repeats every 251 bytes, a prime, so that a read at the wrong position returns different bytes. */
 const sample = (): Uint8Array => new Uint8Array(SAMPLE_BYTES).map((_, at) => at % 251)
 
 const isSame = (bytes: Uint8Array | undefined, expected: Uint8Array): boolean =>

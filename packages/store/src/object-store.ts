@@ -9,7 +9,7 @@ export interface RequestOptions {
 export interface PutOptions extends RequestOptions {
   /** Atomically stores the object only if the key does not exist. */
   ifAbsent?: boolean
-  /** Called with the size of each large chunk of the body after it is sent, including on retries. */
+  /** Reports progress: called with the size of each large chunk of the body once that chunk is sent. Retries are reported too. */
   onSent?: ((bytes: number) => void) | undefined
 }
 
@@ -18,7 +18,7 @@ export interface GetOptions extends RequestOptions {
   range?: { position: number; length: number }
   /** A buffer for the bytes, so that the caller can reuse memory. The result is a view of its start. */
   into?: Uint8Array
-  /** A response that is longer, or does not fit `into`, fails as `damaged`. */
+  /** The size limit. A response that exceeds it, or does not fit in `into`, fails as `damaged`. */
   bytesMax: number
 }
 
@@ -29,7 +29,7 @@ export interface ListOptions extends RequestOptions {
 }
 
 export interface Listing {
-  /** Not sorted on every server. A short or empty page is not necessarily the last. */
+  /** Some servers do not sort these. A short or empty page is not necessarily the last. */
   objects: { key: string; bytes: number }[]
   /** Undefined on the last page. */
   next: string | undefined

@@ -1,4 +1,4 @@
-// Tests every version of every advertised API with a principal that has no permissions, and with one that lacks only a required one.
+// Tests every version of every advertised API with two principals: one has no permissions, the other lacks one required permission.
 
 import fs from 'node:fs'
 import os from 'node:os'
@@ -257,7 +257,7 @@ describe.each(API_NAMES.filter((name) => CASES[name]?.length > 0))('%s', (name) 
       .map((version) => ({ ...one, version })),
   )
 
-  it('changes and reveals nothing without permissions', async () => {
+  it('changes nothing and reveals nothing if the principal has no permissions', async () => {
     const client = connectAs(() => false)
     const absent = { ...present, topic: 'absent-topic', groupId: 'absent-group' }
     for (const { needs, request, version } of runs) {
@@ -293,7 +293,7 @@ describe.each(API_NAMES.filter((name) => CASES[name]?.length > 0))('%s', (name) 
   })
 })
 
-it('permission on a group does not reveal the topics of its offsets', async () => {
+it('permission on a group does not reveal the topics for which it has offsets', async () => {
   const client = connectAs((_operation, { type }) => type === 'group')
   const { groups } = await client.send('OffsetFetch', { groups: [{ groupId: present.groupId, topics: null }] })
   expect(groups).toEqual([{ groupId: present.groupId, errorCode: 0, topics: [] }])

@@ -110,7 +110,7 @@ export function withChecksum(batch: Buffer): Buffer {
   return batch
 }
 
-/** The records of a Fetch response's batches. Throws if a batch is incomplete, compressed or inconsistent. */
+/** Decodes the batches of a Fetch response into records. Throws if a batch is incomplete, compressed or inconsistent. */
 export function decodeBatches(bytes: Buffer | null): FetchedRecord[] {
   const batches: FetchedRecord[][] = []
   for (let at = 0; bytes !== null && at < bytes.length; ) {

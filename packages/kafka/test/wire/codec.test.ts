@@ -47,7 +47,7 @@ it('unknown tagged fields are skipped, and missing fields get their defaults', (
   })
 })
 
-it('records fields are zero-copy in both directions, but bytes fields are copied', () => {
+it('fields of type records are zero-copy in both directions, but fields of type bytes are copied', () => {
   const records = Buffer.alloc(10_000)
   const parts = encodeRequest('Produce', 9, 0, '', {
     topicData: [{ partitionData: [{ records: [Buffer.of(1), records] }] }],

@@ -61,7 +61,7 @@ function ours(layout: Layout): object[] {
     }))
 }
 
-/** Leaves out the tagged fields that `layout` lacks. */
+/** Describes the fields according to Kafka's schema, leaving out the tagged fields that `layout` lacks. */
 function theirs(schema: Schema, fields: SchemaField[], version: number, layout: Layout | undefined): object[] {
   const ourField = (field: SchemaField) => layout?.fields.find(({ name }) => name === camelCase(field.name))
   return fields

@@ -52,9 +52,9 @@ export class SharedCache {
   copy({ slot, version, at }: CacheLocation, from: number, target: Uint8Array): boolean {
     if (Atomics.load(this.#words, VERSIONS_AT + slot) !== version) return false
     const source = this.bytes.subarray(at + from, at + from + target.length)
-    // `fill` is a memcpy, while `set` copies unaligned shared memory byte by byte, which takes ten times as long.
+    // `fill` uses memcpy. `set` would copy unaligned shared memory byte by byte, which takes ten times as long.
     if (source.length > 0) Buffer.from(target.buffer, target.byteOffset, target.length).fill(source)
-    // A read-modify-write, because a plain load could be reordered before the end of the copy.
+    // Use a read-modify-write, because a plain load could be reordered before the end of the copy.
     return Atomics.add(this.#words, VERSIONS_AT + slot, 0) === version
   }
 

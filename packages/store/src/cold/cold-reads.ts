@@ -23,7 +23,7 @@ export interface ColdReadsOptions {
 const TIMEOUT_MS = 30_000
 /** For this long after `close`, a thread that starts its first cold read still gets a `CLOSED` error. */
 const LINGER_MS = 10_000
-/** The thread's garbage is mostly socket buffers, which are freed sooner if it is collected often. */
+/** A small young generation makes the thread collect garbage often, which frees its socket buffers sooner. */
 const YOUNG_GENERATION_MB = 4
 
 interface Fetching {
@@ -60,7 +60,7 @@ export class ColdReads {
     this.#hellos.unref()
   }
 
-  /** A file system whose reads block even the main thread. For commands that do nothing else. */
+  /** Returns a file system whose reads block even the main thread. It is meant for commands that have nothing else to do. */
   async blocking(): Promise<FileSystem> {
     const inner = await innerFileSystem(this.#options.fileSystem)
     return new StubFileSystem(inner, new ThreadSource(this.#channel, await this.#start()))

@@ -54,7 +54,7 @@ export class Fetcher {
     return (await done) ? { slot, version, at } : 'missing'
   }
 
-  /** Evicts the block, unless it is still loading, in which case it is newer than the bytes that the reader rejected. */
+  /** Evicts the block. A block that is still loading is kept, because it is newer than the bytes that the reader rejected. */
   drop(block: Extent): void {
     const entry = this.#cache.get(blockName(block))
     if (entry !== undefined && !entry.isLoading) this.#cache.remove(entry)

@@ -15,7 +15,7 @@ import type { CacheMemory } from './block-cache.js'
 export interface Hello {
   /** The name of the reader's channel. */
   replyTo: string
-  /** Distinguishes the reply from late replies to abandoned requests. */
+  /** Identifies the request, so that its reply is not confused with a late reply to an abandoned one. */
   serial: number
   /** The reader's doorbell: one word, incremented after each reply. */
   bell: Int32Array
@@ -38,7 +38,7 @@ export interface FetchingStart {
   store: StoreSettings
   cache: CacheMemory
   timeoutMs: number
-  /** Receives the key of each missing object before the reader gets its reply. */
+  /** The channel on which the key of a missing object is posted, before the reader gets its reply. */
   missingChannel: string | undefined
 }
 

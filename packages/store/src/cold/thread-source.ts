@@ -10,7 +10,7 @@ import { type Answer, fetchingChannel, post } from './messages.js'
 const CHECK_MS = 100
 /** The delay before a retry while the cache is full of loading blocks. */
 const BUSY_MS = 10
-/** A last resort: the store client times out first, unless bytes keep trickling in or the other thread is stuck. */
+/** A last-resort limit on a wait. The store client normally times out first, unless bytes keep trickling in or its thread is stuck. */
 const WAIT_MS_MAX = 120_000
 
 /** The reader's side of the protocol in `messages.ts`. Its calls block the thread. */
@@ -20,7 +20,7 @@ export class ThreadSource implements BlockSource {
   readonly #bell = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
   #serial = 0
   #cache: SharedCache | undefined
-  /** Further reads of the last block need no message. */
+  /** The location of the block that was read last, so that reading it again needs no message. */
   #last: { name: string; place: CacheLocation } | undefined
 
   /** If `cache` is given, the fetching thread is already running, so `Hello` is skipped. */

@@ -35,7 +35,7 @@ export class BatchVerifier {
       const length = Math.max(Math.min(wanted, limit - verified.position), 0)
       const available = file.read(region.u8, 0, length, verified.position)
       if (verifyWindow(region, available, segment, verified, end.offset) > 0) continue
-      // No complete batch was read: the next one exceeds either the window or the file.
+      // No complete batch was read, so the next batch extends past either the window or the end of the file.
       const needed = available >= BATCH_HEADER_BYTES ? batchLength(region, 0) : 0
       if (needed <= wanted || needed > limit - verified.position)
         throw damaged(segment.log.path, verified.position, verified.offset)

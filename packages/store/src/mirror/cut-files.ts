@@ -6,7 +6,7 @@ export interface SeenFile {
   head: Buffer
 }
 
-/** A quarter of the lowest common limit on open files per process. */
+/** A quarter of the lowest per-process limit on open files that is in common use. */
 export const PINNED_FILES_MAX = 64
 
 const OUTDATED = 'EOUTDATED'

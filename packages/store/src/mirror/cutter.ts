@@ -39,11 +39,11 @@ interface OpenPartition {
   readonly point: Point
   partition: MirroredPartition
   topic: MirroredTopic
-  /** Undefined until the first cut with this slot is in the bucket. */
+  /** The last point known to be in the bucket. Undefined until a cut that includes this slot is committed. */
   confirmed: Point | undefined
 }
 
-/** Each attempt scans only what has changed since the previous one, so few are needed. */
+/** Limit on attempts per cut. Few are needed, because each one scans only what has changed since the previous one. */
 const ATTEMPTS_MAX = 100
 
 /** Ignores errors while computing an estimate. Retention may just have removed a file, and the next cut reports real disk errors. */
@@ -71,7 +71,7 @@ export class Cutter {
   /** `opened` notices whose topics have not been scanned yet. */
   readonly #opening = new Map<string, { createdMs: number; slots: number[] }>()
   readonly #open = new Map<MirroredPartition, OpenPartition>()
-  /** The values of `#open`, in the order of `readSteadyPoints`. */
+  /** The values of `#open`, in the order in which `readSteadyPoints` reads them. */
   #slots: OpenPartition[] | undefined
   readonly #damaged = new DamagedTopics()
   #isRetryDue = false
@@ -358,7 +358,7 @@ export class Cutter {
   }
 }
 
-/** Two passes over the busy slots take microseconds, so they match long before this limit. */
+/** A safety limit. Two passes over the busy slots take only microseconds, so their results match long before it is reached. */
 const PASSES_MAX = 100_000
 
 /**

@@ -49,6 +49,6 @@ export class DamagedTopics {
   }
 }
 
-/** Damage in the schedule topic holds back every topic, because it stores the sequence numbers of its appends to them. */
+/** Damage in the schedule topic holds back every topic, because that topic stores the sequence numbers of its appends to the others. */
 export const holdsBack = (damaged: string, topic: string): boolean =>
   damaged === SCHEDULE_TOPIC || typeOf(damaged) === typeOf(topic)

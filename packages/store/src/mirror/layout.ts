@@ -46,7 +46,7 @@ export const settingsRevisionOf = (manifest: Pick<Manifest, 'state'>): number =>
 /** The `state` entry that lists the damaged topics, separated by spaces. The bucket has only an earlier state of those topics. */
 export const DAMAGED_KEY = 'damaged'
 
-/** The `state` entry that lists unrepaired lost objects for the next writer, separated by spaces. */
+/** The `state` entry that tells the next writer which lost objects are not repaired yet. The keys are separated by spaces. */
 export const LOST_KEY = 'lost'
 
 export const partitionPath = (topic: string, partition: number): string => `${topic}/${partition}`

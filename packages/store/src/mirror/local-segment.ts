@@ -85,7 +85,7 @@ export function damaged(file: string, position: number, offset?: number): Walrus
   )
 }
 
-/** Undefined for a segment whose header is not written yet, or was torn by a crash. Throws `SEGMENT_CORRUPT`, `outdated`, `ENOENT`. */
+/** Returns undefined if the segment's header is not written yet, or was torn by a crash. Throws `SEGMENT_CORRUPT`, `outdated` or `ENOENT`. */
 export function inspectSegment(folder: Folder, baseOffset: number): LocalSegment | undefined {
   const name = segmentFileName(baseOffset)
   const file = path.join(folder.directory, name)

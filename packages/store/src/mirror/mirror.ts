@@ -27,7 +27,7 @@ export interface Lag {
 }
 
 export type MirrorEvent =
-  /** Once per outage, per failing background task and per damaged topic, and once when the disk cannot be read. */
+  /** Emitted once per outage, per failing background task and per damaged topic, and once when the disk cannot be read. */
   | { type: 'store-failed'; error: WalrusError }
   /** All failures have cleared. */
   | { type: 'store-recovered' }
@@ -52,7 +52,7 @@ export interface MirrorOptions {
   onProgress?(): void
   /** Called before a cut is uploaded. `hasDamage` is true if the cut skips topics. */
   onCut?(hasDamage: boolean): void
-  /** Pauses compaction and compression while they keep replacing files before those can be uploaded. */
+  /** Pauses or resumes compaction and compression. They are paused if they keep replacing files before the upload. */
   pauseRewrites?(isPaused: boolean): void
 }
 
@@ -71,11 +71,11 @@ const PROGRESS_BYTES_MIN = 64 * 1024 * 1024
 const PROGRESS_EVERY_MS = 1000
 /** Limit on bytes that the writer has read but not yet uploaded: four objects of 16 MiB. */
 const IN_FLIGHT_BYTES_MAX = 64 * 1024 * 1024
-/** After this many consecutive cuts are outdated before their upload, the next one waits for the timer. */
+/** If this many consecutive cuts become outdated before they are uploaded, the next cut waits for the timer. */
 const OUTDATED_CUTS_MAX = 8
 /** Rewrites pause after this many consecutive outdated cuts. */
 const OUTDATED_CUTS_TO_PAUSE = 2
-/** If this many cuts are outdated despite the pause, retention is the cause, so rewrites resume. */
+/** If this many cuts become outdated although rewrites are paused, retention must be the cause, so rewrites resume. */
 const OUTDATED_CUTS_TO_RESUME = 32
 const PAUSE_EVERY_MS = 200
 
@@ -165,15 +165,15 @@ export class Mirror {
     })
   }
 
-  /** The given segments that are settled in the manifest. Makes no request. */
+  /** Returns those of the given segments that the manifest lists as settled. Makes no request. */
   settled(topic: string, partition: number, baseOffsets: readonly number[]): SettledSegment[] {
     const stored = this.#writer?.manifest.partitions.get(partitionPath(topic, partition))
     return stored === undefined || this.#end !== undefined ? [] : settledSegments(this.#options, stored, baseOffsets)
   }
 
   /**
-   * The settled segments that stubs may replace, because their objects were recently verified. Checks the others in the background, and
-   * then calls `onSettled`.
+   * Returns the settled segments that may be replaced by stubs, because their objects were recently verified. Checks the other segments in
+   * the background, and then calls `onSettled`.
    */
   offloadable(topic: string, partition: number, baseOffsets: readonly number[]): SettledSegment[] {
     const files = this.#writer?.manifest.partitions.get(partitionPath(topic, partition))?.files
@@ -244,7 +244,7 @@ export class Mirror {
     this.#cutter.retryDamaged()
     this.#repairs?.maybeRetry()
     if (this.#isRunning) {
-      // Otherwise notices would pile up during an outage.
+      // Process the notices here too, or they would pile up during an outage.
       this.#cutter.takeNotices()
       // Subtract the bytes already sent, so that the lag falls during a long upload.
       const bytesSent = Math.max(this.#upload.bytes - IN_FLIGHT_BYTES_MAX, 0)
@@ -291,7 +291,7 @@ export class Mirror {
     this.#options.pauseRewrites?.(this.#end === undefined && this.#outdatedCount >= OUTDATED_CUTS_TO_PAUSE)
   }
 
-  /** Resolves to a function that returns the error, if any, for a caller of `stored`. */
+  /** Runs one round. Resolves to a function that gives the error, if any, with which a `stored` call for a topic must reject. */
   async #round(writer: Writer): Promise<(topic: string | undefined) => unknown> {
     const { clock, link, onEvent } = this.#options
     const cutMs = clock.nowMs()
@@ -405,7 +405,7 @@ export class Mirror {
 
   #fail(failing: Failing, cause: unknown): void {
     const reported = this.#failures.get(failing)
-    // Report again if an outage turns into a permanent error, because that will not clear by itself.
+    // Report again if an outage turns into a permanent error, because such an error will not clear by itself.
     const isNowPermanent = failing === 'request' && faultOf(reported) === 'transient' && faultOf(cause) !== 'transient'
     if (this.#end !== undefined || (reported !== undefined && !isNowPermanent)) return
     const error = this.#explained(cause)

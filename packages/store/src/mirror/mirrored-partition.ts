@@ -71,7 +71,7 @@ export class MirroredPartition {
   #endAtRest: Point | undefined
   /** After a power failure, the partition's offset range is unknown until recovery has run. */
   #awaitsRecovery = false
-  /** As of the last scan. Includes files whose headers were lost in a power failure. */
+  /** Whether the last scan found any segment file, even one whose header was lost in a power failure. */
   #hasSegmentFiles = false
   #lagCache = { from: -1, to: -1, bytes: 0 }
 
@@ -109,7 +109,7 @@ export class MirroredPartition {
     const bases = segmentBases(names)
     const segments: LocalSegment[] = []
     let isAll = this.#rewritten === 'all'
-    // Scan newest first, opposite to compaction, so that we never see a tombstone removed while the record it deletes still exists.
+    // Scan newest first, the reverse of compaction's order, so that we never see a deleted record after its tombstone has been removed.
     for (const base of bases.toReversed()) {
       const known = this.#segments.get(base)
       const isCurrent = !isAll && known?.seal !== undefined && !(this.#rewritten as Set<number>).has(base)

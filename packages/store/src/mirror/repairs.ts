@@ -23,7 +23,7 @@ export interface RepairsListener {
   onChecked(): void
 }
 
-/** Verifies a segment's objects before it is offloaded, has the writer replace lost objects, and tracks the topics that still lack some. */
+/** Verifies a segment's objects before it is offloaded, asks the writer to replace lost objects, and tracks the incomplete topics. */
 export class Repairs {
   /** For each topic that cannot be restored from the bucket, the error from the last repair. */
   errors: ReadonlyMap<string, WalrusError> = new Map()
@@ -62,7 +62,7 @@ export class Repairs {
     if (this.#clock.nowMs() >= this.#retryAtMs) this.retry()
   }
 
-  /** Call this after a commit, which has removed or replaced the files that are no longer on the disk. */
+  /** Call this after a commit, so that files that are gone from the disk have already been removed or replaced in the manifest. */
   async run(): Promise<void> {
     const writer = this.#writer
     this.#isRetryDue = false
@@ -120,7 +120,7 @@ export class Repairs {
     let baseLast = 0
     for (const { file: lacking } of gaps) {
       if (lacking.partition !== file.partition) continue
-      // A `.producers` file is kept until the segment after its own is removed.
+      // A segment's `.producers` file is kept until the next segment is removed too.
       const baseMin = Number.parseInt(lacking.name, 10) + Number(lacking.name.endsWith(PRODUCERS_SUFFIX))
       baseLast = Math.max(baseLast, baseMin)
     }

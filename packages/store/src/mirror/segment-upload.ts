@@ -27,7 +27,7 @@ export class SegmentUpload {
   readonly #uploads: Uploads
   readonly #verified: Boundary
 
-  /** Continues `stored` if that is a prefix of the local file. Otherwise recovery has truncated the local file, which then replaces it. */
+  /** Appends to `stored` if it is a prefix of the local file. Otherwise recovery has truncated the local file, so `stored` is replaced. */
   constructor(uploads: Uploads, segment: LocalSegment, stored: StoredFile | undefined, hasSameIndex: boolean) {
     this.#uploads = uploads
     this.head = segment.log.head
@@ -49,7 +49,7 @@ export class SegmentUpload {
     return this.#verified.offset > offset
   }
 
-  /** The length of a full segment that is not sealed yet, and so may still have zeros after its batches. */
+  /** Finds the length of the batches in a full segment. The segment is not sealed yet, so zeros may still follow them. */
   findDataBytes(segment: LocalSegment, offsetEnd: number): number {
     const { files, verifier } = this.#uploads
     const end = { position: Number.POSITIVE_INFINITY, offset: offsetEnd }

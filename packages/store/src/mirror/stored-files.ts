@@ -76,7 +76,7 @@ export function settledSegments(
     const file = stored.files.get(segmentFileName(baseOffset))
     const index = stored.files.get(indexFileName(baseOffset))
     if (!file?.isSettled || index === undefined) return []
-    // Compare the index too, because a segment that recovery has truncated and that has filled up again keeps its id.
+    // Compare the index too, because a segment keeps its id even if recovery truncates it and it fills up again.
     if (!withLocal(log, index, (open) => hasHead(open, index) || stubIn(open, index.name) !== undefined)) return []
     const { header, isCompressed } = decodeHead(headOf(file), file.name)
     if (header === undefined) return []

@@ -46,7 +46,7 @@ import {
 } from './stored-log.js'
 
 export interface CatchUpOptions extends Transfer {
-  /** Used in the new names of damaged files. */
+  /** The time that appears in the new name of a damaged file. */
   timeMs: number
   /** The directory already holds this log, so any missing data counts as lost, and later records may have been lost with it. */
   isResume?: boolean | undefined
@@ -208,13 +208,13 @@ class CatchUp {
     else if (this.#shortened.has(topic)) noteLoss(fs, folder, 'restore')
   }
 
-  /** The settings are written last, because they make the topic exist. */
+  /** The settings are written last, because the topic exists as soon as its settings file does. */
   #publishTopic({ name, files, partitions }: StoredTopic): void {
     const fs = this.#fs
     const folder = path.join(this.#options.directory, name)
     const publish = (file: string): void => publishFile(fs, folder, file, Buffer.from(files.get(file)!))
     const topics = new TopicStore(fs, this.#options.directory)
-    // If the directory predates added partitions, its settings and producers would hide them.
+    // If partitions were added after this copy of the directory was made, its old settings and producers would hide them.
     const hasGrown = topics.has(name) && topics.get(name).partitions < partitions.length
     const missing = [...files.keys()].filter(
       (file) => (hasGrown && file !== HISTORY_FILE) || !fs.exists(path.join(folder, file)),
@@ -237,7 +237,7 @@ function firstOffset(fs: FileSystem, folder: string): number {
   }
 }
 
-/** A producer with a lower epoch than its stored batches would be fenced by its own records. */
+/** Whether any producer's local epoch is lower than its stored epoch. Such a producer would be fenced by its own records. */
 function isBehind(fs: FileSystem, folder: string, storedText: string): boolean {
   const local = new Map(Object.entries(loadRegistry(fs, folder)!.producers))
   const { producers } = JSON.parse(storedText) as ProducerRegistry

@@ -76,7 +76,7 @@ export function compareSegment(fs: FileSystem, directory: string, segment: Store
   const hasIndex = index !== undefined && hasCompanion(fs, directory, index)
   const isSealed = fs.exists(beside(indexFileName(segment.base)))
   if (isSealed && fs.exists(beside(gapsFileName(segment.base)))) {
-    // A segment with gaps may lack its header, so only its length distinguishes it from a stub emptied by a power failure.
+    // A segment with gaps may lack its header, so only its length distinguishes it from a stub that a power failure has emptied.
     const gaps = segment.companions.find((file) => file.name === gapsFileName(segment.base))
     if (gaps !== undefined && local.bytes < log.bytes && hasCompanion(fs, directory, gaps)) return 'lost'
     return hasIndex ? 'same' : 'later'

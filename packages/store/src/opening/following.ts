@@ -1,4 +1,4 @@
-// Keeps a directory of stubs at the bucket's last commit. It only reads from the store.
+// Keeps a directory of stubs up to date with the bucket's last commit. It only reads from the store.
 
 import { type FileSystem, WalrusError } from '@walrus-log/core'
 import type { ObjectStore } from '../object-store.js'
@@ -22,7 +22,7 @@ export interface FollowingOptions {
   onRecovered(): void
 }
 
-/** Prevents a busy loop: readers retry immediately during an outage, and a store may fail immediately, for example for revoked keys. */
+/** The retry delay. It prevents a busy loop: readers retry at once during an outage, and the store may fail at once, as with revoked keys. */
 const RETRY_MS = 250
 
 /** Invariant: at most one poll is in flight, and the queued poll `#next` has not sent a request yet. */

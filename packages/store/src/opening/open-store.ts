@@ -72,7 +72,7 @@ function storeOf(
     fileSystem: cold.fileSystem,
     start: () => running().ask('start'),
     stored: (topic) => running().ask('stored', topic),
-    // The new thread calls `onSettled` when it is ready.
+    // During a restart, return nothing. The new thread calls `onSettled` when it is ready.
     settled: async (topic, partition, baseOffsets) =>
       running().isRestarting ? [] : running().ask('settled', topic, partition, baseOffsets),
     health: () => running(),

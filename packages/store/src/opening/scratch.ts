@@ -6,7 +6,7 @@ import { storeSettings } from '../settings.js'
 import { readStoreNote } from './store-note.js'
 
 const PREFIX = 'walrus-scratch-'
-/** A newer directory may have just been created by a process that is about to lock it. */
+/** Younger directories never count as abandoned, because the process that created them may be about to lock them. */
 const ABANDONED_AGE_MS_MIN = 60_000
 
 export interface ScratchDirectory {
@@ -40,7 +40,7 @@ export async function scratchDirectory(parent: string = os.tmpdir()): Promise<Sc
   }
 }
 
-/** This user's scratch directories, including abandoned ones. Those of other users cannot be trusted. */
+/** Lists this user's scratch directories, including abandoned ones. Other users' directories cannot be trusted. */
 async function ownDirectories(parent: string): Promise<{ directory: string; changedMs: number }[]> {
   const own = []
   for (const name of (await files.readdir(parent).catch(() => [])).filter((name) => name.startsWith(PREFIX))) {

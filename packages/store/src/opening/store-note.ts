@@ -10,7 +10,7 @@ const NOTE_BYTES_MAX = 16 * 1024 * 1024
 
 /** The location of a namespace's log. It contains no credentials. */
 export interface StorePlace {
-  /** As the user gave it, without the namespace. */
+  /** The URL as the user gave it, without the namespace. */
   url: string
   endpoint?: string | undefined
   region: string
@@ -25,7 +25,7 @@ export interface StoreNote extends StorePlace {
   epoch: number
   /** The owner named in that fence: the host, and a random number chosen when the log was opened. */
   owner?: string | undefined
-  /** The owner of a fence that may have been sent since. */
+  /** The owner named in a later fence, which may have been sent but is not confirmed. */
   ownerNext?: string | undefined
   /** Another host has written to the log since this directory was last used. */
   isStale?: boolean | undefined

@@ -100,7 +100,7 @@ async function write(fs: FileSystem, linkPlace: LinkPlace): Promise<Partial<Stor
     throw error
   })
   const missing = listen<string>(missingChannel, (key) => mirror.noteMissing(key))
-  /** Drains pending reports, because a call made after a failed read may arrive before that read's report. */
+  /** Drains pending reports of missing objects, because a call made after a failed read may arrive before the report of that read. */
   const takeMissing = (): void => {
     const receive = () => receiveMessageOnPort(missing as unknown as MessagePort)
     for (let report = receive(); report !== undefined; report = receive()) mirror.noteMissing(report.message)

@@ -111,7 +111,7 @@ export const filesOf = ({ log, companions }: StoredSegment): StoredFile[] => (lo
 export const stubOf = (file: StoredFile): Uint8Array =>
   encodeStub({ head: headOf(file), extents: extentsOf(file), isGrowing: !file.isSettled })
 
-/** The `watermarks` file of these topics. */
+/** Encodes the `watermarks` file for these topics. */
 export function encodeWatermarks(topics: readonly StoredTopic[]): Uint8Array {
   const parts = [encodeWatermarksHeader({ opening: OPENING, pid: PID_OF_STORE, openedMs: 0 })]
   const entry = Region.allocate(WATERMARK_BYTES)

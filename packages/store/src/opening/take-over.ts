@@ -64,7 +64,7 @@ export interface TakeOverOptions {
   timeMs(): number
   /** Distinguishes this directory from a copy of it, as far as possible. */
   host: string
-  /** Distinguishes this boot and mount from those of a clone of the whole disk. Without it, clones are not detected. */
+  /** Identifies this boot and mount, which differ for a clone of the whole disk. Without it, clones are not detected. */
   mount?: string | undefined
   /** How long to wait for another host that is still committing, or for a store that is down. */
   lockWaitMs: number
@@ -158,7 +158,7 @@ class TakeOver {
 
   /**
    * Commits are the only sign that the other host is alive, so this polls until the lease expires or a commit arrives, even beyond
-   * `lockWaitMs`. Otherwise, opening without that option could never take over from a dead host.
+   * `lockWaitMs`. Otherwise, a log opened without `lockWaitMs` could never take over from a dead host.
    */
   async #fence(): Promise<{ writer: Writer; action: Action }> {
     const { store, clock } = this.#options
@@ -234,7 +234,7 @@ class TakeOver {
     const { fs, directory, store, place, clock, host, mount = '', writer } = this.#options
     const note = this.#note
     const server = crc32(place.endpoint ?? '').toString(16)
-    // The bucket may have been copied from the server of its last writer.
+    // The bucket may have been copied to this server from the one that its last writer used.
     const serverBefore = manifest.tenure?.owner.split(' ')[3] ?? server
     const hasMoved =
       serverBefore !== server || (note !== undefined && note.epoch > 0 && note.endpoint !== place.endpoint)

@@ -23,7 +23,7 @@ import {
   type StoreThreadMessage,
 } from './messages.js'
 
-/** The thread's garbage is mostly socket buffers, which are freed sooner if it is collected often. */
+/** A small young generation makes the thread collect garbage often, which frees its socket buffers sooner. */
 const YOUNG_GENERATION_MB = 8
 const RESTART_MS_MIN = 100
 /** The maximum restart backoff. The backoff is reset once a thread has run for this long. */
@@ -76,7 +76,7 @@ export class StoreThread {
     this.#current = this.#spawn(false)
   }
 
-  /** After a crash, the lag keeps growing until the work is done, so that it triggers alerts. */
+  /** After a crash, the reported lag keeps growing until a new thread has caught up, so that alerts fire. */
   get lag(): { lagSeconds: number; lagBytes: number } {
     const downSeconds = this.#crashedMs === undefined ? 0 : (performance.now() - this.#crashedMs) / 1000
     return { lagSeconds: Math.max(this.#lag.seconds, downSeconds), lagBytes: this.#lag.bytes }
@@ -251,7 +251,7 @@ export class StoreThread {
     this.#restart = undefined
   }
 
-  /** If the new thread's work fails, the thread itself reports the failure and the recovery. */
+  /** Reports recovery once the new thread has caught up. If that fails, the thread itself reports the failure and the later recovery. */
   async #awaitRecovery({ calls }: Incarnation): Promise<void> {
     const work =
       this.#listener.newLink === undefined ? calls.ask(undefined, 'refresh') : calls.ask(undefined, 'stored', undefined)

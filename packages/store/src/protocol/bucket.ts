@@ -44,7 +44,7 @@ export class Bucket {
     }
   }
 
-  /** Reads the header, and none of the data after the first 4 KiB. */
+  /** Reads a commit's header. Data beyond the first 4 KiB of the object is not downloaded. */
   async readCommit(number: number): Promise<ReadCommit | undefined> {
     const key = commitKey(number)
     let bytes = await this.get(key, { position: 0, length: COMMIT_BYTES_MIN })

@@ -20,7 +20,7 @@ interface PageInUse {
 const PAGE_BYTES_MAX = HEADER_BYTES_MAX / 4
 
 export class Checkpoints {
-  /** The commit of the newest known checkpoint, which is initially an earlier writer's. */
+  /** The commit number of the newest known checkpoint. At first, this is a checkpoint from an earlier writer. */
   commit: number
   /** The objects of that checkpoint. */
   keys: readonly string[]

@@ -20,7 +20,7 @@ const DELETES_MAX = 8
 /** Limit on garbage keys recorded in a closing checkpoint. The next sweep finds the rest. */
 const REMAINING_MAX = 10_000
 
-/** Saves memory: the epoch and the serial identify a data object. */
+/** Shortens a key to save memory. The epoch and the serial are enough to identify a data object. */
 const shortKey = (key: string): string =>
   key.startsWith('data/') ? key.slice(key.lastIndexOf('.', key.lastIndexOf('.') - 1)) : key
 
@@ -121,7 +121,7 @@ export class Collector {
     }
   }
 
-  /** Returns a test for whether any file references an object. Only shared objects are indexed, as a data object's key names its file. */
+  /** Returns a function that tests whether any file references an object. Only shared objects are indexed: a data key names its file. */
   #references(): (key: string) => boolean {
     const shared = new Set([...this.#manifest.staged.values()].map((extent) => keyOf(extent, extent.location)))
     for (const file of this.#manifest.files()) {

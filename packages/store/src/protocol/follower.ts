@@ -38,10 +38,10 @@ export class Follower {
   readonly #inOrder = inOrder()
   #manifest = new ManifestState()
   #base: Handover['base'] = { commit: 0, garbage: [], keys: [] }
-  /** Collects changes until a poll succeeds. */
+  /** The changes that have accumulated since the last successful poll. */
   #update: Update | undefined = { ...newUpdate(), isReloaded: true }
   #listedMs = -Infinity
-  /** The start of the current period in which the store has been reachable, with no new commit. */
+  /** Since when the store has been reachable without showing a new commit. */
   #silentSinceMs: number | undefined
   #silentMs = 0
   #isSpent = false
@@ -61,7 +61,7 @@ export class Follower {
     return this.#manifest.staged.size > 0
   }
 
-  /** How much longer polls must find no commit before the writer's lease expires. 0 if there is no writer. */
+  /** The time until the writer's lease expires, if polls keep finding no new commit. 0 if there is no writer. */
   get leaseLeftMs(): number {
     const { tenure, isClosed } = this.#manifest
     return tenure === undefined || isClosed ? 0 : Math.max(0, tenure.leaseMs - this.#silentMs)

@@ -5,7 +5,7 @@ import { damaged, decodeFrame } from './frame.js'
 import { checkpointKey, commitKey, IN_COMMIT, isPath, KIND, LENGTH, LOCATION_NUMBERS, type Location } from './keys.js'
 import type { FileName, PartitionOffsets, StoredFile, Tenure } from './types.js'
 
-/** A shorter commit is padded with zeros, so that one ranged GET reads most headers without knowing the object's size. */
+/** Shorter commits are padded with zeros to this size, so that one ranged GET can read most headers without knowing the object's size. */
 export const COMMIT_BYTES_MIN = 4096
 export { EXTENT_BYTES_MAX }
 
@@ -40,7 +40,7 @@ export interface Edits {
   splices?: readonly Splice[] | undefined
   /** The staged extents to drop, identified by `placeOf`. */
   unstaged?: readonly string[] | undefined
-  /** A fence without this field comes from an older writer, which will collect all staged extents, so they are dropped. */
+  /** If a fence lacks this field, all staged extents are dropped, because it comes from an older writer that will collect them. */
   staged?: readonly Staged[] | undefined
 }
 
@@ -139,7 +139,7 @@ const EDITS = {
   partitions: optional(listOf(isOffsets)),
 }
 
-/** Keeps a writer from committing anything that a reader would reject. */
+/** Validates changes, so that a writer cannot commit anything that a reader would reject. */
 export const isChanges = objectOf({ ...EDITS, files: optional(listOf(objectOf({ ...FILE, bytes: isCount }))) })
 
 const isCommit = objectOf({

@@ -34,7 +34,7 @@ export class LostObjects {
     return this.keys.size === 0 ? [] : extentsOf(file).filter(({ key }) => this.keys.has(key))
   }
 
-  /** Also forgets lost objects that no file needs any longer, except for those in `kept`. */
+  /** Lists the files that have lost objects. Also forgets lost objects that no file needs any longer, except for those in `kept`. */
   gaps(kept: readonly string[]): Gap[] {
     const needed = new Set(kept)
     const gaps: Gap[] = []

@@ -23,7 +23,7 @@ interface Partition extends PartitionOffsets {
   readonly files: Map<string, StoredFile>
 }
 
-/** Limit on retained fences. A writer that pauses for more takeovers than this needs an extra check: see `Writer`. */
+/** Limit on retained fences. A writer needs an extra check if more takeovers than this happen while it is paused: see `Writer`. */
 export const FENCES_MAX = 1024
 
 export const newUpdate = (): Update => ({ isReloaded: false, state: new Set(), partitions: new Map() })

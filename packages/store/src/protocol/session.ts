@@ -9,7 +9,7 @@ import type { StoreClock } from './types.js'
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 5000
 
-/** Only this many attempts to upload an object count as progress, so that endless retries do not hide a failure. */
+/** Only the first few attempts to upload an object count as progress, so that endless retries do not hide a failure. */
 const SENDINGS_MAX = 3
 
 /** Kinds of work that fail and recover independently. `request` covers everything that is retried until the store responds. */
@@ -99,7 +99,7 @@ export class Session {
       try {
         const result = await action()
         if (retries > 0) this.#retryingCount--
-        // A small request can succeed while a large one still fails.
+        // Report success only if no other request is retrying, because a small request can succeed while a large one still fails.
         if (this.#retryingCount === 0) this.succeeded('request')
         return result
       } catch (error) {

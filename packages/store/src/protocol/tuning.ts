@@ -8,10 +8,10 @@ export interface Tuning {
   idleMs: number
   /** How long the short tail of a sealed file waits for other tails, so that they can share a pack. */
   settleMs: number
-  /** During a long commit, finished uploads are staged this often, so that they survive the writer. */
+  /** During a long commit, finished uploads are staged this often, so that they are not lost if the writer dies. */
   stageMs: number
   checkpointCommits: number
-  /** A data object of an open file has at least this size, and less than twice this size. Also limits the data in a commit or pack. */
+  /** The minimum size of an open file's data objects, which stay below twice this size. Also limits the data in a commit or pack. */
   dataBytes: number
   /** A sealed file's tail gets its own data object if it has at least this size. */
   packBelowBytes: number

@@ -49,7 +49,7 @@ export interface Earlier {
 
 const NOTHING_EARLIER: Earlier = { leftovers: new Map(), staged: new Map(), onUploaded() {} }
 
-/** With objects of at most 16 MiB, this bounds the memory of a commit. */
+/** Limit on concurrent uploads. Objects are at most 16 MiB, so this also bounds the memory that a commit uses. */
 const UPLOADS_MAX = 4
 
 /** The position at which the file's data objects end. */
@@ -90,11 +90,11 @@ export class Uploads {
   readonly #session: Session
   readonly #tuning: Tuning
   readonly #tasks: (() => Promise<void>)[] = []
-  /** Buffers of finished uploads, reused because the page faults of a new buffer cost as much as its checksum. */
+  /** Buffers of finished uploads. They are reused because the page faults in a new buffer cost as much as computing its checksum. */
   readonly #spares: Buffer[] = []
   readonly #inline: Piece[] = []
   #inlineBytes = 0
-  /** Packed separately, so that a settled file does not keep the superseded tails of open files alive. */
+  /** Settled and open files use separate packs, so that a settled file does not keep the obsolete tails of open files alive. */
   readonly #packs: Record<'settled' | 'open', Piece[]> = { settled: [], open: [] }
 
   constructor(session: Session, tuning: Tuning, earlier = NOTHING_EARLIER) {

@@ -28,9 +28,9 @@ export interface WriterOptions extends SessionListener {
   /** Appears in the manifest's `tenure`. */
   owner?: string | undefined
   graceMs?: number | undefined
-  /** Whether to fence on top of this manifest. By default, true once the lease is free. */
+  /** Decides whether to write a fence after this manifest's last commit. The default returns true once the lease is free. */
   mayFence?: ((manifest: Manifest) => boolean) | undefined
-  /** Avoids a download when a tail moves, and supplies the data for repairs. */
+  /** Reads a file from the disk. This avoids a download when a tail moves, and supplies the data for repairs. */
   readLocal?: ReadLocal | undefined
   /** Called when objects are found missing. The caller should then call `repair`. */
   onLost?: (() => void) | undefined
@@ -42,7 +42,7 @@ export interface WriterOptions extends SessionListener {
   tuning?: Partial<Tuning> | undefined
 }
 
-/** Keeps a checkpoint below its size limit. This many data objects hold 800 GB. */
+/** Limit on staged extents, which keeps a checkpoint below its size limit. This many data objects hold 800 GB. */
 const STAGED_MAX = 100_000
 
 /** Limit on concurrent file repairs. Each holds up to 16 MiB in memory. */
@@ -80,7 +80,7 @@ export class Writer {
   #isFenced = false
   #closing: Promise<void> | undefined
 
-  /** Fences the previous writer, and consumes the follower. Undefined if `mayFence` returns false; the follower then remains usable. */
+  /** Fences the previous writer, and consumes the follower. If `mayFence` refuses, resolves to undefined and leaves the follower usable. */
   static async open(follower: Follower, options: WriterOptions): Promise<Writer | undefined> {
     const { logId, owner = '', graceMs = GRACE_MS, mayFence = () => follower.leaseLeftMs === 0 } = options
     const tuning = tuningOf(options.tuning)
@@ -212,7 +212,7 @@ export class Writer {
     this.#closing ??= this.#calls(() =>
       this.#maintenance(async () => {
         this.#session.signal.throwIfAborted()
-        // Move open tails too, or a series of writers with few commits each would never move them.
+        // Move open tails too. Otherwise they would never move if each writer made only a few commits.
         await this.#session.attempt('move', () => this.#move(() => true))
         await this.#commits(() => this.#put({ isClosing: true }))
         this.#release(this.#failed?.keys ?? [])
@@ -483,7 +483,7 @@ export class Writer {
   async #reportLost(): Promise<void> {
     const { keys } = this.#lost
     const message = `the store has lost at least ${keys.size} of the log's objects, such as ${keys.values().next().value}. Any that are still on the disk will be uploaded again; check that no lifecycle rule or other program deletes objects`
-    // Make an empty commit first: if a successor has deleted the objects, it fails as fenced, and no loss is reported.
+    // Make an empty commit first. If a successor has deleted the objects, this commit finds that we are fenced, and no loss is reported.
     await this.#commits(() => this.#put({}))
     this.#session.failed('objects', new WalrusError('SEGMENT_CORRUPT', message))
   }

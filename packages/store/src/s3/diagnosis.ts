@@ -24,7 +24,7 @@ export interface Refusal {
   headers: IncomingHttpHeaders
   body: string
   dateMs: number
-  /** Redacted from the server's text. */
+  /** Strings to redact from the server's text. */
   secrets: readonly (string | undefined)[]
 }
 
@@ -74,7 +74,7 @@ const FAULTS_BY_CODE = new Map<string | undefined, StoreFault>([
 /** Amazon rejects a signature with more clock skew than this. */
 const SKEW_MS_MAX = 15 * 60_000
 const QUOTED_CHARACTERS_MAX = 300
-/** A shorter secret would match parts of ordinary words. */
+/** Shorter secrets are not redacted, because they would match parts of ordinary words. */
 const SECRET_CHARACTERS_MIN = 6
 
 export function diagnoseRefusal({ method, status, headers, body, dateMs, secrets }: Refusal): Failure {

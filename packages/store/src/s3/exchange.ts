@@ -37,7 +37,7 @@ export interface Exchange {
 
 /** A body is written in steps of this size, so that a slow upload shows progress. */
 const STEP_BYTES = 256 * 1024
-/** Longer than an idle writer's interval between commits, and shorter than the idle timeouts of routers. */
+/** How long idle connections are kept: longer than an idle writer's commit interval, and shorter than the idle timeouts of routers. */
 const IDLE_MS_MAX = 15_000
 const IDLE_SOCKETS_MAX = 32
 
@@ -99,7 +99,7 @@ export function* slices(parts: readonly Uint8Array[], bytesMax: number): Generat
   }
 }
 
-/** Node gathers the writes of one turn into one system call, so many small parts cost no more than one. */
+/** Node combines the writes of one turn into one system call, so many small parts cost no more than a single large one. */
 function send(request: ClientRequest, rest: Iterator<Uint8Array, undefined>, onSent: (bytes: number) => void): void {
   for (let bytes = 0; !request.destroyed; ) {
     const { value: slice } = rest.next()

@@ -17,7 +17,7 @@ import { amazonProvider, type Provider, RoleCredentials } from './role-credentia
 export interface ClientOptions {
   /** Overrides the settings' timeout. A call is retried for this long, but an attempt that makes progress is never aborted. */
   timeoutMs?: number | undefined
-  /** Replaces Amazon's provider, for settings without keys. */
+  /** Used instead of Amazon's provider if the settings have no keys. */
   provider?: Provider | undefined
   onRetry?: ((error: WalrusError) => void) | undefined
 }
@@ -72,7 +72,7 @@ export class Requests {
         return await this.#abortable(request.signal, (attempt) => this.#attempt(request, retries, attempt))
       } catch (failure) {
         if (!(failure instanceof Failure)) throw failure
-        // Always retry once: the first attempt may have been a long transfer, or used a connection that was closed while idle.
+        // Always retry once: the first attempt may have been a long transfer, or may have used a connection that was closed while idle.
         const mayRetry = failure.fault === 'transient' && (retries === 0 || performance.now() < endMs)
         const mayRenew = failure.fault === 'credentials' && retries === 0 && this.#settings.keys === undefined
         if (!mayRetry && !mayRenew) throw this.#errorOf(request, failure, retries + 1)

@@ -11,9 +11,9 @@ import { bodyText, type ClientOptions, Requests } from './requests.js'
 import { parseListing, textOf } from './xml.js'
 
 const PAGE_KEYS_MAX = 1000
-/** A full page of the longest keys, with every byte escaped. */
+/** Enough for a full page of the longest keys, even if every byte is escaped. */
 const LISTING_BYTES_MAX = 8 * 1024 * 1024
-/** About 2 ms of hashing, after which the thread yields. */
+/** The thread yields after hashing this many bytes, which takes about 2 ms. */
 const HASH_STEP_BYTES = 1024 * 1024
 
 /** Works in any thread. Sends nothing until the first call. */
@@ -153,7 +153,7 @@ function roomForObject(head: Head, options: GetOptions): Room | undefined {
   const length = range?.length ?? Number(head.headers['content-length'])
   if (Number.isNaN(length)) return { bytesMax: roomBytes(options), into }
   if (length > roomBytes(options)) throw tooLong(options)
-  // Not from Node's pool, so that the caller may transfer it.
+  // Allocate outside Node's buffer pool, so that the caller can transfer the buffer to another thread.
   return { bytesMax: length, into: into ?? Buffer.allocUnsafeSlow(length) }
 }
 

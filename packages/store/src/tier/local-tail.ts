@@ -63,7 +63,7 @@ export function surveyTail(fs: FileSystem, tail: LocalTail, localRetention: Rete
   return survey
 }
 
-/** Only as precise as the segment's index. */
+/** The position of `offset` in its segment. The result is only as precise as the segment's index. */
 function positionOf(fs: FileSystem, directory: string, offset: number): number {
   const reader = new SegmentReader(fs, directory)
   try {
@@ -80,7 +80,7 @@ export interface Slice {
   head: RecordsHead
   /** The data after the head. */
   parts: Uint8Array[]
-  /** The producers at `next`, for the following slice. */
+  /** The producer table at offset `next`, which is needed to read the following slice. */
   producers: readonly StoredProducer[]
 }
 
@@ -163,7 +163,7 @@ function* piecesOf(fs: FileSystem, directory: string, from: number, end: number,
       if (fill.bytes === 0 || position.offset <= from) continue
       let at = 0
       while (batchBaseOffset(window, at) + batchRecordCount(window, at) <= from) at += batchLength(window, at)
-      // While the topic was compacted, replicas may have merged empty batches differently.
+      // If the topic used to be compacted, its replicas may have merged empty batches differently.
       if (batchBaseOffset(window, at) < from && batchKeptCount(window, at) === 0) {
         yield new Region(fillerFrom(window, at, from).buffer)
         at += batchLength(window, at)
@@ -176,5 +176,5 @@ function* piecesOf(fs: FileSystem, directory: string, from: number, end: number,
   }
 }
 
-/** Usually the replica has just changed its files. The uploader reports the error if it persists. */
+/** This usually means that the replica has just changed its files. The uploader reports the error if it persists. */
 const missing = (message: string): Error => Object.assign(new Error(message), { code: 'ENOENT' })

@@ -77,7 +77,7 @@ export class ObjectCache {
     })
   }
 
-  /** The producers before the object's first batch. */
+  /** The producer table as it was before the object's first batch. */
   async producers(partition: string, object: IndexEntry, head: RecordsHead): Promise<readonly StoredProducer[]> {
     const key = keyOf(partition, object.name)
     const table = await this.#fetch(key, object.headBytes + object.storedBytes, head.producersBytes)

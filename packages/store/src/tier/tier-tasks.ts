@@ -47,11 +47,11 @@ import type {
 } from './types.js'
 
 export interface TierLimits {
-  /** An object ends with the block that brings it to this size. It is held in memory for its PUT. */
+  /** An object is complete once it reaches this size, at a block boundary. It is held in memory until it is uploaded. */
   objectBytes: number
   /** The size of one GET, unless a batch is larger. */
   blockBytes: number
-  /** Entries per index page. A root has up to twice as many for each level. */
+  /** Entries per index page. A root has up to twice this many entries on each level. */
   fanout: number
 }
 
@@ -193,12 +193,12 @@ export class TierTasks {
     return { root: grown, next, objects }
   }
 
-  /** The root without the objects that end at or before `offset`. */
+  /** Returns the root without the objects that end at or before `offset`. */
   prune({ partition, root }: StoredPartition, offset: number): Promise<IndexEntry[]> {
     return withoutBefore(root, offset, this.#childrenIn(partition))
   }
 
-  /** The root without the entry that begins at `offset`, and without all later ones. */
+  /** Returns the root without the entry that begins at `offset` and all later entries. */
   truncate({ partition, root }: StoredPartition, offset: number): Promise<IndexEntry[]> {
     return withoutFrom(root, offset, this.#childrenIn(partition))
   }
@@ -281,7 +281,7 @@ export class TierTasks {
     return end
   }
 
-  /** The producers after all batches that begin below `offset`, which may be the end of the last object. */
+  /** The producer table after applying all batches that begin below `offset`. The offset may be the end of the last object. */
   async producersAt(stored: StoredPartition, offset: number): Promise<StoredProducer[]> {
     const { partition } = stored
     const object = await this.#objectAt(stored, Math.min(offset, stored.root.at(-1)!.next - 1))
@@ -302,7 +302,7 @@ export class TierTasks {
     return { objects: objects.flatMap(({ key }) => parseKey(key) ?? []), next }
   }
 
-  /** The suffix of the root whose objects exist. See `survivorsOf`. */
+  /** Returns the longest suffix of the root in which all objects still exist. See `survivorsOf`. */
   async survivors({ partition, version, root }: StoredPartition): Promise<IndexEntry[]> {
     const listed = await this.#listAll(keyOf(partition, ''))
     const sizes = new Map(listed.map(({ key, bytes }) => [key, bytes]))
@@ -319,7 +319,7 @@ export class TierTasks {
     })
   }
 
-  /** The keys of the given objects that neither this root nor any later one can reference. */
+  /** Returns the keys of those given objects that cannot be referenced by this root or by any later root. */
   async garbage({ partition, version, root }: StoredPartition, objects: readonly ObjectName[]): Promise<string[]> {
     const garbage: string[] = []
     for (const object of objects) {

@@ -42,7 +42,7 @@ export interface TailSurvey {
   bytes: number
   storedBytes: number
   segments: number
-  /** The sealed and committed bytes, and when their oldest segment was sealed. Undefined if nothing is waiting for upload. */
+  /** The sealed, committed bytes that await upload, and when the oldest such segment was sealed. Undefined if there are none. */
   lag: { bytes: number; sinceMs: number } | undefined
   /** A full segment is not committed yet. */
   isCommitting: boolean

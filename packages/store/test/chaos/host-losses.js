@@ -35,7 +35,7 @@ const LOST_WHILE_OPENING = 0.2
 const OPENING_MS_MAX = 3_000
 /** The fraction of requests that get a 503 or lose their response. */
 const FAULTS = 0.04
-/** Only guards against a hang. */
+/** A generous limit that only guards against a hang. */
 const WAIT_MS_MAX = 150_000
 
 const COMMAND = fileURLToPath(new URL('../../../command/dist/main.js', import.meta.url))

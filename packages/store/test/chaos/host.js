@@ -15,7 +15,7 @@ import { readBooks } from '../../../cluster/test/bank/oracle.js'
  * @property {string} name
  */
 
-/** Only guards against a hang. */
+/** A generous limit that only guards against a hang. */
 const LOCK_WAIT_MS = 150_000
 
 /** @type {HostOptions} */

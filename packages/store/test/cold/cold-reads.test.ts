@@ -98,7 +98,7 @@ test('opening makes no requests, and reads, scans, verification and a backup fet
   expect(new Set(state.gets).size).toBe(state.gets.length)
 })
 
-test('an unresponsive store does not block hot reads, topics, appends, threads, aborts or close', async () => {
+test('an unresponsive store does not block operations that need no cold read, including abort and close', async () => {
   const { walrus, topic, state, server } = await coldLog()
   state.isSilent = true
   const thread = new Worker(new URL('./fixtures/reading-thread.js', import.meta.url), { workerData: walrus.handle() })
@@ -171,7 +171,7 @@ test("a backup's error names the corrupt object, not the backup's copy", async (
   })
 })
 
-test('a thread reads through the stubs and continues into the local segments', async () => {
+test('a worker thread reads the stubs and then continues into the local segments', async () => {
   const { walrus } = await coldLog()
   const thread = new Worker(new URL('./fixtures/reading-thread.js', import.meta.url), { workerData: walrus.handle() })
   thread.postMessage('old')

@@ -125,7 +125,7 @@ test("a log opened by URL acknowledges an append only once it is in the bucket, 
   expect(await storedValues(direct, 'fleeting')).toEqual(['taken', 'taken'])
 })
 
-test('the next host has everything that the fenced host acknowledged, and the fenced host rejects all changes', async () => {
+test('after a takeover, the new host has all acknowledged data, and the fenced host rejects all changes', async () => {
   const { direct, store, interrupt } = await interruptible({ leaseMs: 1000 })
   const events: WalrusEvent['type'][] = []
   const first = await open(store.url, { store, onEvent: ({ type }) => events.push(type) })
@@ -198,7 +198,7 @@ const run = (name: string, given: object, cwd: string, env: object = {}) =>
     env: { AWS_EC2_METADATA_DISABLED: 'true', ...env },
   })
 
-test('a process that exits without close makes a final commit, when loaded by require and with WALRUS_DATA_DIR', async () => {
+test('a CommonJS process that uses WALRUS_DATA_DIR makes a final commit if it exits without closing the log', async () => {
   const { options } = await testStore()
   const { url, ...store } = options
   const cwd = temporaryDirectory()
@@ -212,7 +212,7 @@ test("a log without a store loads none of the store's code", async () => {
   expect((await run('no-store', { directory }, directory)).stdout).toBe('the store was loaded\n')
 })
 
-test("a group reset or deletion is in the bucket when it resolves, if the topic has durability 'store'", async () => {
+test("a group reset or deletion resolves only once it is in the bucket, if the topic has durability 'store'", async () => {
   const { options } = await testStore()
   const walrus = await open(temporaryDirectory(), { store: { ...options, everyMs } })
   const topic = await walrus.topic<string>('orders', { ...UTF8, durability: 'store' })

@@ -123,7 +123,7 @@ test('a change that the store has not confirmed has an unknown outcome, and ever
   const alter = () => altered.alter({ retention: { ms: 1e9 } })
   const changes = [
     alter(),
-    // This repeat changes nothing locally, but the settings are still not in the bucket.
+    // Repeating the call changes nothing locally, but the settings are still not in the bucket.
     alter(),
     walrus.topic('created', STORED),
     trimmed.trim({ before: 'end' }),
@@ -193,7 +193,7 @@ test.each([
   )
 })
 
-test("an existing producer rejects stronger durabilities after its topic is lowered to 'none'", async () => {
+test("an existing producer rejects requests for stronger durability after its topic's durability is lowered to 'none'", async () => {
   const { store } = await memoryServer()
   const topic = await (await open(store.url, { store })).walrus.topic('orders', { codec: 'utf8' })
   const producer = topic.producer()

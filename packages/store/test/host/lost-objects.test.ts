@@ -13,7 +13,7 @@ async function countOf(topic: Topic): Promise<number> {
   return count
 }
 
-test('a lost object is uploaded again while its segment is local; a loss after offloading makes stored() fail until a trim', async () => {
+test('a lost object is uploaded again if its segment is local; otherwise stored() fails until the segment is trimmed', async () => {
   const { store, objects } = await memoryServer()
   const root = temporaryDirectory()
   const open = () => Walrus.open(root, { store, onEvent() {} })

@@ -53,7 +53,7 @@ async function reopened(world: World, host: MirroredHost): Promise<MirroredHost>
 }
 
 describe('a cut', () => {
-  test('includes the cause of each effect, even if both are appended between two of its reads', async () => {
+  test('includes the cause of each effect, even if both are appended while the cut is reading partition ends', async () => {
     const { world, host } = await started()
     const [causes, effects] = host.log.topic('events', { partitions: 2 })
     await host.stored()
@@ -126,7 +126,7 @@ describe('a cut', () => {
     expect(events.committed).toEqual(events.point)
   })
 
-  test('stays correct after the writer removes segments and a seal following a failed write', async () => {
+  test('stays correct after the writer removes segments and undoes a seal because a write failed', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 4 })
     events.append('0')
@@ -189,7 +189,7 @@ describe('a cut', () => {
     expect([reads, host.events, (await world.restore()).size]).toEqual([2, [], 0])
   })
 
-  test('reads no files of an idle log, and no more files with many segments and topics than with one', async () => {
+  test('reads no files if the log is idle, and no extra files if the log has many segments and topics', async () => {
     const callsOfRounds = async (size: number): Promise<number[]> => {
       const { world, host } = await started()
       for (let topic = 0; topic < size; topic++) host.log.topic(`idle${topic}`)[0].append('0')
@@ -415,7 +415,7 @@ describe('recovery', () => {
     },
   )
 
-  test('after a crash does not upload data again', async () => {
+  test('does not cause data to be uploaded again after a crash', async () => {
     const { world, host } = await started()
     appendEach(host.log.topic('events', { segmentEntries: 2 })[0], numbers(0, 9))
     await world.time.pass(8000)

@@ -52,7 +52,7 @@ export class History {
     return topic
   }
 
-  /** Checks that only unstored records of `'os'` topics are missing from `found`. Returns the number of lost records. */
+  /** Checks that `found` lacks nothing except records of `'os'` topics that were not in the bucket yet. Returns how many were lost. */
   checkSurvivors(found: Restored, stored: Restored): number {
     const live = this.#topics.filter(({ deleted }) => deleted === Infinity)
     const identities = (topics: Iterable<{ config: TopicConfig }>) =>

@@ -7,7 +7,7 @@ const VALUES = ['a', 'b', 'c', 'd', 'e'].map((letter) => letter.repeat(1800))
 /** The duration of two sweeps with the host's `graceMs`. */
 const SWEEPS_MS = 65_000
 
-/** The segments 0 and 2 are settled, and 4 is open. */
+/** Starts a host on which segments 0 and 2 are settled, and segment 4 is open. */
 async function started() {
   const world = new World()
   const host = await new MirroredHost(world).start()
@@ -22,7 +22,7 @@ async function started() {
   return { world, host, events, key, offloadable, types }
 }
 
-/** The first segment is a stub, and a reader has found its object missing. */
+/** Starts a host whose first segment is a stub, and whose object a reader has found missing. */
 async function lost() {
   const scene = await started()
   const { world, host, events, key } = scene
@@ -74,7 +74,7 @@ test('a segment whose object is lost stays on disk until it is uploaded again', 
   expect(valuesOf(await world.restore(), 'events')).toEqual(VALUES)
 })
 
-test("records lost from both bucket and disk block their topic's acknowledgements until the object is restored", async () => {
+test('if records are lost from both the bucket and the disk, their topic acknowledges nothing until the object is restored', async () => {
   const { world, host, events, key, object, types } = await lost()
   const [others] = host.log.topic('others')
   events.append('f')
@@ -92,7 +92,7 @@ test("records lost from both bucket and disk block their topic's acknowledgement
   expect(valuesOf(await world.restore(), 'events')).toEqual([...VALUES, 'f'])
 })
 
-test('a loss from both bucket and disk is remembered after a restart, and cleared by a trim past it', async () => {
+test('a loss from both the bucket and the disk is remembered after a restart, and is cleared once the records are trimmed', async () => {
   const { world, host, key } = await lost()
   await expect(host.close()).rejects.toMatchObject({ file: key })
   host.disk.restart()

@@ -62,7 +62,7 @@ describe('an outage', () => {
     expect(valuesOf(await world.restore(), 'events')).toHaveLength(50)
   })
 
-  test('is followed by an upload of the remaining records, even if retention removed those in flight', async () => {
+  test('is followed by an upload of the remaining records, even if retention has removed the records that were being uploaded', async () => {
     const { world, host, events } = await started()
     world.bucket.outage = 'transient'
     appendLarge(events, 40)
@@ -119,7 +119,7 @@ describe('an outage', () => {
 })
 
 describe('a backlog', () => {
-  test('is uploaded once, with few open files and a live lease, while retention removes its oldest segments', async () => {
+  test('is uploaded once, with few open files and without losing the lease, even if retention removes its oldest segments', async () => {
     const world = new World()
     const host = new MirroredHost(world)
     const partitions = host.log.topic('events', { partitions: 2 })

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { readKeyed } from '../../../core/test/support/keyed.js'
 import { MirroredHost, valuesOf, World } from './mirrored-host.js'
 
-test("the staged start of a segment is discarded if compaction changed the segment's header, even if its records match", async () => {
+test('a partly uploaded segment is not resumed if compaction has changed its header, even if its records match', async () => {
   const world = new World()
   const first = await new MirroredHost(world).start()
   const [states] = first.log.topic('states', { cleanup: 'compact', segmentBytes: 16_384 })

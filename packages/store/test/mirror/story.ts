@@ -65,7 +65,7 @@ class Story {
     const random = this.#random
     const { bucket, time } = this.#world
     this.#host = new MirroredHost(this.#world)
-    // Some logs are older than their store.
+    // In some runs, the log already has records before it gets a store.
     for (let count = below(random, 2) * 40; count > 0; count--) this.#step()
     this.#acknowledge()
     await this.#start(this.#host)

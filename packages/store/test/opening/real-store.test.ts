@@ -100,7 +100,7 @@ test('a reader with read-only credentials follows a diskless log across a change
   expect(fs.existsSync(path.dirname(reader.directory))).toBe(false)
 })
 
-test('journals and entities continue on another host, and a reader scans and sees groups', async () => {
+test('journals and entities continue on another host, and a reader can scan topics and see groups', async () => {
   const { url, ...store } = { ...(await testStore()).options, everyMs: 50 }
   const counter = new URL('./counter.actor.js', import.meta.url)
   for (const run of [1, 2]) {
@@ -139,7 +139,7 @@ test('a read continues after the objects behind its stubs are deleted', async ()
   expect(values).toEqual(['p0', 'p1'])
 })
 
-test('a second writer is locked out, and as a standby takes over when the first has closed', async () => {
+test('a second writer is locked out, and a standby takes over once the first writer has closed', async () => {
   const { url, ...store } = { ...(await testStore()).options, everyMs: 50 }
   const first = await open(url, { store })
   const producer = (await first.topic<string>('t', SMALL)).producer()

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { scratchDirectory } from '#store/opening/scratch.js'
 import { temporaryDirectory } from '../../../core/test/support/temporary.js'
 
-test('a scratch directory is private, and cleanup removes only itself and those of dead processes', async () => {
+test('a scratch directory is private, and cleanup removes only that directory and those of dead processes', async () => {
   const parent = temporaryDirectory()
   const [live, dead, starting, other] = [
     'walrus-scratch-live',

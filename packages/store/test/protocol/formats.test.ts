@@ -18,7 +18,7 @@ function golden(): Bench {
   return bench
 }
 
-/** Writes one object of each kind, a removed row, a clean close, and commits after the checkpoint. */
+/** Writes a log that has one object of each kind, a removed row, a clean close, and commits after the checkpoint. */
 async function writeGolden(): Promise<Bench> {
   const bench = new Bench()
   const tuning = { dataBytes: 64, packBelowBytes: 32, looseFiles: 2, checkpointCommits: 2 }
@@ -66,7 +66,7 @@ test('the golden objects of version 1 are read back correctly', async () => {
     expect(await bench.read(stored(manifest, name))).toEqual(content(bytes))
 })
 
-test("a flipped bit or truncation in any byte that a reader uses is reported with the object's key", async () => {
+test("a flipped bit or a truncation in any data that a reader uses is reported with the object's key", async () => {
   const bench = golden()
   const used = new Set<string>()
   bench.bucket.intercept = ({ method, key }) =>

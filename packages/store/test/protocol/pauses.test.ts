@@ -1,4 +1,4 @@
-// Pauses at the exact requests where they matter, which random seeds rarely hit.
+// Pauses processes at exactly the requests where a pause matters. Random seeds rarely hit these.
 
 import { expect, test } from 'vitest'
 import { commitKey } from '#store/protocol/keys.js'

@@ -51,7 +51,7 @@ async function expectIntact(bench: Bench, files: FileWrite[]): Promise<void> {
 }
 
 describe('a backlog', () => {
-  test('is uploaded only once across writers that each abort early, even though their collectors run', async () => {
+  test('is uploaded only once, even if several writers abort early and their collectors run', async () => {
     const bench = new Bench()
     let runs = 1
     for (; !(await runWriter(bench, backlog(`id${runs}`), 2)) && runs < 20; runs++) {
@@ -82,7 +82,7 @@ describe('a backlog', () => {
     expect(bench.bucket.keys('data/')).toHaveLength(13)
   })
 
-  test('restarts after a writer of an earlier release has collected the staged extents', async () => {
+  test('is uploaded again if a writer from an earlier release has collected the staged extents', async () => {
     const bench = new Bench()
     await runWriter(bench, backlog('first'), 6)
     const { commit, tenure } = await bench.load()
@@ -102,7 +102,7 @@ describe('fences', () => {
     expect(bench.bucket.keys('commits/')).toEqual([commitKey(1), commitKey(41)])
   })
 
-  test('are limited in number, and a paused writer detects that it is fenced even after that fence is collected', async () => {
+  test('are limited in number, and a paused writer still detects a takeover after its fence has been collected', async () => {
     const bench = new Bench()
     const sleeper = await bench.writer({ tuning, graceMs: 2 * GRACE_MS })
     const paused = bench.hold(({ key, method }) => method === 'put' && key === commitKey(2))

@@ -72,7 +72,7 @@ test('when two standbys race, only one takes over', async () => {
   expect(writers.filter((writer) => writer !== undefined)).toHaveLength(1)
 })
 
-test('a long upload keeps the lease, and is not collected', async () => {
+test('a writer keeps its lease during a long upload, and the uploaded data is not collected', async () => {
   const bench = new Bench()
   const writer = await bench.writer({ tuning: SMALL })
   const held = bench.hold(({ key }) => key.endsWith('.1.4'))

@@ -55,7 +55,7 @@ test('transient faults never make a valid store look unsupported, and each seed 
   expect(await story(7)).toBe(await story(7))
 })
 
-test('a late request of the simulated store takes effect after it has failed', async () => {
+test('in the simulated store, a late request takes effect after its call has failed', async () => {
   const clock = new VirtualClock()
   const bucket = new SimulatedBucket({ clock, faults: { late: 1 } })
   await expect(clock.run(bucket.open().put('a', []))).rejects.toMatchObject({ fault: 'transient' })

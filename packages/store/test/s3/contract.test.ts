@@ -116,13 +116,13 @@ describe.each(Object.keys(STORES))('%s', (name) => {
     await expect(store.put('a', [])).rejects.toMatchObject({ code: 'CLOSED' })
   })
 
-  test('passes the check on open, which leaves no objects behind', async () => {
+  test('passes the check that runs when a log is opened, and no objects are left behind', async () => {
     const store = await open()
     await requireAtomicWrites(store, { url: name })
     expect(await listAll(store, '')).toEqual([])
   })
 
-  test('passes the full check, which leaves no objects behind', async () => {
+  test('passes the full check, and no objects are left behind', async () => {
     const store = await open()
     const { ok, steps } = await checkStore(store, { url: name })
     expect(steps.filter((step) => !step.ok)).toEqual([])

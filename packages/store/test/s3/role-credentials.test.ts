@@ -91,7 +91,7 @@ test('a provider that is missing, fails or hangs is reported, and nothing is sen
   expect(seen).toEqual([])
 })
 
-test("Amazon's provider reads a profile, and the process exits without closing the store", async () => {
+test("Amazon's provider reads a profile, and an unclosed store does not keep the process alive", async () => {
   const { endpoint, seen } = await scriptedServer(reply(204))
   const HOME = temporaryDirectory()
   const file = join(HOME, 'credentials')

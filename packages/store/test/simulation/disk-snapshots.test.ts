@@ -37,7 +37,7 @@ test.each<[string, (host: Host) => unknown]>([
   }
 })
 
-test('a restored directory is reused after a crash, and later settings survive opening an older snapshot of it', async () => {
+test('a restored directory is reused after a crash, and later settings are kept when an older snapshot of it is opened', async () => {
   const first = await change(await started(), { durability: 'disk' }).close()
   const host = await first.world.host().open()
   await host.append('t', ['unstored']).crash().open()
@@ -47,7 +47,7 @@ test('a restored directory is reused after a crash, and later settings survive o
   expect(settingsOf(await snapshot.open())).toEqual(settingsOf(host))
 })
 
-test('a power failure at any step of committing new settings leaves a directory that resumes', async () => {
+test('a directory is reused after a power failure at any step of committing new settings', async () => {
   for (let step = 1; ; step++) {
     const host = change(await started(step), { durability: 'store' })
     const settings = settingsOf(host)
@@ -63,7 +63,7 @@ test('a power failure at any step of committing new settings leaves a directory 
   }
 })
 
-test('a full disk does not block commits, and settings changed meanwhile survive opening an older snapshot', async () => {
+test('a full disk does not block commits, and settings changed meanwhile are kept when an older snapshot is opened', async () => {
   const host = await started()
   const snapshot = snapshotOf(host)
   const { bytesFree } = host.disk
@@ -80,7 +80,7 @@ test('a full disk does not block commits, and settings changed meanwhile survive
   expect(settingsOf(await snapshot.open())).toEqual(settingsOf(host))
 })
 
-test('a snapshot does not undo a change made before the first commit of its topic', async () => {
+test('a snapshot does not undo a settings change that was made before the topic was first committed', async () => {
   const host = await new OpeningWorld().host().open()
   host.log('t', { retention: { ms: 1000 } })
   const snapshot = snapshotOf(host)
@@ -88,7 +88,7 @@ test('a snapshot does not undo a change made before the first commit of its topi
   expect(settingsOf(await snapshot.open())).toEqual(settingsOf(host))
 })
 
-test('settings changed while the disk is full survive both a crash and opening an older snapshot', async () => {
+test('settings changed while the disk is full are kept after a crash, and after an older snapshot is opened', async () => {
   const host = await started()
   const snapshot = snapshotOf(host)
   const { bytesFree } = host.disk

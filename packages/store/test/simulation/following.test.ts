@@ -108,7 +108,7 @@ test("the reader's directory shows a consistent cut at every step of an update",
   expect([...seen]).toEqual(['0 0 false', '10 10 false', '10 10 true'])
 })
 
-test('a refresh does not share a request that was sent before it', async () => {
+test('a refresh does not share a request that was sent before the refresh was called', async () => {
   const world = new OpeningWorld()
   const host = await world.host().open()
   const store = world.bucket.open()

@@ -23,7 +23,7 @@ const OLD = numbered('old', 14)
 const segment = (topic: string, base: number): string => path.join(DIRECTORY, topic, '0', segmentFileName(base))
 const wasPutAside = (host: Host): boolean => host.events.some(({ type }) => type === 'store-put-aside')
 
-/** Settled segments, one of them compressed, a trim, a sealed segment that is not settled yet, and a compacted topic. */
+/** Creates a log with settled segments (one compressed), a trim, a sealed segment that is not settled yet, and a compacted topic. */
 async function filled(world: OpeningWorld): Promise<Host> {
   const host = await world.host().open()
   host.log('kept', { cleanup: 'compact' })
@@ -239,7 +239,7 @@ describe('a reopened directory', () => {
     expect([host.topics, host.values('t')]).toEqual([['t'], FILLED.t.slice(12)])
   })
 
-  test('from an earlier copy of the disk gets the later topics, records, trims and producer epochs', async () => {
+  test('catches up on topics, records, trims and producer epochs if it is an earlier copy of the disk', async () => {
     const world = new OpeningWorld()
     const host = await filled(world)
     const folder = path.join(DIRECTORY, 't')
@@ -271,7 +271,7 @@ describe('a reopened directory', () => {
     expect((await host.world.host().open()).values('t')).toEqual(FILLED.t)
   })
 
-  test('from an earlier copy of the disk does not delete later topics, even if it has a newer topic itself', async () => {
+  test('does not delete later topics if it is an earlier copy of the disk, even if it has a newer topic of its own', async () => {
     const world = new OpeningWorld()
     const host = await filled(world)
     const copy = world.host(host.disk.clone())

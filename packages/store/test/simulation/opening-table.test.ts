@@ -151,7 +151,7 @@ describe('the decision table', () => {
     expect((await host.open()).values('t')).toEqual(OLD)
   })
 
-  test("a directory with stubs or 'store' topics cannot be opened without its store, nor one with stubs on an empty prefix", async () => {
+  test('opening fails if a directory needs its store and has none, or if it has stubs and the prefix is empty', async () => {
     const world = new OpeningWorld()
     const local = await mirrored(world)
     const withoutStore = ({ disk }: Host) => requireNoStoreNeeded(disk, DIRECTORY, readStoreNote(disk, DIRECTORY)!)
@@ -185,7 +185,7 @@ describe('the lease', () => {
     await live.append('t', ['still']).stored()
   })
 
-  test('there is no wait after a clean close, or for the same host after its crash', async () => {
+  test('there is no wait after a clean close, or when the same host restarts after a crash', async () => {
     const world = new OpeningWorld()
     await mirrored(world)
     const host = world.host()
@@ -244,7 +244,7 @@ describe('the lease', () => {
     }
   })
 
-  test('a fence whose response was lost is recognized, and never makes stale records current', async () => {
+  test('a host recognizes its own fence after the response was lost, and does not treat stale records as current', async () => {
     for (const kind of ['this log', 'a former host']) {
       const world = new OpeningWorld()
       const host = await DIRECTORIES[kind](world)

@@ -119,7 +119,7 @@ describe('the stub format', () => {
 })
 
 describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s', (compression) => {
-  test('reads and verifies as before, from any offset', () => {
+  test('can be read from any offset, and passes verification', () => {
     const fixture = Fixture.restored(compression)
     for (const from of [0, 7, 10, 39, 40]) expect(fixture.values(from)).toEqual(VALUES.slice(from))
     expect(fixture.findings()).toEqual([])
@@ -154,7 +154,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
     expect(fill().next.offset).toBe(10)
   })
 
-  test('a damaged or missing object is named by readers and by verify', () => {
+  test('readers and verify name the object that is damaged or missing', () => {
     for (const isMissing of [false, true]) {
       const fixture = Fixture.restored(compression)
       const key = fixture.keyOf(10)
@@ -222,7 +222,7 @@ test('a stub rejects writes, is not compressed, and survives compaction', () => 
   expect(fixture.values()).toEqual(VALUES)
 })
 
-test('a reader follows a stub that grows, moves, and becomes compressed', () => {
+test('a reader keeps working when a stub grows, moves, and becomes compressed', () => {
   const fixture = Fixture.written()
   const { disk, objects } = fixture
   const raw = readWholeFile(disk, nameOf(0))

@@ -80,7 +80,7 @@ export class Host {
   readonly disk: SimulatedDisk
   readonly name: string
   readonly events: StoreEvent[] = []
-  /** Differs for a clone of the disk, or after a reboot. */
+  /** Identifies the mount. It differs for a clone of the disk, and after a reboot. */
   mount = 'mount'
   endpoint: string | undefined
   readonly #logs = new Map<string, PartitionLog>()

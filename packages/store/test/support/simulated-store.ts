@@ -46,7 +46,7 @@ export const NO_FAULTS: Readonly<Faults> = {
   conditions: 'atomic',
 }
 
-/** A mix in which each fault is absent for about half of the seeds. */
+/** Random fault rates. Each kind of fault is disabled for about half of the seeds. */
 export function randomFaults(random: Random): Faults {
   const share = (max: number): number => (random() < 0.5 ? 0 : random() * max)
   return {
@@ -71,7 +71,7 @@ export interface Call {
 }
 
 export interface SimulatedBucketOptions {
-  /** Must outlive the clients. If omitted, no time passes and calls settle in microtasks. */
+  /** This clock must outlive the clients. If it is omitted, no time passes and calls settle in microtasks. */
   clock?: Timers
   random?: Random
   faults?: Partial<Faults>
@@ -117,7 +117,7 @@ export class SimulatedBucket {
     return [...this.objects.keys()].filter((key) => key.startsWith(prefix)).sort()
   }
 
-  /** Ends the outage and the faulty fates. Late requests still arrive. */
+  /** Ends the outage and stops injecting faults. Late requests still arrive. */
   heal(): void {
     this.outage = undefined
     for (const fate of FAULTY_FATES) this.faults[fate] = 0
