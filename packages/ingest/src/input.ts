@@ -11,13 +11,13 @@ export interface Input {
   name: string
   /** Null for standard input. */
   path: string | null
-  /** Null if unknown until the end. */
+  /** Null if the size is not known until the input ends. */
   sizeBytes: number | null
-  /** The size of a gzip file, set by `unpacked`. All other sizes and positions are then those of its content. */
+  /** For a gzip file, the compressed size, set by `unpacked`. All other sizes and positions refer to the decompressed content. */
   gzipBytes?: number
   /** Identifies the file across renames. */
   inode: number | undefined
-  /** If undefined, the input must look like UTF-8. */
+  /** The text encoding. If undefined, the input must look like UTF-8. */
   encoding: string | undefined
 }
 

@@ -32,7 +32,7 @@ export type Quoting = Omit<Table, 'columns' | 'columnsNamed'>
 export const RULES = {
   /** Rows with missing fields or stray quotes are rejected. */
   exact: 3,
-  /** A closing quote followed by blanks is an ordinary character, and unnamed columns have no values. */
+  /** A closing quote followed by blanks is an ordinary character, and unnamed columns must be empty. */
   blanksCount: 4,
   latest: 5,
 } as const
@@ -51,7 +51,7 @@ export interface Layout {
   isOldMac: boolean
   /** The input is a table with a header but no records. */
   isEmpty: boolean
-  /** For the user: a description of the layout, and notices about anything surprising. */
+  /** A description of the layout and notices about anything surprising, both shown to the user. */
   text: string
   notes: readonly string[]
 }

@@ -15,7 +15,7 @@ const durability = z.union([
 export interface TlsOptions {
   /** The CAs to trust. */
   ca?: string | Uint8Array | undefined
-  /** A client certificate. Its common name is the name of a token, whose rights the client gets. */
+  /** A client certificate. Its common name must name a token, and the client gets that token's permissions. */
   cert?: string | Uint8Array | undefined
   /** The private key of `cert`. */
   key?: string | Uint8Array | undefined
@@ -77,9 +77,9 @@ export type IngestOptions = {
   producers?: number | undefined
   /** Field to use as the key. Records with the same key go to one partition, in input order. */
   key?: string | undefined
-  /** Stop at the first rejected record. Everything before it is written, and nothing after it. */
+  /** Stop at the first rejected record. All records before it are written, and none after it. */
   strict?: boolean | undefined
-  /** Continue where an earlier run over the same files finished or was killed. */
+  /** Continue from the point where an earlier run over the same files finished or was killed. */
   resume?: boolean | undefined
   /** Read the records back and compare them with the input. Default: true. */
   verify?: boolean | undefined
@@ -178,8 +178,8 @@ function isEncoding(label: string): boolean {
 const NON_ASCII_LETTER = /[^\P{L}A-Za-z]/u
 
 /**
- * Derives a topic name from a file name, replacing invalid characters with `_`. Throws `INVALID_ARGUMENT` if any of them is a letter,
- * because different files could then map to the same topic.
+ * Derives a topic name from a file name, replacing invalid characters with `_`. Throws `INVALID_ARGUMENT` if the name contains a non-ASCII
+ * letter, because different files could then map to the same topic.
  */
 export function topicOf(file: string): string {
   if (file === STANDARD_INPUT) return 'stdin'

@@ -4,9 +4,9 @@ export interface Source {
   arrival(): Promise<void> | undefined
   /** Reads into `space`. Returns 0 at the end of the input, or after an abort. */
   read(space: Uint8Array): Promise<number>
-  /** Returns up to `bytesMax` bytes without consuming them. Each call returns more than the last, until the end. */
+  /** Returns up to `bytesMax` bytes without consuming them. Each call returns more bytes than the last, until the input ends. */
   peek(bytesMax: number): Promise<{ bytes: Buffer; isEnd: boolean }>
-  /** After the end: how many bytes the input fell short of its expected size. */
+  /** The number of bytes by which the input was shorter than expected. Valid once the input has ended. */
   readonly missingBytes: number
   close(): Promise<void>
 }

@@ -17,10 +17,10 @@ function timeOf(path: string): number {
   return digits.length >= DIGITS_OF_DATE ? Number(digits) : -Number(digits)
 }
 
-/** As in `240131`. */
+/** The length of a short date, such as `240131`. */
 const DIGITS_OF_DATE = 6
 
-/** Sorts the files of each log from oldest to newest, and leaves all others in place. A shell lists `app.log` before `app.log.1`. */
+/** Sorts each log's files from oldest to newest, because a shell lists `app.log` before `app.log.1`. Other files stay in place. */
 export function inOrderOfTime<File extends { path: string | null }>(files: readonly File[]): File[] {
   const logs = new Map<string, File[]>()
   const partsOf = ({ path }: File): File[] => {

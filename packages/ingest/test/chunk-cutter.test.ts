@@ -14,15 +14,18 @@ const ndjson = '{"a":1}\n{"b":"é😀"}\r\n\n  [3]  \n"4"\n\r\n5'
 const ndjsonValues = ['{"a":1}', '{"b":"é😀"}', '[3]', '"4"', '5']
 
 describe('lines', () => {
-  it.each([1, 2, 7, 8, 64])('are parsed wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
-    for (const isStarved of [false, true]) {
-      for (const outcome of everyCut(ndjson, { format: 'ndjson', chunkBytes, isStarved })) {
-        expect(outcome.values).toEqual(ndjsonValues)
-        expect(outcome.rejects).toEqual([])
-        expect(outcome.position).toEqual({ line: 7, byte: Buffer.byteLength(ndjson) })
+  it.each([1, 2, 7, 8, 64])(
+    'are parsed correctly however the reads are split, with buffers of %d bytes',
+    (chunkBytes) => {
+      for (const isStarved of [false, true]) {
+        for (const outcome of everyCut(ndjson, { format: 'ndjson', chunkBytes, isStarved })) {
+          expect(outcome.values).toEqual(ndjsonValues)
+          expect(outcome.rejects).toEqual([])
+          expect(outcome.position).toEqual({ line: 7, byte: Buffer.byteLength(ndjson) })
+        }
       }
-    }
-  })
+    },
+  )
 
   it('are returned without their newline, and the last line may lack one', () => {
     expect(cutAndParse('one\ntwo', { format: 'lines' }).values).toEqual(['one', 'two'])
@@ -39,7 +42,7 @@ describe('lines', () => {
     expect([chunksCount, values]).toEqual([1, ['{"a":1}', '{"a":2}']])
   })
 
-  it('have their CRLF ending removed, keep other carriage returns, and are skipped if empty', () => {
+  it('lose a CRLF ending but keep other carriage returns, and are skipped if empty', () => {
     const { values } = cutAndParse('one\r\n\r\n two \n\n\rthree\r\r\n', { format: 'lines' })
     expect(values).toEqual(['one', ' two ', '\rthree\r'])
   })
@@ -80,7 +83,7 @@ describe('CSV rows', () => {
   const csv = 'a,b\r\n1,"x,""y""\r\nz"\r\n\r\n"",2\n3,"é"'
   const csvValues = ['{"a":"1","b":"x,\\"y\\"\\r\\nz"}', '{"a":"","b":"2"}', '{"a":"3","b":"é"}']
 
-  it.each([1, 8, 64])('are parsed correctly wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
+  it.each([1, 8, 64])('are parsed correctly however the reads are split, with buffers of %d bytes', (chunkBytes) => {
     for (const outcome of everyCut(csv, { format: 'csv', chunkBytes, isStarved: true })) {
       expect(outcome.values).toEqual(csvValues)
       expect(outcome.rejects).toEqual([])
@@ -95,14 +98,14 @@ describe('an unclosed quote', () => {
     row.replace(/(.*),(.*)/, '{"a":"$1","b":"$2"}'),
   )
 
-  it('causes only its own line to be rejected, wherever the reads are split', () => {
+  it('causes only its own line to be rejected, however the reads are split', () => {
     for (const outcome of everyCut(source, { format: 'csv', chunkBytes: 8, isStarved: true })) {
       expect(outcome.values).toEqual(values)
       expect(outcome.rejects.map(({ line }) => line)).toEqual([2, 7])
     }
   })
 
-  it('is not confused with a closing quote followed by blanks', () => {
+  it('is not reported if a closing quote is followed by blanks', () => {
     for (const { values, rejects } of everyCut('a,b\n"x\ny" ,1\n"z"\t,"2" \n', { format: 'csv', chunkBytes: 8 })) {
       expect(values).toEqual(['{"a":"x\\ny","b":"1"}', '{"a":"z","b":"2"}'])
       expect(rejects).toEqual([])
@@ -125,7 +128,7 @@ describe('a JSON array', () => {
   const json = ' [ {"a":[1,{"b":"],\\"}"}]} ,\n"x,]\\\\" , [[],[2]],3.0\r\n,null ] \n'
   const jsonValues = ['{"a":[1,{"b":"],\\"}"}]}', '"x,]\\\\"', '[[],[2]]', '3.0', 'null']
 
-  it.each([1, 2, 8, 64])('yields its elements wherever the reads are split, with buffers of %d bytes', (chunkBytes) => {
+  it.each([1, 2, 8, 64])('yields its elements however the reads are split, with buffers of %d bytes', (chunkBytes) => {
     for (const isStarved of [false, true]) {
       for (const outcome of everyCut(json, { format: 'json', chunkBytes, isStarved })) {
         expect(outcome.values).toEqual(jsonValues)
@@ -150,7 +153,7 @@ describe('a JSON array', () => {
     }
   })
 
-  it('without a closing bracket yields all elements but the last, which is rejected', () => {
+  it('has only its last element rejected if the closing bracket is missing', () => {
     for (const source of ['[1,2,\n3', '[1,2,\n{"a":[3]', '[1,2,\n']) {
       for (const { values, rejects } of everyCut(source, { format: 'json', isStarved: true })) {
         expect(values).toEqual(['1', '2'])
@@ -166,7 +169,7 @@ describe('a JSON array', () => {
     }
   })
 
-  it('followed by stray text yields its elements, and only the text is rejected', () => {
+  it('yields all its elements if stray text follows it, and the text is rejected', () => {
     for (const outcome of everyCut('[1,2]\n\nx[3]\n', { format: 'json' })) {
       expect(outcome.values).toEqual(['1', '2'])
       expect(outcome.rejects).toEqual([{ line: 3, reason: expect.stringContaining('--format ndjson') }])

@@ -24,7 +24,7 @@ export interface CutOutcome {
   values: string[]
   keys: (string | undefined)[]
   rejects: Pick<Reject, 'line' | 'reason'>[]
-  /** As the tally counts them. */
+  /** The final position, as the tally reports it. */
   position: { line: number; byte: number }
   chunksCount: number
 }

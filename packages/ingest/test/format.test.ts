@@ -67,7 +67,7 @@ it.each([
 })
 
 it.each(['ü.json', 'данные.csv', '数据.ndjson'])(
-  'no topic name is derived from %s, because other file names would map to the same topic',
+  'no topic name is derived from %s, because it could collide with the topic of another file',
   (file) => {
     expect(() => topicOf(file)).toThrow('--topic')
   },

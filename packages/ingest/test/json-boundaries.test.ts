@@ -5,7 +5,7 @@ import { cutAndParse } from './cutting.js'
 
 const spaces = fc.constantFrom('', ' ', '\n', '\r\n\t')
 
-it('any JSON array is cut into its elements, whatever its white space and read sizes', () => {
+it('any JSON array is split into its elements, regardless of white space and read sizes', () => {
   const element = fc.tuple(spaces, fc.json({ maxDepth: 3 }), spaces)
   const reads = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 8 })
   const property = fc.property(

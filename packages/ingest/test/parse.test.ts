@@ -10,7 +10,7 @@ function bytes(...parts: (string | number[])[]): Buffer {
 const notUtf8 = [0xc3, 0x28]
 
 describe('an invalid line', () => {
-  it('is rejected with its number and a reason, and the other lines are accepted', () => {
+  it('is rejected with its line number and a reason, and the other lines are accepted', () => {
     const source = bytes('{"a":1}\n{"a":\n\n"', notUtf8, '"\n2\nnull\n')
     for (const reads of [[1], [3, 1000], [1000]]) {
       const { values, rejects } = cutAndParse(source, { format: 'ndjson', reads })
@@ -30,7 +30,7 @@ describe('an invalid line', () => {
 })
 
 describe('an invalid CSV row', () => {
-  it('is rejected with its number and a reason, and the other rows are accepted', () => {
+  it('is rejected with its line number and a reason, and the other rows are accepted', () => {
     const source = bytes('a,b\n1,2\n3,4,5\n', '6,', notUtf8, '\n7,"8\n9"\n10,11,12\n13,14\n15,"open\n16,17')
     for (const chunkBytes of [8, 1000]) {
       const { values, rejects } = cutAndParse(source, { format: 'csv', chunkBytes })

@@ -39,7 +39,7 @@ describe('a tally', () => {
 describe('checksums', () => {
   const [one, two] = [Buffer.from('one'), Buffer.from('two')].map((value) => recordHash(value, null))
 
-  it('depend on record order for a chain, and on the values for a content check', () => {
+  it('detect reordered records in a chain, and changed values in a content check', () => {
     expect(chainNext(chainNext(0, one), two)).not.toBe(chainNext(chainNext(0, two), one))
     expect(isSameContent({ records: 1, bytes: 3, sum: one }, { records: 1, bytes: 3, sum: two })).toBe(false)
   })

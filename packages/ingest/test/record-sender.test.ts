@@ -18,7 +18,7 @@ async function openFullOnce(): Promise<{ topic: Topic<string>; fillDisk: () => v
 
 const PLACE = { stream: 0, partition: 0, producerId: 'source' }
 
-it('a sender of non-resumable input stops at a full disk, and does not send the remaining records', async () => {
+it('a sender of non-resumable input stops sending when the disk is full', async () => {
   const { topic, fillDisk } = await openFullOnce()
   const sender = await RecordSender.open(topic, [{ stream: 0, partition: 0, producerId: undefined }])
   fillDisk()
@@ -33,7 +33,7 @@ it('a sender of non-resumable input stops at a full disk, and does not send the 
   expect(number).toBeLessThan(50_000)
 })
 
-it('a sender appends nothing after a write fails on a full disk, so that another run can resume there', async () => {
+it('a sender appends nothing after a write fails on a full disk, so that a later run can resume from that record', async () => {
   const { topic, fillDisk } = await openFullOnce()
   const sender = await RecordSender.open(topic, [PLACE])
   const send = async (number: number) => {
@@ -45,7 +45,7 @@ it('a sender appends nothing after a write fails on a full disk, so that another
 
   fillDisk()
   const sending = async () => {
-    // Many times a lane's capacity, so most records are sent after the disk has space again.
+    // Send many times a lane's capacity, so that most records are sent after the disk has space again.
     for (let number = 1; number < 10_000; number++) await send(number)
     await sender.flush()
   }

@@ -8,7 +8,7 @@ import { Resumption } from '#ingest/resume/resumption.js'
 import { inOrderOfTime } from '#ingest/rotation.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 
-/** Helpers that write NDJSON files and simulate runs, which write only their notes. */
+/** Returns helpers that write NDJSON files and simulate runs. A simulated run writes its notes but no records. */
 function setUp() {
   const directory = temporaryDirectory()
   const write = (name: string, content: string) => fs.writeFileSync(path.join(directory, name), content)
@@ -30,7 +30,7 @@ function setUp() {
   return { write, open }
 }
 
-it("a resumed run looks for a file's records from the log's current end if the log has lost its tail", async () => {
+it("if the log has lost its tail, a resumed run looks for its records starting at the log's new end", async () => {
   const { write, open } = setUp()
   write('a.ndjson', '1\n2\n')
   const first = await open(['a.ndjson'], false)
@@ -61,7 +61,7 @@ it('records that a resumed run reads from a rotated copy are remembered by later
 })
 
 describe('a killed run over several files', () => {
-  it('has its records attributed to the right files, wherever it stopped and even if the files were renamed', async () => {
+  it('has its records attributed to the right files, even if the files were renamed', async () => {
     for (const [sent, there] of [
       [0, [[], []]],
       [1, [[[0, 1]], []]],
@@ -77,7 +77,7 @@ describe('a killed run over several files', () => {
       write('a.ndjson', '4\n5\n6\n')
       const resumed = await open(['a.ndjson', 'b.ndjson'])
       expect(await resumed.begin([sent], [sent]), `${sent} sent`).toEqual([there[1], there[0]])
-      // Killed again after all records were sent.
+      // Simulate a second kill, after all records were sent.
       const known = await (await open(['b.ndjson', 'a.ndjson'])).begin([7], [7])
       expect(
         known.map(([ranges]) => countOf(ranges)),
@@ -101,7 +101,7 @@ describe('a killed run over several files', () => {
   })
 })
 
-it('ranges of sequences are split and joined without a gap', () => {
+it('splitting and rejoining sequence ranges restores the original ranges', () => {
   const ranges = [0, 3, 5, 9]
   for (let count = 0; count <= 7; count++) {
     const [taken, left] = split(ranges, count)

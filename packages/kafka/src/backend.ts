@@ -64,7 +64,7 @@ export interface StoredBatches {
 export interface PartitionFiles {
   readonly fs: FileSystem
   readonly directory: string
-  /** Offsets known to have had no record, in the segments before `base` that have been removed. */
+  /** The offsets that are known to have had no record. Covers the removed segments before `base`. */
   emptyOffsets?(base: number): ReadonlySet<number>
 }
 
@@ -96,7 +96,7 @@ export interface BackendPartition {
   watch(offset: number, wake: () => void): () => void
   /** The offset of the first record at or after this time; `end` if there is none. */
   offsetOfTime(timestampMs: number): Promise<number>
-  /** Removes the records below `before`, as far as the log can, and resolves to the first offset that remains. */
+  /** Removes as many records below `before` as the log allows, and resolves to the first remaining offset. */
   trim(before: number): Promise<number>
   /**
    * The leader epoch of the batch at `offset`, given the epoch stored in its header. Equal stored epochs give equal results. The returned
@@ -124,7 +124,7 @@ export interface Backend {
 
   /** Resolves once this broker's lookups reflect all topic changes made before the call. */
   refresh(): Promise<void>
-  /** Excludes hidden topics such as `__cursors`. So do `topic` and `topicById`, which never create a topic. */
+  /** Excludes hidden topics such as `__cursors`, as do `topic` and `topicById`. Lookups never create a topic. */
   topics(): readonly BackendTopic[]
   topic(name: string): BackendTopic | undefined
   topicById(id: Uint8Array): BackendTopic | undefined
@@ -135,7 +135,7 @@ export interface Backend {
    * the meantime, `rebase` recomputes the request from the latest config.
    */
   alterTopic(name: string, request: TopicRequest, rebase?: (config: TopicConfig) => TopicRequest): Promise<BackendTopic>
-  /** Throws if the request needs a feature that this log lacks, as creating or altering a topic would. */
+  /** Throws if the request needs a feature that this log lacks. Creating or altering a topic makes the same check. */
   checkRequest(request: TopicRequest): void
   deleteTopic(name: string): Promise<void>
 
@@ -170,7 +170,7 @@ export type Failure =
   | 'not-leader'
   | 'out-of-range'
   | 'too-large'
-  /** The producer has a newer epoch. */
+  /** The producer has been fenced by a newer epoch. */
   | 'fenced'
   | 'out-of-sequence'
   /** The partition does not know the producer, and its batch does not begin at sequence 0. */

@@ -45,7 +45,7 @@ const FAILURES: Partial<Record<WalrusErrorCode, Failure>> = {
   RESOURCE_EXHAUSTED: 'unavailable',
   NO_QUORUM: 'unavailable',
   NOT_CONNECTED: 'unavailable',
-  // These can occur after the call has taken effect.
+  // These errors can occur after the call has taken effect.
   CLOSED: 'unknown-outcome',
   WRITER_FAILED: 'unknown-outcome',
   STORE_UNAVAILABLE: 'unknown-outcome',

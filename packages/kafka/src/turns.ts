@@ -1,8 +1,8 @@
-// A request may list 200,000 items, and its handler shares a thread with all connections and, on a node, with Raft heartbeats.
+// Yields during large requests: one may list 200,000 items, and the thread also serves other connections and a node's Raft heartbeats.
 
 import type { Clock } from '@walrus-log/core'
 
-/** A few milliseconds of work. */
+/** Processing this many items takes a few milliseconds. */
 const ITEMS_PER_TURN = 256
 
 export const nextTurn = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))

@@ -17,8 +17,8 @@ export function* parseCsv(text: ChunkText, input: ParserInput, rejects: ChunkRej
   const record: ParsedRecord = { value: text.bytes, key: undefined, position: 0 }
   let hasOpenLines: boolean | undefined
 
-  // Parses many rows per call, since a call costs as much as dozens of rows. A bad row fails the call, so the range is bisected until that
-  // row is isolated.
+  // Parses many rows per parser call, since the overhead of one call equals that of dozens of rows. A bad row fails the whole call, so the
+  // range is bisected until that row is isolated.
   function* parseRows(from: number, to: number): Generator<ParsedRecord> {
     if (from === to) return
     const start = spans[from * 2]

@@ -9,12 +9,12 @@ import type { ParsedRecord, ParserInput } from './parsed-record.js'
 import type { ChunkRejects } from './rejects.js'
 import { parseJsonLines } from './text-parser.js'
 
-/** A line or row. `value` is text, which is JSON if the codec has JSON values. Null and undefined both mean none. */
+/** The fields of a line or row. `value` is text (JSON text if the codec has JSON values). Null and undefined both mean "absent". */
 type Fields = Record<string, unknown>
 
 /** The latest time that a record can have. */
 const TIMESTAMP_MAX = 8.64e15
-/** Without a zone, the time would depend on the host. */
+/** A time zone is required, or the result would depend on the host's zone. */
 const ISO_TIME = /^(?:\d{4}|\+\d{6})-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)$/
 
 const VALUE_BYTES: Record<Codec, (text: string) => Uint8Array> = {
@@ -52,7 +52,7 @@ function fieldsOfLine(json: string, codec: Codec): Fields {
   return fields
 }
 
-/** Undefined for an empty row, and for the header of a further export in the same file. */
+/** Returns undefined for an empty row, and for a repeated header, which occurs if exports were concatenated. */
 function fieldsOfRow(json: string): Fields | undefined {
   const cells: [string, string][] = Object.entries(JSON.parse(json))
   if (cells.every(([, cell]) => cell.trim() === '')) return undefined
@@ -85,7 +85,7 @@ function bytesOf(fields: Fields, name: string, encode: (text: string) => Uint8Ar
 
 function base64Of(fields: Fields, name: string): Uint8Array | undefined {
   return bytesOf(fields, name, (text) => {
-    // Node silently skips invalid characters, so check by encoding again.
+    // Node silently skips invalid characters, so validate the text by re-encoding the result.
     const bytes = Buffer.from(text, 'base64')
     if (bytes.toString('base64') !== text) throw wrongField(fields, name, 'base64')
     return bytes

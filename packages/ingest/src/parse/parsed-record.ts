@@ -4,17 +4,17 @@ import type { Table } from '../layout.js'
 
 /** A record that is ready to send. Parsers reuse the object, so it is valid only until the next record is requested. */
 export interface ParsedRecord {
-  /** In the encoding of the topic's codec. Null: a tombstone, which only an export has. */
+  /** The value, encoded with the topic's codec. Null is a tombstone, which occurs only in exports. */
   value: Uint8Array | null
   key: Key | undefined
-  /** Where it begins in the chunk. */
+  /** Where the record begins in the chunk. */
   position: number
   exported?: Exported
 }
 
 export type Key = string | Uint8Array
 
-/** What an exported record has besides its key and value. */
+/** The fields of an exported record, other than its key and value. */
 export interface Exported {
   /** The partition in the exported topic. */
   partition: number
@@ -28,7 +28,7 @@ export interface ParserInput {
   format: Format
   bytes: Uint8Array<ArrayBuffer>
   length: number
-  /** For JSON: start and end pairs of the values. */
+  /** For JSON: the start and end position of each value, in pairs. */
   spans: Uint32Array<ArrayBuffer> | undefined
   /** For CSV: the position of the first row, after any header. */
   rowsStart: number

@@ -19,7 +19,7 @@ export class ChunkRejects {
   firstPosition: number | undefined
   /** Empty lines in format `lines`. They are skipped, and do not count as rejects. */
   emptyLines = 0
-  /** The empty lines before the first reject, at which a strict run stops. */
+  /** The number of empty lines before the first reject. A strict run stops at that reject. */
   emptyLinesBeforeFirst = 0
 
   countEmptyLine(): void {

@@ -23,7 +23,7 @@ export interface StreamPlace {
   producerId: string | undefined
 }
 
-/** The records of a file that a stream has already written, as pairs of the first sequence and one past the last. */
+/** The records of a file that a stream has already written, as half-open ranges of sequences. */
 export interface KnownRecords {
   stream: number
   file: number
@@ -67,7 +67,7 @@ export interface ChunkReply {
   bytes: Uint8Array<ArrayBuffer> | undefined
   /** The number of newlines in the part that was read. */
   newlines: number
-  /** In a strict run, the bytes from the first reject on. */
+  /** In a strict run, the number of bytes left unread, starting at the first reject. */
   unreadBytes: number
   /** The checksum of the valid records, computed from the source. */
   content: ContentCheck
@@ -79,7 +79,7 @@ export interface ChunkReply {
   packs: Pack[]
 }
 
-/** Everything that was sent is acknowledged. */
+/** Confirms that all sent records have been acknowledged. */
 export interface FlushReply {
   kind: 'flushed'
   /** Checksum chains of the records that earlier runs had already sent, and of those that this run sent. */

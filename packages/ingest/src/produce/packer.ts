@@ -31,7 +31,7 @@ class PackBuilder {
     this.#ends.push(end)
     this.#lines.push(line)
     if (exported !== undefined) {
-      // A small Buffer is a view of Node's pool, all of which would be copied to the other thread.
+      // Copy the bytes: a small Buffer is a view of Node's pool, and posting it would copy the whole pool to the other thread.
       const headers = exported.headers && new Uint8Array(exported.headers)
       this.#keys.push(key && new Uint8Array(key as Uint8Array))
       this.#exported.push({ ...exported, headers, isTombstone: value === null })

@@ -32,10 +32,10 @@ const THREADS_MAX = 8
 /** Starting a thread takes about as long as parsing and sending this many bytes. */
 const BYTES_PER_THREAD = 16 * 1024 * 1024
 
-/** An input of this size is parsed and sent before a thread could start. */
+/** An input up to this size can be parsed and sent in less time than it takes to start a thread. */
 const INLINE_BYTES_MAX = 1024 * 1024
 
-/** How many threads suit an input of this size (null if unknown); 0 if it needs none. */
+/** The number of threads to start for an input of this size, which is null if unknown. Returns 0 for a small input. */
 export function threadsFor(bytes: number | null): number {
   const most = Math.max(2, Math.min(usableCores(), THREADS_MAX))
   if (bytes === null) return most
@@ -47,7 +47,7 @@ export interface ProducerPoolOptions {
   threadsCount: number
   handle: WalrusHandle
   topic: Topic
-  /** All streams, those of earlier runs included. */
+  /** All streams, including those of earlier runs. */
   streams: readonly StreamPlace[]
   partitions: number
   keyField: string | undefined
@@ -58,7 +58,7 @@ export interface ProducerPoolOptions {
   onTallied(): void
 }
 
-/** A cut in flight. */
+/** A cut that has been submitted but not yet tallied. */
 interface Flight {
   fileCut: FileCut
   chunksCount: 0 | 1
@@ -84,9 +84,9 @@ export class ProducerPool implements Sink {
   /** Reorders parsed chunks for the sending threads. Used only with packing. */
   readonly #parsed: Sequencer<Parsed>
   readonly #isPacked: boolean
-  /** By stream: one past the last sequence that earlier runs wrote. */
+  /** For each stream, the sequence after the last one that earlier runs wrote. */
   readonly nexts: number[] = []
-  /** By file and stream: how many records were sent. */
+  /** The number of records sent, indexed by file and stream. */
   readonly added: number[][] = []
   #places: readonly Place[] = []
   readonly #buffersFree: Uint8Array<ArrayBuffer>[] = []
@@ -135,7 +135,7 @@ export class ProducerPool implements Sink {
     return pool
   }
 
-  /** Sets each file's streams, and the records that are already in the log, by file and stream. */
+  /** Sets the streams that each file uses. `there` lists the records that are already in the log, indexed by file and stream. */
   async begin(places: readonly Place[], there: readonly (readonly number[][])[]): Promise<void> {
     this.#places = places
     const known = there.flatMap((streams, file) =>
@@ -238,7 +238,7 @@ export class ProducerPool implements Sink {
     else this.#complete(sequence, flight, reply)
   }
 
-  /** Called in the source's order. */
+  /** Called for each chunk in source order. */
   #sendPacks({ flight, reply }: Parsed): void {
     if (this.#isStopped) {
       this.#release(flight)

@@ -9,10 +9,10 @@ interface Stream {
   producer: Producer
   /** `latest` is the stream that last sent to the partition. */
   partition: { number: number; latest: Stream | undefined }
-  /** Checksum chains of the records of earlier runs, and of those of this run. */
+  /** Checksum chains of the records that earlier runs sent, and of the records that this run sent. */
   thereChains: Chain[]
   ownChains: Chain[]
-  /** By file: the sequence ranges that are already in the log. */
+  /** For each file, the sequence ranges that are already in the log. */
   known: Map<number, number[]>
   /** The current file, and its remaining sequence ranges that are already in the log. */
   file: number
@@ -22,7 +22,7 @@ interface Stream {
   isNamed: boolean
 }
 
-/** What an exported record keeps besides its key and value. */
+/** The fields that are preserved from an exported record, other than its key and value. */
 export interface Kept {
   timestamp: number
   headers: Record<string, unknown> | undefined
@@ -43,7 +43,7 @@ export class RecordSender {
   /** Reused for all records, since the producer reads it synchronously. */
   readonly #options: RecordOptions = {}
   #full: Producer | undefined
-  /** A stream that waits until another stream's records in the same partition are acknowledged. */
+  /** The stream that is waiting for another stream's records in the same partition to be acknowledged. */
   #waiting: Stream | undefined
   /** A producer whose records were refused, and the error that its next send threw, if any. */
   #refused: { producer: Producer; error?: unknown } | undefined
@@ -77,13 +77,13 @@ export class RecordSender {
     return [...this.#streams].map(([stream, { producer }]) => ({ stream, next: producer.lastSequence + 1 }))
   }
 
-  /** Skips a file's first records in the stream, which are already in the log. */
+  /** Makes the stream skip those records of a file that are already in the log. */
   skip({ stream, file, ranges }: KnownRecords): void {
     // Copy the ranges, because `trySend` consumes them and the feeding thread may share the array.
     this.#streamOf(stream).known.set(file, [...ranges])
   }
 
-  /** Returns `full` if there is no room; then `await ready()` and try again. Throws, without sending, if the record is unacceptable. */
+  /** Returns `full` if there is no room; the caller should `await ready()` and retry. Throws, without sending, if the record is invalid. */
   trySend(number: number, file: number, value: Uint8Array, key: Key | undefined, hash: number, kept?: Kept): Sent {
     const stream = this.#streamOf(number)
     if (stream.file !== file) {
@@ -198,7 +198,7 @@ export function isTooLarge(error: unknown): error is Error {
   return isWalrusError(error) && error.code === 'RECORD_TOO_LARGE'
 }
 
-/** The same clock in every thread of the process. */
+/** The current time, from a clock that all threads of the process share. */
 export function nowMs(): number {
   return performance.timeOrigin + performance.now()
 }

@@ -23,12 +23,12 @@ export interface IngestProgress {
 interface PlannedInput {
   /** Name of the file. */
   name: string
-  /** Its detected layout. */
+  /** The file's detected layout. */
   layout: RecognisedLayout
 }
 
 interface RecognisedLayout {
-  /** A short description. */
+  /** A short description of the layout. */
   text: string
   /** Notices for the user. */
   notes: readonly string[]
@@ -48,15 +48,15 @@ export interface IngestPlan {
   producers: number
   /** The input files. */
   inputs: readonly PlannedInput[]
-  /** Records that the topic holds already. */
+  /** Number of records already in the topic. */
   appendedTo: number
-  /** How many of those an earlier run ingested from the same input; undefined if this run does not resume one. */
+  /** How many of the existing records an earlier run ingested from the same input; undefined if this run is not resuming. */
   resumed?: number | undefined
 }
 
 /** Callbacks of `ingest`, and a signal to stop it. */
 export interface IngestHooks {
-  /** Ends the run early: sent records are flushed, and the summary reports the position. */
+  /** Ends the run early. Records already sent are flushed, and the summary reports the position reached. */
   signal?: AbortSignal | undefined
   /** Called once, before anything is written. */
   onPlan?: ((plan: IngestPlan) => void) | undefined
@@ -64,6 +64,6 @@ export interface IngestHooks {
   onProgress?: ((progress: IngestProgress) => void) | undefined
   /** Called for each of the first 20 rejected records, as they are found. */
   onReject?: ((reject: Reject) => void) | undefined
-  /** Receives the events of a log on this host, such as those of its object store. */
+  /** Receives the events of a local log, such as object store events. */
   onEvent?: ((event: WalrusEvent) => void) | undefined
 }

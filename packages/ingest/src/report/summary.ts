@@ -18,7 +18,7 @@ export interface LatencyMs {
 export interface WriterSummary {
   /** Number of the writer, from 0. */
   writer: number
-  /** Its partitions, as `topic/partition`. */
+  /** The writer's partitions, as `topic/partition`. */
   partitions: string[]
   /** Records written. */
   records: number
@@ -30,7 +30,7 @@ export interface WriterSummary {
   writes: number
   /** Syncs of segment files. */
   syncs: number
-  /** Latency of its acknowledgements. */
+  /** The writer's acknowledgement latency. */
   ackLatencyMs: LatencyMs
 }
 
@@ -56,9 +56,9 @@ export interface IngestSummary {
   mbPerSecond: number
   /** Number of rejected records. */
   rejected: number
-  /** The first 20 of them, in input order. */
+  /** The first 20 rejected records, in input order. */
   rejects: Reject[]
-  /** Empty lines in files of format `lines`, which are skipped. */
+  /** Number of empty lines skipped in files of format `lines`. */
   emptyLines: number
   /** Whether all records were read back and match the input. */
   verified: boolean
@@ -143,7 +143,7 @@ export function buildSummary(parts: SummaryParts): IngestSummary {
   }
 }
 
-/** The counters since `before`. Latencies cannot be subtracted, and remain those since the log was opened. */
+/** Returns the change in the counters since `before`. Latencies cannot be subtracted, so they cover the time since the log was opened. */
 export function statsSince(before: SummaryParts['stats'], now: SummaryParts['stats']): SummaryParts['stats'] {
   const writers = now.writers.map((writer) => {
     const earlier = before.writers.find((other) => other.writer === writer.writer)

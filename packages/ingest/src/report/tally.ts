@@ -5,11 +5,11 @@ import { type ChunkReject, REJECTS_DESCRIBED_MAX } from '../parse/rejects.js'
 
 /** An input record that was rejected. */
 export interface Reject {
-  /** File that contains it. */
+  /** File that contains the record. */
   file: string
   /** Line number, counted from 1. */
   line: number
-  /** Why it was rejected. */
+  /** Why the record was rejected. */
   reason: string
 }
 
@@ -35,7 +35,7 @@ export interface CutResult {
   there: ContentCheck
   emptyLines: number
   rejectsCount: number
-  /** Lines counted from 0 at the beginning of the cut. */
+  /** Their line numbers are counted from 0 at the start of the cut. */
   rejects: ChunkReject[]
 }
 

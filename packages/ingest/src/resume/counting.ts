@@ -7,15 +7,15 @@ import type { ParsedRecord } from '../parse/parsed-record.js'
 import { ChunkRejects } from '../parse/rejects.js'
 
 export interface Counted {
-  /** By stream. */
+  /** The number of records in each stream. */
   records: number[]
   /** The number of chunks and refusals. */
   cuts: number
 }
 
 /**
- * A key selects its partition's stream. Exported records without a key are grouped by their original partition, which keeps their order.
- * All others use their chunk's stream.
+ * A record with a key goes to the stream of the key's partition. Exported records without a key are grouped by their original partition,
+ * which preserves their order. All other records go to their chunk's stream.
  */
 export function streamOf({ key, exported }: ParsedRecord, streamOfChunk: number, partitions: number): number {
   if (key !== undefined) return partitionOfKey(typeof key === 'string' ? Buffer.from(key) : key, partitions)

@@ -6,7 +6,7 @@ import { gzipContentBytes, gzipTrailerOf, readGzip } from '../gzip.js'
 import { invalid } from '../options.js'
 import type { Identity } from './ingested-files.js'
 
-/** Enough to distinguish two logs with the same beginning, and cheap to read. */
+/** The size of a fingerprint's sample: large enough to distinguish two logs that begin alike, but cheap to read. */
 const FINGERPRINT_BYTES = 64 * 1024
 
 const BEGINNING_BYTES_MIN = 8
@@ -54,7 +54,7 @@ export class FileIdentity {
     return identity
   }
 
-  /** The identity to store once the first `bytes` are ingested. */
+  /** Returns the identity to store after the first `bytes` bytes have been ingested. */
   async upTo(bytes: number): Promise<Identity> {
     const beginnings = this.#beginnings.filter((_, index) => BEGINNING_BYTES_MIN << index <= bytes)
     return { inode: this.inode, bytes, fingerprint: await this.#fingerprint(bytes), beginnings }

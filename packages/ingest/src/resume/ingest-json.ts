@@ -29,7 +29,7 @@ interface ListSource {
     streams: number
   }
   offsets: number[]
-  /** By stream: the first sequence and the record count. `counts` is null if the run is in progress or was killed. */
+  /** The first sequence and the record count of each stream. `counts` is null if the run is in progress or was killed. */
   runs: { firsts: number[]; counts: number[] | null }[]
 }
 

@@ -6,7 +6,7 @@
 import type { Format } from '../format.js'
 import type { Table } from '../layout.js'
 
-/** Ascending ranges of sequences, as pairs of the first one and one past the last. */
+/** Ascending, half-open ranges of sequences, stored as start and end pairs. */
 export type Ranges = number[]
 
 /** The end of a range that a run is still writing. */
@@ -40,15 +40,15 @@ export interface Identity {
 export interface SourceFile extends Identity {
   /** The CRC of all bytes, if a run read the file to its end. Identifies the file after it has been compressed. */
   crc: number | null
-  /** Its last known path. */
+  /** The file's last known path. */
   path: string
   reading: Reading
   /** The file's chunks are distributed over this many streams, starting with `streamFirst`. */
   streams: number
   streamFirst: number
-  /** By partition: the offset before its first record. */
+  /** For each partition, a lower bound on the offsets of the file's records. */
   offsets: number[]
-  /** By stream: the sequences of its records. */
+  /** For each stream, the sequences of the file's records. */
   ranges: Ranges[]
 }
 
@@ -59,7 +59,7 @@ export interface SourceFile extends Identity {
 export interface Group {
   /** Indexes of the files, in reading order. */
   files: number[]
-  /** By stream. */
+  /** For each stream, the sequences of the group's records. */
   ranges: Ranges[]
   /** Earlier versions numbered chunks continuously across files. If this is set, `streamFirst` is valid only for the first file. */
   isNumberedThrough: boolean
@@ -71,7 +71,7 @@ export interface IngestedFiles {
   groups: Group[]
 }
 
-/** The oldest entries above this limit are dropped, and ingesting those files starts over. */
+/** Limit on entries. Beyond it the oldest are dropped, and those files would be ingested again from the start. */
 const FILES_MAX = 10_000
 
 export const nothingIngested = (): IngestedFiles => ({ files: [], groups: [] })
@@ -116,8 +116,8 @@ const joinedAll = (ranges: Ranges[], more: Ranges[]): Ranges[] =>
   })
 
 /**
- * Clamps all ranges to the log. `nexts` is, by stream, one past the last accepted sequence. This closes the open ranges of a killed run,
- * and shortens ranges whose records were lost in a power failure.
+ * Clamps all ranges to what is in the log. `nexts` holds the sequence after the last accepted one in each stream. This closes the open
+ * ranges of a killed run, and shortens ranges whose records were lost in a power failure.
  */
 export function settle({ files, groups }: IngestedFiles, nexts: readonly number[]): IngestedFiles {
   const clamp = (ranges: Ranges[]) => ranges.map((edges, stream) => upTo(edges, nexts[stream]))
@@ -139,7 +139,7 @@ function addRanges(files: SourceFile[], index: number, ranges: Ranges[]): void {
   files[index] = { ...files[index], ranges: joinedAll(files[index].ranges, ranges) }
 }
 
-/** Splits the first file's ranges off a group. `records` is that file's record count by stream, and `cuts` its number of chunks. */
+/** Splits the first file's ranges off a group. `records` is that file's record count per stream, and `cuts` is its number of chunks. */
 export function splitGroup(
   { files, groups }: IngestedFiles,
   group: Group,
@@ -190,7 +190,7 @@ export function begin(
 
 /** A run's result for one file. */
 export interface Done {
-  /** By stream: how many records were sent. */
+  /** The number of records sent to each stream. */
   added: readonly number[]
   crc: number | undefined
 }

@@ -9,7 +9,7 @@ import { type IngestedFiles, nothingIngested } from './ingested-files.js'
 export interface Notes {
   /** The result is empty if no files were ingested, or the topic does not exist yet. */
   read(): Promise<IngestedFiles>
-  /** Resolves once the notes are durable. After `DISK_FULL`, they are unchanged. */
+  /** Resolves once the notes are durable. If it fails with `DISK_FULL`, the stored notes are unchanged. */
   write(ingested: IngestedFiles): Promise<void>
   close?(): Promise<void>
 }
@@ -34,12 +34,12 @@ export function notesInDirectory(directory: string): Notes {
 }
 
 const NOTES_TOPIC = 'walrus-ingest'
-/** Each run reads all of the topic, and only sealed segments are compacted. */
+/** Segments are small, because each run reads the whole notes topic and only sealed segments are compacted. */
 const NOTES_SEGMENT_BYTES = 1024 * 1024
 
 /**
- * Stores the notes in `walrus-ingest`, keyed by topic name, so that any host can resume a run. Instead of a lock, a named producer fences
- * the writes of any earlier run before this one reads the notes.
+ * Stores the notes in `walrus-ingest`, keyed by topic name, so that any host can resume a run. There is no lock. Instead, a named producer
+ * fences the writes of any earlier run before this run reads the notes.
  */
 export async function notesInCluster(walrus: Walrus, topic: string): Promise<Notes> {
   if (topic === NOTES_TOPIC) throw invalid('topic', `${topic} is reserved for ingest progress; name another --topic`)

@@ -16,7 +16,7 @@ export interface PackedLog extends GzipTrailer {
 
 export const isPacked = (file: Input | PackedLog): file is PackedLog => 'input' in file
 
-/** Undefined for any other file, and for one whose beginning is damaged, which is reported when it is opened. */
+/** Returns undefined if the input is not a gzip file, or if its beginning is damaged. The damage is reported when the file is opened. */
 export async function packedLogOf(input: Input): Promise<PackedLog | undefined> {
   const { path, sizeBytes } = input
   if (path === null || sizeBytes === null) return undefined
@@ -33,7 +33,7 @@ export async function packedLogOf(input: Input): Promise<PackedLog | undefined> 
   }
 }
 
-/** Whether its content is exactly what was ingested. Also compares `beginnings`, because the trailer describes only the last member. */
+/** Whether the file contains exactly what was ingested. Also compares `beginnings`, as the trailer covers only the last gzip member. */
 export function isPackedFrom(log: PackedLog, { crc, bytes, beginnings }: SourceFile): boolean {
   return crc === log.crc && bytes % 2 ** 32 === log.bytes && beginnings.every((one, at) => one === log.beginnings[at])
 }

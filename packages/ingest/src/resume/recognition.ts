@@ -83,7 +83,7 @@ export async function recognise(
   return found
 }
 
-/** The entries whose bytes are a prefix of the file, sorted by longest and then by newest. */
+/** The entries whose bytes are a prefix of the file, longest first and then newest first. */
 async function sourcesOf(file: FileIdentity, sources: readonly SourceFile[]): Promise<SourceFile[]> {
   const found: SourceFile[] = []
   for (const source of sources) if (file.mayContinue(source) && (await file.continues(source))) found.unshift(source)
@@ -99,8 +99,8 @@ async function isInPlace(source: SourceFile): Promise<boolean> {
 }
 
 /**
- * Finds the entry for a log that was rotated by copying and truncating. Lines written between those steps are missing from the copy, but
- * may have been ingested. Verification checks that the remaining lines match.
+ * Finds the entry for a log that was rotated by copying and truncating. Lines written between those two steps are missing from the copy, so
+ * the entry may be longer than the file. Verification checks that the remaining lines match.
  */
 function longerCopy(file: FileIdentity, left: ReadonlySet<SourceFile>): SourceFile | undefined {
   const log = logOf(file.path)
@@ -108,7 +108,7 @@ function longerCopy(file: FileIdentity, left: ReadonlySet<SourceFile>): SourceFi
   return [...left].find((source) => isSameLog(file, source) && source.bytes > file.bytes && file.beginsLike(source))
 }
 
-/** Throws if a rotated log is a copy of the beginning of the current log, as it is in the middle of a rotation. */
+/** Throws if a rotated log duplicates the beginning of the current log, which happens in the middle of a rotation. */
 async function checkCopy(file: FileIdentity, files: readonly FileIdentity[]): Promise<void> {
   const path = logOf(file.path)
   const log = path === undefined || path === file.path ? undefined : files.find((other) => other.path === path)
@@ -146,7 +146,7 @@ async function checkReplaced(
     const path = join(directory, name)
     return !named.has(path) && isSameLog({ path: nameUnpacked(path) }, file)
   })
-  // The former log no longer exists, so the user cannot be asked to name it.
+  // The former log no longer exists, so there is no point in asking the user to add it to the run.
   if (others.length === 0) return
   throw changed(
     `${file.path} is a new log, and the former one may have more than the ${former.bytes} bytes that were ingested`,

@@ -24,7 +24,7 @@ import type { Notes } from './notes.js'
 import { isPacked, type PackedLog } from './packed-log.js'
 import { changed, recognise, skippedOf } from './recognition.js'
 
-/** The producer id of a stream. The first stream of every partition has the same id, as does the second, and so on. */
+/** The producer id of a stream. The first streams of all partitions share one id, the second streams share another, and so on. */
 export const streamName = (stream: number, partitions: number): string =>
   `walrus-ingest-${Math.floor(stream / partitions)}`
 
@@ -47,7 +47,7 @@ export interface Place {
 
 export interface ResumptionOptions {
   notes: Notes
-  /** In the order in which they are read. */
+  /** The inputs, in reading order. */
   inputs: readonly (OpenInput | PackedLog)[]
   key: string | undefined
   /** Skip what earlier runs ingested from the same files. */
@@ -60,7 +60,7 @@ export interface ResumptionOptions {
 interface Part {
   input: OpenInput
   identity: FileIdentity
-  /** The index of its entry from earlier runs. */
+  /** The index of the file's entry from earlier runs. */
   known: number | undefined
 }
 
@@ -76,7 +76,7 @@ export class Resumption {
   /** The entries of files that this run ingests again from the start. */
   readonly #replaced: ReadonlySet<number>
   #ingested: IngestedFiles
-  /** By file. */
+  /** Indexed by file. */
   readonly #places: Place[] = []
   readonly #isCopy: boolean[] = []
   #offsets: readonly number[] = []
@@ -95,14 +95,14 @@ export class Resumption {
     this.#replaced = replaced
   }
 
-  /** Throws `INVALID_ARGUMENT` if it is unclear how much of the files was ingested, or they were read with different options. */
+  /** Throws `INVALID_ARGUMENT` if it is unclear how much of each file was ingested, or if an earlier run used different options. */
   static async open(options: ResumptionOptions): Promise<Resumption> {
     const { notes, key, isResume, open } = options
     let ingested = nothingIngested()
     try {
       ingested = await notes.read()
     } catch (error) {
-      // A run that starts over can ignore corrupt notes. It must not overwrite notes just because the cluster did not respond.
+      // A run that starts over can ignore corrupt notes. Rethrow other errors, so that a timeout does not overwrite valid notes.
       if (isResume || !isWalrusError(error) || !['SEGMENT_CORRUPT', 'FORMAT_VERSION'].includes(error.code)) throw error
     }
     const { files } = ingested
@@ -140,8 +140,8 @@ export class Resumption {
   }
 
   /**
-   * Durably records the start of the run. `nexts` is, by stream, one past the last sequence in the log, and `offsets` are the partitions'
-   * ends. Returns the ranges that are already in the log, by file and stream.
+   * Durably records the start of the run. `nexts` holds the sequence after the last stored one in each stream, and `offsets` holds each
+   * partition's end offset. Returns the ranges that are already in the log, indexed by file and stream.
    */
   async begin(nexts: readonly number[], offsets: readonly number[]): Promise<Ranges[][]> {
     const partitions = offsets.length
@@ -161,7 +161,7 @@ export class Resumption {
       this.#places.push({ streams, streamFirst })
       there.push(before?.ranges ?? [])
       if (before && streams > partitions) this.#isOrdered = false
-      // A log that lost its tail in a power failure continues below the offset where the first run began.
+      // If the log lost its tail in a power failure, its end may now be below the offset where the first run began.
       const ownOffsets = offsets.map((offset, partition) => Math.min(offset, before?.offsets[partition] ?? offset))
       this.#offsets = this.#offsets.map((offset, partition) => Math.min(offset, ownOffsets[partition]))
       if (known !== undefined) replaced.add(known)
@@ -194,12 +194,12 @@ export class Resumption {
     await this.#notes.write(this.#ingested)
   }
 
-  /** By file, once the run has begun. */
+  /** The streams that each file uses. Valid once the run has begun. */
   get places(): readonly Place[] {
     return this.#places
   }
 
-  /** By partition: the lowest offset that a record from these files can have. */
+  /** For each partition, the lowest offset that a record from these files can have. */
   get offsets(): readonly number[] {
     return this.#offsets
   }
@@ -310,7 +310,7 @@ async function checkReading(
     throw changed(`${path} was ingested with ${before} for the option ${OPTIONS[name]}`, 'resume with the same value')
   }
   if (bytes >= identity.bytes) return
-  // Appending to a JSON document changes the bytes after its former last record.
+  // A JSON document cannot grow by appending alone: the closing bytes after its last record change too.
   if (reading.format === 'json') {
     throw changed(
       `${path} has grown, and a file of format json cannot be resumed once it grows`,

@@ -61,7 +61,7 @@ class Track {
     this.#chains = chains
   }
 
-  /** Undefined for a record in none of the ranges. */
+  /** Returns undefined if the sequence is outside all ranges. */
   chainOf(sequence: number): Chain | undefined {
     let range = this.#ranges[this.#at]
     while (range !== undefined && sequence >= range.first + range.records) {

@@ -15,7 +15,7 @@ import { isInternalName, type Topics } from './topics.js'
 type Wanted = Item<Request<'Metadata'>['topics']>
 type Described = Item<Response<'Metadata'>['topics']>
 
-/** Limit on topics created by one request. The client retries for the rest. */
+/** Limit on topics created by one request. Any others are created when the client retries. */
 export const AUTO_CREATIONS_MAX = 100
 const ENDPOINT_OF_BROKERS = 1
 
@@ -40,7 +40,7 @@ export async function metadata(
   context: Context,
 ): Promise<Response<'Metadata'>> {
   const { backend } = topics
-  // Version 0 has no null, and asks for all topics with an empty list.
+  // Version 0 does not support null, so an empty list requests all topics.
   const wantsAll = request.topics === null || (context.version === 0 && request.topics.length === 0)
   const wanted = distinct(request.topics ?? [], ({ name, topicId }) => (name ? `name ${name}` : topicId)).map(
     ([one]) => one,
@@ -121,7 +121,7 @@ async function autoCreate(topics: Topics, name: string): Promise<ErrorCode> {
 function partitionsOf(topic: BackendTopic, live: ReadonlySet<number>): NonNullable<Described['partitions']> {
   return Array.from({ length: topic.config.partitions }, (_, partitionIndex) => {
     const { leader, leaderEpoch, replicas, inSyncReplicas } = topic.leadership(partitionIndex)
-    // Clients fail on a leader that is missing from the list of brokers.
+    // Clients fail if a partition's leader is missing from the list of brokers.
     const isLed = live.has(leader)
     return {
       errorCode: isLed ? ErrorCode.NONE : ErrorCode.LEADER_NOT_AVAILABLE,

@@ -25,7 +25,7 @@ const CODES: { [Name in Failure]?: ErrorCode } = {
   'invalid-name': ErrorCode.INVALID_TOPIC_EXCEPTION,
   'owned-topic': ErrorCode.POLICY_VIOLATION,
   storage: ErrorCode.KAFKA_STORAGE_ERROR,
-  // The only code on which admin clients retry automatically.
+  // This is the only error code that admin clients retry automatically.
   unavailable: ErrorCode.NOT_CONTROLLER,
   'unknown-outcome': ErrorCode.REQUEST_TIMED_OUT,
 }

@@ -41,7 +41,7 @@ export async function createTopics(
     const request = newTopicRequest(topics, topic)
     const preview = topics.preview(name, request)
     spend(preview.partitions)
-    // In a real creation, the backend makes these checks.
+    // Without `validateOnly`, the backend runs these checks when it creates the topic.
     if (validateOnly) {
       checkNewTopicName(name, [namesInLowerCase.get(name.toLowerCase()) ?? name])
       topics.backend.checkRequest(request)

@@ -32,7 +32,7 @@ const COMPRESSIONS: Record<string, 'lz4' | 'zstd' | undefined> = {
   lz4: 'lz4',
 }
 
-/** Derives each setting from a config. `segment.ms` must follow `retention.ms`, which is its default. */
+/** Derives each setting from a config. `segment.ms` must be listed after `retention.ms`, because it defaults to that value. */
 const VALUES: Record<string, (config: Equivalents) => string | number> = {
   'retention.ms': ({ retention }) => retention?.ms ?? -1,
   'retention.bytes': ({ retention }) => retention?.bytes ?? -1,

@@ -15,10 +15,10 @@ import type { Surroundings } from './topic-settings.js'
 
 /** The default replication factor, if the cluster has enough nodes. */
 const REPLICAS_DEFAULT = 3
-/** After this time, a broker without a quorum serves reads from its local metadata. */
+/** How long a broker waits for fresh metadata. If it has no quorum, it then serves reads from its local metadata. */
 const CATCH_UP_MS_MAX = 1000
 
-/** Our internal topics and Kafka's. Tools would mistake a topic with one of Kafka's names for the real one. */
+/** The names of our internal topics and of Kafka's. Tools would mistake a user's topic with such a name for Kafka's own. */
 const INTERNAL_TOPICS = [
   CURSOR_TOPIC,
   '__shared_cursors',

@@ -97,7 +97,7 @@ export class EmbeddedBackend implements Backend {
   }
 
   topicById(id: Uint8Array): BackendTopic | undefined {
-    // The getter applies pending changes.
+    // Reading `topics` applies any pending changes.
     const { topics, topicsVersion: version } = this.#log
     if (this.#byId.version !== version) {
       const described = Array.from(topics.values(), (raw) => this.#describe(raw))

@@ -94,7 +94,7 @@ async function serve(thread: StartedThread, hooks: Hooks, message: FromListener)
     try {
       const verdict: unknown = hooks.authorize!(principal, operation, resource)
       if (isPromise(verdict)) {
-        // An unhandled rejection would terminate the process.
+        // Ignore the promise's result, because an unhandled rejection would terminate the process.
         verdict.catch(() => {})
         throw new WalrusError('INVALID_ARGUMENT', 'authorize must return true or false, not a promise; remove async')
       }
@@ -114,7 +114,7 @@ async function serve(thread: StartedThread, hooks: Hooks, message: FromListener)
         report(hooks, { type: 'error', error: new WalrusError('INVALID_ARGUMENT', message) })
       }
     } catch {
-      // The error may quote the password.
+      // The hook's error is not reported, because it may contain the password.
       report(hooks, { type: 'error', error: new Error('authenticate has thrown; catch and log the error inside it') })
       answer.hasFailed = true
     }

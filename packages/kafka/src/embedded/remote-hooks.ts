@@ -8,7 +8,7 @@ import type { KafkaOperation, KafkaResource } from './options.js'
 /** A cached result older than this is still used, but is refreshed in the background. */
 const REFRESH_MS = 1000
 const EXPIRY_MS = 10_000
-/** Waiting for a result blocks all clients. After this timeout, the connection that needs the result is closed. */
+/** How long to wait for a result, which blocks all clients. On a timeout, the connection that needs the result is closed. */
 const WAIT_MS_MAX = 1000
 const ANSWERS_MAX = 10_000
 
@@ -17,7 +17,7 @@ export class RemoteHooks {
   readonly #nowMs: () => number
   readonly #logins = new OpenRequests<string | undefined, undefined>()
   readonly #answers = new Map<string, { cell: Int32Array; askedMs: number }>()
-  /** The request that last timed out. Until it completes, the application is assumed to be blocked, and other requests do not wait. */
+  /** The last request that timed out. Until it completes, the application is assumed to be blocked, and other requests do not wait. */
   #overdue: Int32Array | undefined
 
   constructor(port: MessagePort, nowMs: () => number) {

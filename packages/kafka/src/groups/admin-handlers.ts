@@ -1,4 +1,4 @@
-// Listing, describing and deleting groups. A group of native consumers, or one with only cursors, is shown as a classic one.
+// Lists, describes and deletes groups. A group that has native consumers, or only cursors, is shown as a classic group.
 
 import type { GroupListing, GroupRefusal } from '../group-store.js'
 import { Turns } from '../turns.js'
@@ -163,7 +163,7 @@ export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
         const listing = listings.value.get(id)
         return { errorCode: ErrorCode.NONE, listed: (group ?? listing) && summarize(id, group, listing) }
       })
-      // Clients query every broker, and retry on this code.
+      // Clients query every broker, and retry when they get this error code.
       if (answers.some(({ errorCode }) => errorCode)) return { errorCode: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS }
       const [states, types] = [statesFilter, typesFilter].map(
         (names) => new Set(names.map((name) => name.toLowerCase())),
@@ -184,7 +184,7 @@ export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
 
     ConsumerGroupDescribe: async ({ groupIds, includeAuthorizedOperations }, context) => ({
       groups: await forEachListed<ConsumerDescribed>(groupIds, 'describe', context, ({ group }, groupId, listing) => {
-        // On this code, clients fall back to DescribeGroups.
+        // This error code makes clients fall back to DescribeGroups.
         if (!(group instanceof ConsumerGroup) || isNative(group, listing)) {
           return { errorCode: ErrorCode.GROUP_ID_NOT_FOUND, errorMessage: 'No such group uses the consumer protocol.' }
         }

@@ -271,7 +271,7 @@ export class ClassicGroup implements Group {
     return member
   }
 
-  /** Returns the last response again if the member merely missed it. A join by the leader of a stable group triggers a rebalance. */
+  /** Repeats the last response if the member merely missed it. If the leader of a stable group rejoins, the group rebalances. */
   #rejoin(member: Member, join: Join): JoinAnswer | undefined {
     const isSettled = this.state === 'CompletingRebalance' || (this.state === 'Stable' && member.id !== this.#leader)
     return isSettled && isSameProtocols(member.profile.protocols, join.protocols) ? this.#joinAnswer(member) : undefined
@@ -288,7 +288,7 @@ export class ClassicGroup implements Group {
     const isSame = names(member.profile) === names(join) && isSameList(member.profile.topics, join.topics)
     if (this.state !== 'Stable' || !isSame) return undefined
     const answer = this.#joinAnswer(member)
-    // Hide from an older client that it is the leader, or it would compute assignments that the stable group ignores.
+    // Do not tell an older client that it is the leader, or it would compute assignments that the stable group ignores.
     if (!join.canSkipAssignment) return { ...answer, leader: formerLeader, members: [] }
     return { ...answer, skipAssignment: member.id === this.#leader }
   }

@@ -72,7 +72,7 @@ export function classicHandlers(coordinator: GroupCoordinator): Handlers {
         if (request.protocols.length > PROTOCOLS_MAX || (!isClassic && group?.memberCount)) {
           return reply(refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL))
         }
-        // Checked here too, so that no oversized subscription is parsed.
+        // Check the size here as well, so that an oversized subscription is never parsed.
         if (sumOf(request.protocols, ({ metadata }) => metadata.length) > GROUP_BYTES_MAX) {
           return reply(refused(ErrorCode.GROUP_MAX_SIZE_REACHED))
         }

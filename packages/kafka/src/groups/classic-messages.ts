@@ -14,7 +14,7 @@ export interface Profile extends Client {
   readonly rebalanceMs: number
   /** In order of preference. */
   readonly protocols: readonly Protocol[]
-  /** For a consumer, the subscribed topics that it may read. */
+  /** For a consumer, the subscribed topics that it has permission to read. */
   readonly topics: readonly string[]
 }
 
@@ -26,7 +26,7 @@ export interface Join extends Profile {
   readonly protocolType: string
   /** The client understands MEMBER_ID_REQUIRED (KIP-394). */
   readonly canRejoinWithId: boolean
-  /** The client can lead without assigning (KIP-814). */
+  /** The client can act as the leader without computing assignments (KIP-814). */
   readonly canSkipAssignment: boolean
 }
 

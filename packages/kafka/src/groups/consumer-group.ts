@@ -43,7 +43,7 @@ export interface ConsumerMember {
   epoch: number
   /** The epoch in the member's last heartbeat. The member resends it if the response was lost. */
   reportedEpoch: number
-  /** Commits from this epoch on are valid. */
+  /** The earliest epoch that is accepted in this member's commits. */
   firstEpoch: number
   /** A static member has left in order to restart. Its partitions are reserved until its session expires. */
   isAway: boolean
@@ -130,7 +130,7 @@ export class ConsumerGroup implements Group {
     return Math.min(...this.members.map(deadlineOf))
   }
 
-  /** The sender's settings after this heartbeat, which omits unchanged fields. */
+  /** Returns the sender's full settings after this heartbeat. A heartbeat contains only the fields that changed. */
   settingsAfter(heartbeat: ConsumerHeartbeat): ConsumerSettings {
     const known = heartbeat.generation === JOIN_EPOCH ? undefined : this.#members.get(heartbeat.memberId)
     return { ...(known?.settings ?? NO_SETTINGS), ...heartbeat.settings }
@@ -200,7 +200,7 @@ export class ConsumerGroup implements Group {
     const haveTopicsChanged = this.#refreshTopics(lookUp)
     if (known === undefined || hasResubscribed || haveTopicsChanged) this.#isOutdated = true
     if (!mayDefer) this.settle()
-    // A new member needs an epoch of its own, even without partitions.
+    // A new member needs a new epoch, even if it gets no partitions.
     else if (known === undefined) this.generation++
     const hasMoved = this.#reconcile(member, epoch === JOIN_EPOCH ? new Set() : owned, nowMs)
     // A client that missed a response resends all fields.
@@ -263,7 +263,7 @@ export class ConsumerGroup implements Group {
     return [...this.#members.values()].find((member) => member.instanceId === instanceId)
   }
 
-  /** A known member keeps its target. It has either released its partitions, or is a restarted static member. */
+  /** A known member keeps its target when it rejoins. Such a member has released its partitions, or is a restarted static member. */
   #join({ memberId, instanceId }: ConsumerHeartbeat, known: ConsumerMember | undefined): ConsumerMember {
     const member: ConsumerMember = known ?? {
       id: memberId,

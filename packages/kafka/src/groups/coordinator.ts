@@ -15,7 +15,7 @@ const COMMIT_VERSION_WITH_EPOCH = 9
 /** How many group records to try to evict before a new group is refused. */
 const EVICTION_ATTEMPTS_MAX = 8
 
-/** For a request with at least this many groups, all groups are listed in one store call. */
+/** If a request names at least this many groups, one store call lists all groups instead of querying each. */
 const LISTED_GROUPS_MIN = 16
 
 /** The delay before groups are reloaded after a store failure, unless a request reloads them first. */
@@ -76,7 +76,7 @@ export class GroupCoordinator {
   ): Promise<Outcome<T>> {
     const commit: Step<Outcome<T> | Promise<Outcome<T>>> = ({ group, term }, reply) => {
       const hasEpochs = sender.version >= COMMIT_VERSION_WITH_EPOCH
-      // The group may have expired or been lost with the log's tail. The Java client rejoins only on UNKNOWN_MEMBER_ID.
+      // The group may have expired, or been lost when the log lost its tail. The Java client rejoins only on UNKNOWN_MEMBER_ID.
       const missing = sender.memberId === '' ? ErrorCode.GROUP_ID_NOT_FOUND : ErrorCode.UNKNOWN_MEMBER_ID
       const unknown = hasEpochs ? missing : ErrorCode.ILLEGAL_GENERATION
       let error = group?.checkCommit(sender, this.backend.clock.nowMs()) ?? (sender.generation < 0 ? 0 : unknown)
@@ -119,7 +119,7 @@ export class GroupCoordinator {
     return flatten(outcome)
   }
 
-  /** Every group with a record, members or cursors, and its listing from the cursor log. Empty if this is not the coordinator. */
+  /** Lists every group that has a record, members or cursors, with its cursor log listing. Empty if this is not the coordinator. */
   async list(): Promise<Outcome<Map<string, GroupListing | undefined>>> {
     const tenure = await this.#tenure()
     if (tenure === undefined) return { value: new Map() }
@@ -131,7 +131,7 @@ export class GroupCoordinator {
     return { value: groups }
   }
 
-  /** Lists all groups that have cursors in one store call. Undefined if the caller must query each group separately. */
+  /** Uses one store call to list all groups that have cursors. Returns undefined if the caller must query each group separately. */
   async listings(groupCount: number): Promise<ReadonlyMap<string, GroupListing> | undefined> {
     if (groupCount < LISTED_GROUPS_MIN) return undefined
     const listings = await (await this.#tenure())?.term.list(null).catch(() => undefined)

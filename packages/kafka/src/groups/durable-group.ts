@@ -29,7 +29,7 @@ export interface Tenure {
   /** When a group is loaded from the store, its members' sessions are counted from this time. */
   sinceMs: number
   bytes: number
-  /** Groups that were dropped while they may have held a claim. They must be reloaded to release it. */
+  /** Groups that were dropped from memory while they may have held a claim. They must be reloaded to release the claim. */
   readonly failed: Set<string>
   /** Called after a group was added to `failed`. */
   onFailure(): void
@@ -48,7 +48,7 @@ const CLAIM_ERRORS: Readonly<Record<GroupRefusal, number>> = {
 
 const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** Drops the group, and fails its pending requests with this code. */
+/** Thrown to drop the group from memory and fail its pending requests with `errorCode`. */
 class Dropped extends Error {
   constructor(
     readonly errorCode: number,
@@ -66,9 +66,9 @@ export class DurableGroup {
   #isRunning = false
   #isDropped = false
   readonly #steps: (() => void | Promise<void>)[] = []
-  /** The steps remaining before the next write. */
+  /** The number of steps to run before the next write. */
   #stepsLeft = 0
-  /** A function to fail each pending request. */
+  /** For each pending request, a function that fails it. */
   readonly #open = new Set<(reason: unknown) => void>()
   /** Responses that wait for the next write. */
   readonly #answers: (() => void)[] = []
@@ -114,14 +114,14 @@ export class DurableGroup {
     })
   }
 
-  /** Replaces a group without members. The new one is stored when it first changes. */
+  /** Replaces an empty group with `group`, which is not stored until it first changes. */
   replace<G extends Group>(group: G): G {
     this.#storedRevision = (this.#group?.revision ?? 0) === this.#storedRevision ? group.revision : -1
     this.#group = group
     return group
   }
 
-  /** Deletes the record of a group without members, and leaves its cursors. */
+  /** Deletes an empty group's record, but keeps its cursors. */
   forget(): void {
     this.#group = undefined
     this.#storedRevision = -1
@@ -160,7 +160,7 @@ export class DurableGroup {
     return null
   }
 
-  /** Deletes a group without members, with its cursors. */
+  /** Deletes an empty group and its cursors. */
   async remove(): Promise<GroupRefusal | 'unknown' | null> {
     await this.#store()
     const refusal = await this.call(this.term.remove(this.#id))
@@ -266,7 +266,7 @@ export class DurableGroup {
     if (revision !== this.#storedRevision) {
       const record = this.#group === undefined ? null : encodeGroup(this.#group, GROUP_RECORD_BYTES_MAX)
       if (record === undefined) throw new Dropped(ErrorCode.GROUP_MAX_SIZE_REACHED)
-      // Update this first, because a failed write may still have taken effect.
+      // Update `recorded` before the write, because a failed write may still have taken effect.
       this.#tenure.recorded.delete(this.#id)
       this.#tenure.recorded.add(this.#id)
       await this.call(this.term.save(this.#id, record))

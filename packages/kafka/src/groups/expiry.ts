@@ -1,4 +1,4 @@
-// Deletes the groups that have had no members and no commits for the retention time, with their offsets.
+// Deletes groups and their offsets once they have had no members and no commits for the retention time.
 
 import type { GroupCoordinator } from './coordinator.js'
 

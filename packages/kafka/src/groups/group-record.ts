@@ -8,7 +8,7 @@ import type { ConsumerRecord } from './consumer-messages.js'
 import type { Group } from './group.js'
 
 const PLAIN = 0
-/** The members of a large group repeat the same names, too far apart for gzip's window. */
+/** Brotli is used because a large group's members repeat the same names, and the repeats are too far apart for gzip's window. */
 const BROTLI = 1
 const PLAIN_BYTES_MAX = 16 * 1024
 const JSON_BYTES_MAX = 32 * 1024 * 1024

@@ -28,7 +28,7 @@ export interface Group {
   /** The size counted against `GROUP_BYTES_MAX`. */
   readonly bytes: number
   readonly sessionMs: number
-  /** When `expire` next has something to do. Infinity if never. */
+  /** The next time at which `expire` must be called, or Infinity if there is no deadline. */
   readonly deadlineMs: number
   expire(nowMs: number): void
   /** Does the work deferred by a series of requests. Called before the group is stored. */

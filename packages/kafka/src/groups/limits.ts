@@ -1,8 +1,8 @@
 import { GROUP_RECORD_BYTES_MAX } from '@walrus-log/core'
 
-/** Limit on groups with a stored record. At the limit, a new group evicts an empty group's record, but not its cursors. */
+/** Limit on groups with a stored record. At the limit, a new group evicts an empty group's record. That group's cursors are kept. */
 export const GROUPS_MAX = 10_000
-/** Per group. Most requests take time in proportion to the number of members. */
+/** Limit on members per group. Most requests take time in proportion to the number of members. */
 export const MEMBERS_MAX = 1000
 /** Limit on a group's names, subscriptions and assignments. The remaining eighth of the record is for encoding overhead. */
 export const GROUP_BYTES_MAX = (GROUP_RECORD_BYTES_MAX / 8) * 7
@@ -22,7 +22,7 @@ export const SESSION_MS_MAX = 30 * 60_000
 
 /** In the consumer protocol, the coordinator sets the session timeout. This is Kafka's default. */
 export const CONSUMER_SESSION_MS = 45_000
-/** Bounds how late a member learns that it must revoke a partition. This is the classic clients' default. */
+/** The heartbeat interval, which bounds how late a member learns that it must revoke a partition. Classic clients use the same default. */
 export const HEARTBEAT_MS = 3000
-/** For a member that waits for a partition which another member still owns. */
+/** The heartbeat interval of a member that is waiting for another member to release a partition. */
 export const WAITING_HEARTBEAT_MS = 250

@@ -4,7 +4,7 @@ import { isErrorOf } from '@walrus-log/core'
 import { PATTERN_LENGTH_MAX, PATTERN_WORK_MAX } from './limits.js'
 import { TopicPattern } from './topic-pattern.js'
 
-/** Above this limit, the least recently used pattern is evicted. */
+/** Limit on cached patterns. Beyond it, the least recently used pattern is evicted. */
 const PATTERNS_MAX = 128
 
 interface Matches {

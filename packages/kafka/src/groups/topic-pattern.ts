@@ -1,7 +1,7 @@
-// Regular expressions of subscriptions, in RE2's syntax. They come from clients, and JavaScript's engine backtracks, so
-// they run as a Thompson automaton here: the time is at most the pattern's size times the name's length.
+// Matches topic names against subscription patterns in RE2 syntax. Clients supply the patterns, so JavaScript's backtracking engine is
+// unsafe. A Thompson automaton is used instead, whose time is bounded by the pattern's size times the name's length.
 
-/** Counted after repetitions such as `{3}` are expanded. */
+/** Limit on automaton states, counted after repetitions such as `{3}` are expanded. */
 const STATES_MAX = 16_384
 /** As in RE2. */
 const REPEAT_MAX = 1000
@@ -36,7 +36,7 @@ const ASSERTIONS: Readonly<Record<string, Assertion>> = {
   '\\B': (name, at) => !isBoundary(name, at),
 }
 
-/** Topic names have only letters, digits, `.`, `_` and `-`, so these list no other characters. */
+/** Topic names contain only letters, digits, `.`, `_` and `-`, so these classes omit all other characters. */
 const POSIX_CLASSES = new Map(
   Object.entries({
     alnum: 'a-zA-Z0-9',

@@ -83,7 +83,7 @@ export async function offsetDelete(
   fail(checked.filter(isInUse), ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
   const free = checked.filter((each) => !isInUse(each))
   await write(term, groupId, free, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
-  // Clients retry a deletion only on a top-level error.
+  // Clients retry a deletion only if the error is at the top level of the response.
   const retriable = checked.find(
     ({ errorCode }) => errorCode === ErrorCode.NOT_COORDINATOR || errorCode === REFUSALS.busy,
   )

@@ -41,7 +41,7 @@ export async function offsetFetch(
   return { topics: answers(topics ?? [], new Map(), () => found) }
 }
 
-/** Resolves to the group's offsets, or to an error code. `hasNone`: the group is known to have no cursors. */
+/** Resolves to the group's offsets, or to an error code. `hasNone` means that the group is known to have no cursors. */
 async function fetchGroup(
   parts: OffsetParts,
   { groupId, memberId, memberEpoch, topics }: GroupRequest,

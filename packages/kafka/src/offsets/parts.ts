@@ -17,7 +17,7 @@ export interface Membership {
   ): Promise<Checked<Value>>
   /** Resolves to an error code. */
   checkFetch(groupId: string, member: { memberId: string | null; memberEpoch: number }): Promise<number>
-  /** The groups that have cursors, if `groupCount` is so large that listing all groups is cheaper. */
+  /** Lists the groups that have cursors. Undefined if `groupCount` is small enough that querying each group is cheaper. */
   listings(groupCount: number): Promise<ReadonlyMap<string, unknown> | undefined>
   subscribedTopics(groupId: string): Promise<Checked<ReadonlySet<string>>>
 }
@@ -50,7 +50,7 @@ export function partitionKey(
   return { topic, createdMs: config.createdMs, partition }
 }
 
-/** Removes duplicates, each of which would cost a read or a write. A short list is not worth the check. */
+/** Removes duplicates, each of which would cost a read or a write. Short lists are not checked. */
 export const withoutRepeats = <Key extends PartitionKey>(keys: Key[]): Key[] =>
   keys.length <= PARTITIONS_MAX ? keys : [...new Map(keys.map((key) => [textOf(key), key])).values()]
 

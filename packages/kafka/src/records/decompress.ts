@@ -15,7 +15,7 @@ export type Compression = (typeof COMPRESSIONS)[number]
 /** Java's Snappy streams begin with this magic and two 4-byte version numbers. Each block is prefixed with its length. */
 const SNAPPY_STREAM_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1')
 const SNAPPY_STREAM_HEADER_BYTES = SNAPPY_STREAM_MAGIC.length + 8
-/** The output limit for the first attempt at an LZ4 frame. The workspace holds this much without growing. */
+/** The output limit for the first attempt to decompress an LZ4 frame. The workspace holds this much without growing. */
 const LZ4_USUAL_BYTES = 2 * 1024 * 1024
 
 export interface Span {

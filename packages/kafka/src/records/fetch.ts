@@ -17,7 +17,7 @@ type PartitionResponse = Item<Item<Response<'Fetch'>['responses']>['partitions']
 
 /** Limit on the record bytes in a response, unless its first record alone is larger. */
 export const FETCH_BYTES_MAX = 8 * 1024 * 1024
-/** The limit while many responses are unread. */
+/** The lower limit that applies while clients have left many responses unread. */
 const CONGESTED_BYTES_MAX = 64 * 1024
 /** The minimum read size, so that hidden records are skipped quickly even if the client's limit is small. */
 const READ_BYTES_MIN = 16 * 1024
@@ -25,7 +25,7 @@ const READ_BYTES_MIN = 16 * 1024
 const CATCHING_UP_BYTES = 64 * 1024
 const TOPIC_ID_VERSION_MIN = 13
 const READ_COMMITTED = 1
-/** Producers retry on these codes, but the Java consumer throws. */
+/** Producers retry on these error codes, but the Java consumer throws an exception. */
 const UNEXPECTED_CODES: readonly ErrorCode[] = [ErrorCode.LEADER_NOT_AVAILABLE, ErrorCode.REQUEST_TIMED_OUT]
 
 /** One partition of a request, and what has been read for it. */
@@ -223,7 +223,7 @@ class Fetch {
     const partitionIndex = asked.partition
     if (errorCode !== ErrorCode.NONE) {
       const currentLeader = topic && redirects.leaderFor(errorCode, topic.config.name, partitionIndex)
-      // Some clients fail on null records.
+      // Some clients fail if `records` is null.
       return { partitionIndex, errorCode, highWatermark: -1, currentLeader, abortedTransactions: [], records: [] }
     }
     return {

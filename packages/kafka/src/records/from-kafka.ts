@@ -30,7 +30,7 @@ export interface BatchRules {
 }
 
 export interface TranscodedBatch {
-  /** Several batches if the timestamps are too far apart for one. Valid until this thread transcodes again. */
+  /** The result, split into several batches if the timestamps are too far apart. Valid until this thread transcodes again. */
   readonly batches: NewBatch[]
   readonly producer: KafkaProducer | undefined
 }
@@ -41,7 +41,7 @@ const TIMESTAMP_MAX = 8.64e15
 const TRANSCODED_BYTES_MAX = 64 * 1024 * 1024
 /** Limit on the native batches that one Kafka batch is split into. Each costs a header and a producer table entry. */
 const PARTS_MAX = 16_384
-/** Limit on invalid records reported per request, beyond the first of each batch. librdkafka's default batch holds this many. */
+/** Limit on invalid records reported per request, not counting the first of each batch. Equals librdkafka's default batch size. */
 export const FAULTS_MAX = 10_000
 
 const VALUE_CHECKS: Record<Codec, ((bytes: Uint8Array, from: number, end: number) => boolean) | undefined> = {
@@ -103,7 +103,7 @@ function producerOf(view: DataView): KafkaProducer | undefined {
   const epoch = view.getInt16(kafka.PRODUCER_EPOCH_AT)
   const sequenceFirst = view.getInt32(kafka.BASE_SEQUENCE_AT)
   if (epoch < 0 || sequenceFirst < 0) throw invalid('a batch with a producer id needs an epoch and a sequence')
-  // Any other id could belong to a native producer.
+  // Accept only ids in the Kafka range, because any other id could belong to a native producer.
   if (!isKafkaProducerId(id)) throw new Refusal('UNKNOWN_PRODUCER_ID', 'InitProducerId has not issued this producer id')
   return { id, epoch, sequenceFirst }
 }
@@ -232,7 +232,7 @@ class RecordTranscoder {
     return workspace.copy(from, to, length)
   }
 
-  /** A length that fits the rest of the record, or -1 for null. Kafka reads any negative length as null. */
+  /** Reads a length, which must fit in the rest of the record. Returns -1 for null; as in Kafka, any negative length means null. */
   #length(): number {
     const length = this.#varint()
     if (length > this.#end - this.#at) throw this.#malformed()

@@ -28,7 +28,7 @@ export async function findPartition(
   throw new Refusal(reason, `the leader epoch is ${partition.leaderEpoch}`)
 }
 
-/** Within this time, any running consumer notices that it has been removed from its group. */
+/** The time within which any running consumer notices that it has been removed from its group. */
 const REJOIN_MS = 5 * 60_000
 /** For each connection, the divergences that its fetches have already been checked against. */
 const seenDivergences = new WeakMap<object, WeakSet<Divergence>>()

@@ -13,7 +13,7 @@ const HAS_DICTIONARY = 0b1
 /** Magic, flags, block size and header checksum. */
 const FRAME_HEADER_BYTES = 7
 const MATCH_BYTES_MIN = 4
-/** A length of this value continues in the following bytes. */
+/** If a length field has this value, the length continues in the following bytes. */
 const LENGTH_CONTINUES = 15
 /** Up to this length, a loop is faster than `copyWithin`. */
 const LOOP_BYTES_MAX = 64
@@ -91,7 +91,7 @@ function decompressBlock(
       to = copy(bytes, view, to - distance, to, length)
     else to = repeat(bytes, view, to - distance, to, length)
   }
-  // A block ends with literals.
+  // A valid block must end with literals.
   return MALFORMED
 }
 

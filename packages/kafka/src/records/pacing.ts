@@ -3,13 +3,13 @@
 import type { Clock } from '@walrus-log/core'
 import { nextTurn } from '../turns.js'
 
-/** A few milliseconds of work at worst, such as checking JSON. */
+/** The bytes processed before yielding. At worst, as when checking JSON, this takes a few milliseconds. */
 export const TURN_BYTES = 1024 * 1024
-/** Each read counts as at least this much. */
+/** Each read is counted as at least this many bytes. */
 const READ_BYTES_MIN = 4096
-/** Each append counts as at least this much. */
+/** Each append is counted as at least this many bytes. */
 const APPEND_BYTES_MIN = 1024
-/** Limit on the bytes that decompression adds to in-flight requests, which can grow a thousandfold. */
+/** Limit on the bytes that decompression adds to in-flight requests. Decompression can enlarge a request a thousandfold. */
 export const INFLATED_BYTES_MAX = 128 * 1024 * 1024
 
 export class ReadPace {
@@ -40,7 +40,7 @@ export class AppendQueue {
   #head = 0
   /** Bytes processed since the queue last yielded. */
   #workedBytes = 0
-  /** Bytes held by in-flight appends, in excess of their size as sent. */
+  /** The extra bytes that in-flight appends occupy, beyond their size on the wire. */
   #inflatedBytes = 0
 
   constructor(clock: Pick<Clock, 'soon'>) {

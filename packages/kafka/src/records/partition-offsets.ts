@@ -89,7 +89,7 @@ export function offsetForLeaderEpochHandler(backend: Backend): Handler<'OffsetFo
           const topic = findTopic(backend, context, 'describe', name)
           requireOnce(name, index)
           const partition = await findPartition(backend, topic, index, currentLeaderEpoch)
-          // A client interprets an end below its position as data loss, so the end must not be stale.
+          // A client assumes data loss if the end offset is below its position, so the end offset must not be stale.
           await partition.confirmedOffsets()
           const found = leaderEpoch < 0 ? undefined : partition.endOfEpoch(leaderEpoch)
           return { partition: index, leaderEpoch: found?.leaderEpoch, endOffset: found?.end }
@@ -147,7 +147,7 @@ async function deleteRecords(
   return partition.trim(before)
 }
 
-/** Returns a function that refuses partitions that a request lists more than once. Each duplicate would cost a search or a sync. */
+/** Returns a function that refuses a partition if the request lists it more than once. Each duplicate would cost a search or a sync. */
 function repeatsIn(named: readonly [topic: string, index: number][]): (topic: string, index: number) => void {
   const seen = new Set<string>()
   const keys = named.map(([topic, index]) => `${topic}/${index}`)
@@ -157,10 +157,10 @@ function repeatsIn(named: readonly [topic: string, index: number][]): (topic: st
   }
 }
 
-/** The number of partitions per round of leadership confirmations. A request may list far more than should be read concurrently. */
+/** How many partitions are processed at once, sharing one round of leadership confirmations. A request may list far more. */
 const AT_ONCE = 16
 
-/** Maps the topics and partitions of one request. */
+/** Returns a `map` function for one request's topics and partitions, with limited concurrency. */
 function mapperOf({ clock }: Backend): Turns['map'] {
   const turns = new Turns(clock)
   return (items, map) => turns.map(items, map, AT_ONCE)

@@ -1,4 +1,4 @@
-// Produce and InitProducerId. `acks` never weakens a topic's durability: 1 and -1 wait for it, and 0 only omits the response.
+// Produce and InitProducerId. `acks` never weakens a topic's durability: 1 and -1 both wait for it, and 0 merely omits the response.
 
 import { newKafkaProducerId } from '@walrus-log/core'
 import type { Backend, BackendPartition, BackendTopic, KafkaProducer } from '../backend.js'

@@ -7,7 +7,7 @@ import type { Clock } from '@walrus-log/core'
 import type { BackendPartition, BackendTopic } from '../backend.js'
 import { type KafkaBatches, type Selection, toKafka } from './to-kafka.js'
 
-/** For all consumers together. */
+/** Limit on the bytes read ahead for all consumers combined. */
 const READ_AHEAD_BYTES_MAX = 16 * 1024 * 1024
 /** Unused entries are dropped after this time. */
 const KEEP_MS = 1000
@@ -27,7 +27,7 @@ export class ReadAhead {
   readonly #clock: Pick<Clock, 'soon' | 'after'>
   readonly #entries = new Map<string, Entry>()
   #bytes = 0
-  /** Resolves in the turn in which the latest read starts. */
+  /** Resolves in the event loop turn in which the most recently scheduled read starts. */
   #turn = Promise.resolve()
 
   constructor(clock: Pick<Clock, 'soon' | 'after'>) {

@@ -1,4 +1,4 @@
-// Kafka clients do not see redriven dead letters, so they may take over a group only once it has handled all of them.
+// Kafka clients do not see redriven dead letters, so they may take over a group only after the group has handled all such letters.
 
 import {
   BATCH_HEADER_BYTES,

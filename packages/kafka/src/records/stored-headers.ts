@@ -5,7 +5,7 @@ import { isUint8Array, type RecordParts, type Region, toJson } from '@walrus-log
 import { putVarint, varintBytes } from './kafka-batch.js'
 import { BINARY, head, MAP, NIL, readHead, STRING } from './msgpack.js'
 
-/** Carries the raw bytes of headers that cannot be decoded. Only a faulty producer writes such headers. */
+/** The header that carries the raw bytes of undecodable headers. Only a faulty producer writes undecodable headers. */
 const UNDECODABLE_HEADER = 'walrus-undecodable'
 
 /**

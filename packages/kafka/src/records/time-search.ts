@@ -9,7 +9,7 @@ export interface TimedRecord {
 }
 
 const READ_BYTES = 16 * 1024
-/** Counted for each search of the index, which reads about this much. */
+/** The bytes counted for each index search, which is roughly what a search reads. */
 const SEARCH_BYTES = 256 * 1024
 
 /** Finds visible records by timestamp. Timestamps need not increase with the offset. */

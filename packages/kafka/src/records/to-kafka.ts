@@ -39,7 +39,7 @@ export interface Selection {
   readonly bytesMax: number
   /** Whether to include the first record even if it exceeds `bytesMax`. */
   readonly takesOne: boolean
-  /** Caps the epoch of each batch. After seeing a later epoch, a client would reject metadata until the metadata caught up. */
+  /** An upper bound on each batch's epoch. A client that saw a later epoch would reject our metadata until it reached that epoch. */
   readonly leaderEpoch: number
 }
 
@@ -128,7 +128,7 @@ class BatchWriter {
     if (lastOffset < first) return undefined
     const stored = batchEpoch(region, batchAt)
     if (stored !== this.#storedEpoch) {
-      // A filler batch from compaction may span several epochs. Its header contains the last one.
+      // A filler batch from compaction may span several epochs. Its header contains the last of those epochs.
       const epoch = Math.min(this.#epochs.epochOfBatch(stored, lastOffset), leaderEpoch)
       if (epoch !== this.#epoch) this.#closeBatch()
       this.#epoch = epoch
@@ -207,7 +207,7 @@ class BatchWriter {
       headersBytes = converted.length
     }
 
-    // Both deltas stay within 32 bits.
+    // Start a new batch if either delta would not fit in 32 bits.
     if (offset - this.#baseOffset >= 2 ** 31 || Math.abs(timestamp - this.#baseTimestamp) >= 2 ** 31) this.#closeBatch()
     const isFirst = this.#batchAt === NO_BATCH
     const offsetDelta = isFirst ? 0 : (offset - this.#baseOffset) | 0
@@ -257,7 +257,7 @@ class BatchWriter {
   }
 
   #moveWindow(from: number): void {
-    // Start at the key if it is close, because the headers are stored before the value but are written after it.
+    // Start the window at the key if it is near, because headers are stored before the value but are written after the value.
     this.#windowFrom = from - this.#record.keyAt <= WINDOWED_BYTES_MAX ? this.#record.keyAt : from
     this.#windowTo = Math.min(this.#windowFrom + WINDOW_BYTES, this.#stored.to)
     workspace.put(0, this.#region.view(this.#windowFrom, this.#windowTo - this.#windowFrom))

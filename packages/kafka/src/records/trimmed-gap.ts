@@ -59,7 +59,7 @@ async function search(
     const files = sourceOf(reader, end)
     const found = await searchBack(name, files, oldest, first, pace)
     if (found !== undefined) return found
-    // The last record was in a removed segment. A consumer can have been caught up only if the oldest remaining one has no record.
+    // The last record was in a removed segment. A consumer there was caught up only if the oldest remaining segment has no record.
     const oldestEnd = Math.min(second, end)
     const isEmpty = oldest < oldestEnd && (await searchBack(name, files, first, oldestEnd, pace)) === undefined
     return isEmpty ? 0 : start

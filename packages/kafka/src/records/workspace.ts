@@ -1,6 +1,6 @@
 import { viewOf } from './kafka-batch.js'
 
-/** Enough for the input and output of a batch of the default maximum size. */
+/** The size that the buffer keeps between uses: enough for the input and output of a batch of the default maximum size. */
 const KEPT_BYTES = 4 * 1024 * 1024
 /** Up to this length, a loop is faster than `copyWithin`. */
 const LOOP_BYTES_MAX = 48

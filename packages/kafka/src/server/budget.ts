@@ -1,4 +1,4 @@
-/** Identifies a connection. Calling it makes the connection try to read again. */
+/** A callback that makes a connection try to read again. It also identifies the connection. */
 type Reader = () => void
 
 /**
@@ -15,7 +15,7 @@ export class Budget {
     this.#bytesMax = bytesMax
   }
 
-  /** If this returns false, `reader` is called when it should try again. `isStarved` means that it has only an incomplete request. */
+  /** If this returns false, `reader` is called when it should retry. `isStarved` means that its only request is incomplete. */
   mayRead(reader: Reader, isStarved: boolean): boolean {
     if (this.usedBytes < this.#bytesMax) return true
     if (isStarved) this.#overdrawn ??= reader

@@ -56,7 +56,7 @@ export class Connection implements DispatcherConnection {
   #heldBytes = 0
   #isReading = true
   #isAdvancing = false
-  /** A request in `#running` ends the connection, so no other may start. */
+  /** Set if a request in `#running` will close the connection, so that no further request starts. */
   #hasLastOutcome = false
   #activeMs: number
   #closeByMs = NEVER
@@ -257,7 +257,7 @@ export class Connection implements DispatcherConnection {
       socket.cork()
       process.nextTick(() => socket.uncork())
     }
-    // Free the buffers explicitly, as collecting them is costly. Only a real socket is done with them when it calls back.
+    // Free the buffers explicitly, as garbage collection is costly. This is safe in the write callback only for a real socket.
     const frees = ownsParts && socket instanceof Socket
     for (const part of parts) socket.write(part, frees ? () => freeBytes(part) : undefined)
     if (socket.writableNeedDrain) this.#options.unread.note(this.#evict, socket.writableLength)

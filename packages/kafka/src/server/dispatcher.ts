@@ -77,7 +77,7 @@ export class Dispatcher {
     return this.#session !== undefined
   }
 
-  /** Must settle before the first `dispatch`. */
+  /** The result must settle before `dispatch` is first called. */
   start(): Outcome | Promise<Outcome> {
     const settle = (verdict: Verdict): Outcome => {
       if (typeof verdict === 'object') this.#begin(verdict)
@@ -150,7 +150,7 @@ export class Dispatcher {
   #apiVersions({ version, correlationId }: RequestHeader, frame: Buffer): Outcome {
     const apiKeys = announcedApis(this.#options.handlers).map((name) => ({
       apiKey: APIS[name].key,
-      // Unless Produce is announced from version 0, librdkafka 2.0 sends gzip, snappy and LZ4 uncompressed.
+      // Unless Produce is announced from version 0, librdkafka 2.0 disables gzip, snappy and LZ4 compression.
       minVersion: name === 'Produce' ? 0 : APIS[name].versions[0],
       maxVersion: APIS[name].versions[1],
     }))
@@ -253,7 +253,7 @@ function bareFrame(bytes: Buffer): Uint8Array[] {
   return [frame]
 }
 
-/** Its functions work without `this`, so a handler may destructure them. */
+/** The methods work without `this`, so a handler may destructure them. */
 class RequestContext implements Context {
   readonly version: number
   readonly clientId: string

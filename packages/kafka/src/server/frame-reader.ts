@@ -1,6 +1,6 @@
 import { LENGTH_BYTES } from '../wire/index.js'
 
-/** Smaller chunks are joined, so that a request that arrives byte by byte does not cost an object for each. */
+/** Smaller chunks are joined, so that a request that arrives byte by byte does not cost an object per byte. */
 const CHUNK_BYTES_MIN = 1024
 
 /** Splits a stream into frames. It keeps chunks as they arrive, and never preallocates for a frame's declared length. */

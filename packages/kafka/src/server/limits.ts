@@ -2,12 +2,12 @@ const KIB = 1024
 const MIB = 1024 * KIB
 
 export interface Limits {
-  /** At the limit, the oldest unauthenticated connection is closed, which may be the new one. */
+  /** Limit on connections. At the limit, the oldest unauthenticated connection is closed, which may be the new one. */
   readonly connectionsMax: number
   readonly requestBytesMax: number
   /** Limit on a request before authentication. A connection may always buffer this much, so heartbeats never wait for memory. */
   readonly smallRequestBytesMax: number
-  /** A connection with this many bytes of unanswered requests is not read, except to complete its only request. */
+  /** Reading pauses once a connection has this many bytes of unanswered requests, unless its only request is still incomplete. */
   readonly connectionBytesMax: number
   /** Limit on unanswered request bytes across all connections. One connection at a time may exceed it to complete a request. */
   readonly bufferedBytesMax: number
@@ -18,7 +18,7 @@ export interface Limits {
   readonly authenticateMs: number
   /** How long a connection may be silent with no request running. */
   readonly idleMs: number
-  /** How long a connection may stall in the middle of a request, which occupies memory. Also limits how long it keeps the overdraft. */
+  /** How long a connection may stall in the middle of a request, holding memory. Also limits how long it may hold the overdraft. */
   readonly stalledMs: number
   /** How long a closing connection has to receive its last responses. */
   readonly closeMs: number

@@ -12,9 +12,9 @@ export interface ListenOptions extends SecurityHooks {
   port: number
   clock: Pick<Clock, 'after'>
   tls?: TlsOptions | undefined
-  /** A connection could not be accepted. */
+  /** Called when a connection could not be accepted. */
   onError?: ((error: Error) => void) | undefined
-  /** A connection was closed for this reason. The message is safe to log. */
+  /** Called when a connection is refused. The message is safe to log. */
   onRefused?: ((refusal: { reason: RefusalReason; message: string; address: string }) => void) | undefined
 }
 

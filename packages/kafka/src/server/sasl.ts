@@ -3,7 +3,7 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import type { ScramHash, Security, Verdict } from './security.js'
 
-/** Has `next` if another round follows, and `verdict` otherwise. `reply` is sent unless the client is refused. */
+/** One step of an exchange. It has `next` if another round follows, and `verdict` otherwise. `reply` is not sent on a refusal. */
 export type Step = { reply: string; next: Exchange } | { reply?: string; next?: undefined; verdict: Verdict }
 export type Exchange = (message: Buffer) => Promise<Step>
 

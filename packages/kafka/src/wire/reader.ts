@@ -12,7 +12,7 @@ export class MalformedMessage extends Error {
 
 const NO_BYTES = Buffer.alloc(0)
 
-/** The default of a field that does not default to null. */
+/** The default value of a field, unless that default is null. */
 export function emptyValueOf(field: Field): unknown {
   if (field.isArray) return []
   switch (field.kind) {

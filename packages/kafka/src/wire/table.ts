@@ -69,14 +69,14 @@ type Written<Type, Struct> = Type extends `${infer Inner}?`
       ? Inputs[Type]
       : Struct
 
-/** A decoded structure has every field. Those that its version lacks have their defaults. */
+/** A decoded structure. It has every field: fields that its version lacks are set to their defaults. */
 export type Decoded<T> = {
   -readonly [Name in keyof T]: T[Name] extends readonly [infer Spec, infer Inner]
     ? Read<TypeOf<Spec>, Decoded<Inner>>
     : Read<TypeOf<T[Name]>, never>
 }
 
-/** A field that is left out is sent with its default, and one that the version lacks is not sent. */
+/** A structure to encode. Omitted fields are sent with their defaults, and fields that the version lacks are not sent. */
 export type Encodable<T> = {
   -readonly [Name in keyof T]?: T[Name] extends readonly [infer Spec, infer Inner]
     ? Written<TypeOf<Spec>, Encodable<Inner>>
@@ -127,7 +127,7 @@ export function layoutOf(table: Table, version: number, isFlexible: boolean): La
       isArray: array !== undefined,
       isPresent: includes(versions, version),
       isNullable: nullable !== undefined && includes(nullVersions, version),
-      // Some clients fail on null records.
+      // Some clients fail if `records` is null.
       defaultsToNull: nullable !== undefined && type !== 'records',
       defaultNumber: Number(defaultNumber ?? 0),
       tag: tag === undefined ? undefined : Number(tag),

@@ -110,7 +110,7 @@ export class Writer {
   }
 
   #int64(value: number): void {
-    // The maximum int64 is rounded up to 2^63 when it is read.
+    // The maximum int64 is rounded up to 2^63 when it is read, so convert it back.
     const isGreatest = value >= 2 ** 63
     this.int32(isGreatest ? 2 ** 31 - 1 : Math.floor(value / 2 ** 32))
     this.int32(isGreatest ? -1 : value | 0)

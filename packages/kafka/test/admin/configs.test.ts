@@ -92,7 +92,7 @@ test('retention applies only while cleanup.policy includes delete', async () => 
   expect((await rig.describe(name)).set).toEqual({ 'cleanup.policy': 'compact', 'retention.ms': '1000' })
 })
 
-test('deleting a setting restores its default, and the segment age then follows the retention time', async () => {
+test('deleting a setting restores its default, and the segment age defaults to the retention time', async () => {
   const name = await created({ 'segment.ms': '10', 'segment.bytes': '5000', 'retention.ms': '1000' })
   await rig.alter(name, { 'segment.ms': null, 'segment.bytes': null })
   await rig.alter(name, { 'retention.ms': '2000' })

@@ -55,7 +55,7 @@ describe('Metadata', () => {
 })
 
 describe('CreateTopics', () => {
-  test('creates a topic once, in every version', async () => {
+  test('creates a topic and refuses to create it again, in every version', async () => {
     for (const version of versionsOf('CreateTopics')) {
       const topics = [{ name: `created-${version}`, numPartitions: 3, replicationFactor: 1 }]
       const create = async () =>
@@ -135,7 +135,7 @@ test('CreatePartitions refuses to shrink a topic or to grow a compacted one', as
   expect(await grow('missing', 3)).toBe('UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('DeleteTopics deletes by name in every version, and by id', async () => {
+test('DeleteTopics deletes a topic by name in every version, and can also delete it by id', async () => {
   for (const version of versionsOf('DeleteTopics')) {
     await rig.create('doomed')
     const request = { topicNames: ['doomed'], topics: [{ name: 'doomed' }] }

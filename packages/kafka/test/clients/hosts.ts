@@ -53,7 +53,7 @@ class SharedNodes extends NodeProcesses {
 export function clusterHost(atEnd: AtEnd): Host {
   const server = lazy(async () => {
     const nodes = new SharedNodes(atEnd)
-    // Use the defaults for these two settings, which other tests lower.
+    // Other tests lower these two settings. Use their defaults here.
     const env = { WALRUS_MAX_SEGMENT_ENTRIES: undefined, WALRUS_MONITOR_CHECK_MS: undefined }
     const ports = [await reservePort(), await reservePort(), await reservePort()]
     const start = (id: number) =>

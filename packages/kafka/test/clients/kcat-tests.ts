@@ -28,7 +28,7 @@ export function kcatTests(host: Host, atEnd: AtEnd): void {
           `-P -t kcat-codecs -p 0 -z ${codec} -X enable.idempotence=${idempotent} -d msg`,
           lines,
         )
-        // librdkafka sends uncompressed if it considers the broker too old for the codec. Only this debug line shows which it did.
+        // librdkafka skips compression if it considers the broker too old for the codec. Only this debug line shows the codec used.
         expect(stderr).toMatch(new RegExp(`Produce MessageSet.*, ${codec}\\)`))
         all += lines
       }

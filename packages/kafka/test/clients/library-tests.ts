@@ -88,7 +88,7 @@ export function libraryTests(host: Host, library: Library): void {
       const progress = () => Promise.all(members.map((member) => client.progress({ member })))
       async function records(): Promise<ReadRecord[]> {
         const all = sorted((await progress()).flatMap((one) => one.records))
-        // @platformatic/kafka delivers a fetch that began before a rebalance, even for revoked partitions.
+        // @platformatic/kafka still delivers the records of a fetch that began before a rebalance, even for revoked partitions.
         return isPlatformatic ? all.filter((record, index) => !isDeepStrictEqual(record, all[index - 1])) : all
       }
       async function produceAndRead(from: number): Promise<void> {

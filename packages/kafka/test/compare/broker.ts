@@ -45,7 +45,7 @@ export class Broker {
     return response
   }
 
-  /** Like `ask`, but also records it if the broker closes the connection. */
+  /** Like `ask`, but records a disconnect instead of throwing. */
   async try<Name extends ApiName>(
     label: string,
     name: Name,

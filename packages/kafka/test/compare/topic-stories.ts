@@ -41,7 +41,7 @@ export const TOPIC_STORIES: Record<string, (broker: Broker) => Promise<void>> = 
     async function create(label: string, given: Topic[], validateOnly = false, version?: number): Promise<void> {
       const topics = given.map((topic) => ({ name: 'new', numPartitions: -1, replicationFactor: -1, ...topic }))
       const response = await broker.send('CreateTopics', { topics, validateOnly }, { version })
-      // The `settings` story compares these.
+      // The configs are compared in the `settings` story instead.
       for (const topic of response.topics) topic.configs = null
       // Kafka makes up an id for a topic that it only validates.
       if (validateOnly) response.topics[0].topicId = ZERO_UUID

@@ -57,7 +57,7 @@ test('a non-member Kafka client cannot commit until the group has handled its re
   await orders.consumer('audit', { follow: false }).each(() => {})
   await letters.redrive()
   await orders.producer().append('later')
-  // Even a commit below the redriven records would hand the group over to Kafka clients.
+  // Even a commit at an offset before the redriven records is refused, as it would hand the group over to Kafka clients.
   const answers = await Promise.all([3, 7, 7].map((offset) => billing.commit({ offset })))
   expect(answers).toEqual(['UNKNOWN_MEMBER_ID', 'UNKNOWN_MEMBER_ID', 'UNKNOWN_MEMBER_ID'])
   await expect

@@ -51,7 +51,7 @@ describe('listenKafka', () => {
     await expectRefusal(listenKafka({ port: 0 } as never), 'INVALID_ARGUMENT', { field: 'walrus' })
   })
 
-  test('refuses a read-only log, a closed one, and the test kit', async () => {
+  test('refuses a read-only log, a closed log, or a log from the test kit', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     await expectRefusal(listenKafka(await openLog(directory, { readOnly: true }), { port: 0 }), 'READ_ONLY')
@@ -62,7 +62,7 @@ describe('listenKafka', () => {
     )
   })
 
-  test('refuses a port in use and a second listener, but can start again after the first listener closes', async () => {
+  test('fails if the port is in use or the log already has a listener, and succeeds after that listener closes', async () => {
     const [walrus, other] = [await openLog(), await openLog()]
     const first = await listening(walrus)
     expect(first.address).toBe(`127.0.0.1:${first.port}`)
@@ -93,7 +93,7 @@ describe('listenKafka', () => {
     expect(await readValues(topic)).toEqual(['a', 'b'])
   })
 
-  test('keeps the process alive until the log is closed, and then exits despite a pending fetch', async () => {
+  test('keeps the process alive until the log is closed, and then lets it exit despite a pending fetch', async () => {
     const directory = temporaryDirectory()
     const walrus = await Walrus.open(directory)
     await walrus.topic('trips')

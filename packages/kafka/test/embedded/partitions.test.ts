@@ -74,7 +74,7 @@ describe('an embedded partition', () => {
     expect([await send(busy, 0), await send(idle, 9)]).toEqual([1, 2])
   })
 
-  test('deduplicates a batch that is split by distant timestamps, and returns offset -1 if the parts are not contiguous', async () => {
+  test('deduplicates a batch that was split because its timestamps are far apart, and returns offset -1 if the parts are not contiguous', async () => {
     const { walrus, trips } = await serve()
     const topic = await walrus.topic('trips', { codec: 'utf8' })
     const producer = await trips.newProducer()
@@ -142,7 +142,7 @@ describe('an embedded partition', () => {
     expect(offsets).toEqual([255, 2000, 255, 1500, -1])
   })
 
-  test('wakes a pending fetch on an append or a deletion, and is empty when recreated', async () => {
+  test('wakes a pending fetch when a record is appended or the topic is deleted, and is empty when recreated', async () => {
     const directory = temporaryDirectory()
     const { walrus, trips } = await serve({}, directory)
     const topic = await walrus.topic('trips', { codec: 'utf8' })
@@ -199,7 +199,7 @@ describe('an embedded partition', () => {
 })
 
 describe('when the disk or the writer fails, an embedded partition', () => {
-  test('refuses a batch on a full disk, and stores its retry once', async () => {
+  test('refuses a batch while the disk is full, and stores the retried batch exactly once', async () => {
     const events: KafkaEvent[] = []
     const { walrus, trips } = await serve({ fileSystem: Faults.fileSystem }, undefined, events)
     const topic = await walrus.topic('trips', { codec: 'utf8' })
@@ -220,7 +220,7 @@ describe('when the disk or the writer fails, an embedded partition', () => {
     const topic = await walrus.topic('trips', { codec: 'utf8' })
     const producer = await trips.newProducer()
     await trips.produce(encodeBatch(['first']))
-    // Block the writer in one write, so that the following batches accumulate for the next.
+    // Block the writer during one write, so that the following batches accumulate for the next write.
     faults.block(['write'], ['writer'])
     const answers = [trips.produce(encodeBatch(['held']))]
     await faults.blocked()

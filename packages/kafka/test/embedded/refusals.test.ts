@@ -50,7 +50,7 @@ test.each([
   }
 })
 
-test('Fetch reads a partition once, and rejects a duplicate entry for it', async () => {
+test('Fetch rejects the second entry if a partition is listed twice', async () => {
   const { walrus, client } = await serve()
   await walrus.topic('orders')
   const topics = [{ topic: 'orders', partitions: [{ partition: 0 }, { partition: 0 }] }]

@@ -49,7 +49,7 @@ test('a restore raises the leader epoch, and the old epoch ends at the point of 
   expect(epochs[1]).toBeGreaterThanOrEqual(epochs[0])
 })
 
-test('a consumer that outlives a rollback to a snapshot is rewound to its committed offset', async () => {
+test('a consumer that keeps running through a rollback to a snapshot is rewound to its committed offset', async () => {
   vi.useFakeTimers({ toFake: ['Date'], shouldAdvanceTime: true })
   onTestFinished(() => void vi.useRealTimers())
   const [directory, snapshot] = [temporaryDirectory(), temporaryDirectory()]
@@ -100,7 +100,7 @@ test('after ordinary restarts, each record lies within its leader epoch, so no c
   expect(ends).toEqual([2, 2, 4, 4, 6, 6])
 })
 
-test('a KafkaJS consumer that outlives a restore receives every new record once, in order', async () => {
+test('a KafkaJS consumer that keeps running through a restore receives every new record once, in order', async () => {
   const [copy, port] = [temporaryDirectory(), await reservePort()]
   const first = await open()
   await first.append('kept', 10)

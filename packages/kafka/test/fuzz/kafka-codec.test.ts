@@ -15,7 +15,7 @@ import { anyRequest, anyStruct } from './messages.js'
 
 const file = 'kafka-codec'
 
-/** Strips the default values of fields that this version does not have. */
+/** Removes the fields that this version does not have, which decoding fills with defaults. */
 function presentIn(layout: Layout, struct: unknown): unknown {
   if (struct === null) return null
   if (Array.isArray(struct)) return struct.map((item) => presentIn(layout, item))

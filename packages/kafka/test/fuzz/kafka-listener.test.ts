@@ -38,7 +38,7 @@ function correlationIdsIn(bytes: Buffer): number[] {
   return ids
 }
 
-it('corrupted connections leak nothing, and well-behaved clients still get every response in order', async () => {
+it('connections that send corrupt data leak no resources, and other clients still get every response in order', async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: 60, only }, async (seed, counts) => {
     const random = randomOf(seed)
     const unanswered: (() => void)[] = []

@@ -11,13 +11,13 @@ const member = (name: string, topics: Iterable<string>, previous = new Set<Parti
   previous,
 })
 
-test('range splits topics of equal size identically, in order of member name', () => {
+test('the range assignor splits topics of equal size identically, in order of member name', () => {
   const counts = new Map(Object.entries({ a: 3, b: 3 }))
   const assignments = range([member('y', 'ab'), member('x', 'ab')], counts)
   expect(assignments.map((assignment) => [...assignment].join(' '))).toEqual(['a:2 b:2', 'a:0 a:1 b:0 b:1'])
 })
 
-test('with equal subscriptions, uniform is balanced and moves the fewest partitions when a member joins or leaves', () => {
+test('with equal subscriptions, the uniform assignor stays balanced and moves the fewest partitions when a member joins or leaves', () => {
   const random = randomOf(SEED)
   const counts = new Map(Object.entries({ a: 17, b: 5, c: 1 }))
   let assignments: Set<PartitionKey>[] = [new Set()]
@@ -41,7 +41,7 @@ test('with equal subscriptions, uniform is balanced and moves the fewest partiti
   }
 })
 
-test('with different subscriptions, no single move improves on uniform, and a second run changes nothing', () => {
+test("with different subscriptions, the uniform assignor's result is stable and cannot be improved by moving one partition", () => {
   const random = randomOf(SEED)
   for (let round = 0; round < 200; round++) {
     const counts = new Map([...'abcd'].map((topic) => [topic, 1 + below(random, 9)]))

@@ -72,7 +72,7 @@ test('members vote among the protocols that they all support', async () => {
   expect(answers.map(({ protocolName, members }) => `${protocolName} ${members.length}`)).toEqual(['z 0', 'z 0', 'z 3'])
 })
 
-test('commits are accepted while a rebalance is being prepared, but not before the assignment or from an old generation', async () => {
+test('commits are accepted while a rebalance is being prepared, but refused before the assignment or from an old generation', async () => {
   const story = new Story()
   const commit = (member: Joined): Promise<number> => story.time.run(story.commit(senderOf(member)))
   const first = await story.joined()
@@ -146,7 +146,7 @@ test("a pending join fails with NOT_COORDINATOR when the coordinator's term ends
   expect([(await waiting).errorCode, story.timers]).toEqual([ErrorCode.NOT_COORDINATOR, 0])
 })
 
-test('native consumers block Kafka members from their topic, and displace stored members whose claim has lapsed', async () => {
+test('native consumers keep Kafka members out of their topic, and displace stored members whose claim has lapsed', async () => {
   const story = new Story()
   const [leader] = await story.pair()
   story.replaceCoordinator().coordinator.close()

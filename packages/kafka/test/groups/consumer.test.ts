@@ -25,7 +25,7 @@ const CLASSIC_JOIN = {
   protocols: [{ name: 'range', metadata: subscription(['a']) }],
 }
 
-/** The error code, or the epoch and the partitions. */
+/** Summarizes a response as its error code, or else as its epoch and partitions. */
 const brief = ({ errorCode, memberEpoch, assignment }: Answer): number | string =>
   errorCode || `${memberEpoch}: ${assignment?.topicPartitions.map(({ partitions }) => partitions).join(' ') ?? 'same'}`
 

@@ -90,7 +90,7 @@ export class GroupStory implements Surroundings {
     const stored = this.world.stored()
     const isFormer = from !== this.world.listener
     if (!isFormer) this.#checkAssignment(member, keys, stored)
-    // A deposed coordinator may resend a stale assignment. Skip partitions that have since moved: commits to them must fail.
+    // A deposed coordinator may resend a stale assignment. Skip partitions that have moved since then, as commits to them must fail.
     for (const key of keys) {
       if (isFormer && !isHeld(stored, member, key)) continue
       if (this.#grants.get(key)?.member !== member) this.#grants.set(key, { member })

@@ -133,7 +133,7 @@ test("a member from before a restart cannot overwrite a native consumer's later 
   expect(await again.fetch()).toMatchObject({ offset: 3 })
 })
 
-test('an offset can be deleted individually, and is deleted with its topic', async () => {
+test('an offset is removed by OffsetDelete, or when its topic is deleted', async () => {
   const { walrus, topic, group } = await setUp()
   expect(await group().deleteOffset()).toBe('GROUP_ID_NOT_FOUND')
   await group().commitAll([{ offset: 2 }, { offset: 0, partition: 1 }])

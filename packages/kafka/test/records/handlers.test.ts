@@ -145,7 +145,7 @@ describe('Produce', () => {
     expect((await small).baseOffset).toBe(18)
   })
 
-  test('InitProducerId issues an id, and refuses transactions', async () => {
+  test('InitProducerId issues a producer id, but refuses a transactional producer', async () => {
     const log = new MemoryLog()
     const { producerId, producerEpoch } = await log.send('InitProducerId', { transactionalId: null })
     expect([isKafkaProducerId(producerId), producerEpoch]).toEqual([true, 0])
@@ -228,7 +228,7 @@ describe('Fetch', () => {
     expect(log.clock.pending).toBe(0)
   })
 
-  test("reports OFFSET_OUT_OF_RANGE only after confirming the partition's offsets", async () => {
+  test("reports OFFSET_OUT_OF_RANGE only after confirming that the partition's offsets are current", async () => {
     const log = new MemoryLog()
     log.partition.addRecords(text('a'), text('b'))
     log.partition.first = 1
@@ -310,7 +310,7 @@ describe('ListOffsets', () => {
     expect((await listOffset(log, -3, 6)).error).toBe('UNSUPPORTED_VERSION')
   })
 
-  test('reports confirmed offsets, as OffsetForLeaderEpoch does', async () => {
+  test('confirms that the offsets are current before reporting them, as OffsetForLeaderEpoch does', async () => {
     const log = new MemoryLog()
     log.partition.onConfirm = () => log.partition.addRecords(text('a'))
     expect(await listOffset(log, -1)).toMatchObject({ offset: 1, leaderEpoch: 3 })
@@ -367,7 +367,7 @@ test('an unauthorized client can neither read nor change anything', async () => 
 })
 
 test.each(['unavailable', 'unknown-outcome'] as const)(
-  "a read that fails as %s returns an error code that Java's consumer retries",
+  "if a read fails with %s, the error code is one that Java's consumer retries",
   async (failure) => {
     const log = new MemoryLog()
     log.partition.end = 1

@@ -131,7 +131,7 @@ export class MemoryPartition implements BackendPartition {
   }
 }
 
-/** Broker 1, with the topic `t`. */
+/** Simulates broker 1, which has the topic `t`. */
 export class MemoryLog {
   readonly clock = new TurnCountingClock()
   readonly partitions = [new MemoryPartition(), new MemoryPartition()]

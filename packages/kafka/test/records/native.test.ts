@@ -46,7 +46,7 @@ test("Kafka and native clients read each other's keys, headers, timestamps and t
     { key: 'k', value: '{"from":"kafka"}', headers: [['trace', 'é']], timestamp: YEAR_MS },
     { key: 'n', value: null, timestamp: 9 * YEAR_MS },
   ]
-  // The distant timestamps split this into two native batches, and the retry must be deduplicated against both.
+  // The timestamps are far apart, so this becomes two native batches. The retry must be deduplicated against both.
   const batch = encodeBatch(records, { producerId, producerEpoch: 0, baseSequence: 0 })
   expect([await produce('orders', batch), await produce('orders', batch)]).toEqual([1, 1])
 

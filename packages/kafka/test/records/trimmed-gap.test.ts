@@ -8,7 +8,7 @@ import { openLog, temporaryDirectory } from '../../../actors/test/log/fixture.js
 const SEGMENT_BYTES = 64 * 1024
 const HIDDEN = { headers: { 'walrus-redriven': { topic: 't' } } }
 
-/** Each record fills a segment. Waits until retention has removed all but the last two. */
+/** Appends one record per segment, and waits until retention has removed all but the last two segments. */
 async function gapStartAfterRetention(records: ('visible' | 'hidden')[]): Promise<number> {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)

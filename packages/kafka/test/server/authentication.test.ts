@@ -95,12 +95,12 @@ describe('SCRAM', () => {
     })
   })
 
-  it('refuses a replayed proof, and a changed header', async () => {
+  it('refuses a replayed proof or a modified header', async () => {
     const refusal = { verdict: "SCRAM's final message does not match its first" }
     expect([await exchange('n,,', 'another'), await exchange('y,,', serverNonce)]).toEqual([refusal, refusal])
   })
 
-  it("accepts any of a user's passwords that share the salt", async () => {
+  it('accepts an older password if it has the same salt as the newest one', async () => {
     expect(await new Rig(HANDLERS).connect(SECURITY).scram('ann', 'older')).toBe(0)
   })
 

@@ -36,7 +36,7 @@ describe('ApiVersions', () => {
     ])
   })
 
-  it('responds to an unsupported version with version 0, and keeps the connection open', async () => {
+  it('answers an unsupported version with a version 0 response, and keeps the connection open', async () => {
     const rig = new Rig({})
     const socket = rig.socket()
     socket.write(framed(Buffer.from('0012' + '0063' + '00000007' + 'ffffffffff', 'hex')))
@@ -158,7 +158,7 @@ describe('a bad request closes only its own connection', () => {
 })
 
 describe('limits', () => {
-  it('a declared length allocates no memory, and a stalled request is dropped', async () => {
+  it("no memory is allocated for a request's declared length, and a stalled request is dropped", async () => {
     const rig = new Rig({})
     const client = rig.connect()
     client.write(framed(Buffer.alloc(6), requestBytesMax))
@@ -255,7 +255,7 @@ describe('limits', () => {
     expect([active.isClosed, waiting.isClosed, rig.reasons]).toEqual([true, false, []])
   })
 
-  it('at the connection limit, the oldest unauthenticated connection is closed, or else the new one', async () => {
+  it('at the connection limit, the oldest unauthenticated connection is closed, or the new connection if there is none', async () => {
     const rig = new Rig({}, { connectionsMax: 2 })
     const clients = [rig.connect(), rig.connect({ anonymous: () => undefined }), rig.connect(), rig.connect()]
     await settled()
@@ -314,7 +314,7 @@ describe('slow clients', () => {
     expect([congested.at(-1), rig.reasons]).toEqual([false, ['full']])
   })
 
-  it('cannot hold the overdraft by trickling a large request', async () => {
+  it('cannot keep the memory overdraft by sending a large request slowly', async () => {
     const rig = new Rig({ Produce: () => ({}) }, { bufferedBytesMax: 128 * KIB })
     const slow = rig.socket()
     trickle(slow, produceFrame(1024 * KIB).subarray(0, 512 * KIB))
