@@ -82,7 +82,7 @@ function replacedLog(replace: (disk: SimulatedDisk, directory: string) => void):
 }
 
 test.each(replacements)(
-  'a backup stays intact after a power failure at any call while it replaces a segment that %s',
+  'a backup stays intact if the power fails at any call while it replaces a segment that %s',
   (_, replace) => {
     const disk = replacedLog(replace)
     for (let calls = 0, isDone = false; !isDone; calls++) {
@@ -101,7 +101,7 @@ test.each(replacements)(
   },
 )
 
-test('a backup that is rerun after a kill at any call is durable when it completes', () => {
+test('a backup that was killed at any call is durable once a rerun completes', () => {
   const disk = trimmedLog()
   for (let calls = 0, isDone = false; !isDone; calls++) {
     const again = disk.clone()
