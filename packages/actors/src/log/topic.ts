@@ -75,10 +75,10 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * Changes the topic's settings, and resolves to them when the change is durable. Running producers, consumers and following readers
-   * start to use added partitions by themselves. Keys then map to other partitions, so a key's new records may be read before its older
-   * ones. Rejects with `INVALID_ARGUMENT` for fewer partitions, and for more if the topic is compacted or belongs to a journal or to
-   * entities. A `retention` or `localRetention` replaces all of its earlier limits.
+   * Changes the topic's settings, and resolves to the new settings when they are durable. Running producers, consumers and following
+   * readers start to use added partitions automatically. Keys then map to other partitions, so a key's new records may be read before its
+   * older ones. Rejects with `INVALID_ARGUMENT` if `partitions` is lowered, or if it is raised for a topic that is compacted or belongs to
+   * a journal or to entities. A new `retention` or `localRetention` replaces all earlier limits of that setting.
    */
   async alter(options: AlterOptions): Promise<Readonly<TopicConfig>> {
     this.#client.requireWritable('altering a topic')
@@ -103,9 +103,9 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * Stores a record now, and appends it when it is due: exactly once, and never early. Resolves when it is durable. The value is encoded at
-   * the call. Pending records keep no process alive. Rejects with `INVALID_ARGUMENT`, `RECORD_TOO_LARGE` or `UNKNOWN_TOPIC`, and with
-   * `UNKNOWN_OUTCOME` if the record may or may not have been scheduled.
+   * Stores a record now, and appends it when it is due: exactly once, and never early. Resolves when the stored record is durable. The
+   * value is encoded during the call. Pending records do not keep the process alive. Rejects with `INVALID_ARGUMENT`, `RECORD_TOO_LARGE` or
+   * `UNKNOWN_TOPIC`, and with `UNKNOWN_OUTCOME` if the record may or may not have been scheduled.
    */
   schedule(value: Value | null, options: ScheduleOptions): Promise<Scheduled> {
     const place = this.#current
@@ -129,15 +129,15 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * Reads batches, in order within each partition. Without `follow` it ends at the last record acknowledged at the time
-   * of the call (with `readOnly`, of the first pull). With `follow` it waits for more until `signal` aborts, and then
-   * rejects with the signal's reason.
+   * Reads batches, in order within each partition. Without `follow`, the read ends at the last record that was acknowledged at the time of
+   * the call (or, with `readOnly`, when the first batch is requested). With `follow`, it waits for more records until `signal` aborts, and
+   * then rejects with the signal's reason.
    *
-   * A batch and its views are valid until the next batch is pulled. With `recovery: 'skip'`, missing records are
-   * reported as a `Gap`, which has `gap`, `from` and `to` and contains no records.
+   * A batch and its views are valid until the next batch is pulled. With `recovery: 'skip'`, missing records are reported as a `Gap`, which
+   * has `gap`, `from` and `to` and contains no records.
    *
-   * With `positions`, each batch has a `position` that can be stored outside the log. A read from it continues exactly,
-   * or rejects with `LOG_DIVERGED` if the log has since lost records that were read.
+   * With `positions`, each batch has a `position` that can be stored outside the log. A read from that position continues exactly where the
+   * batch ended, or rejects with `LOG_DIVERGED` if the log has since lost records that were read.
    */
   read(
     options: ReadOptions & {
@@ -155,10 +155,10 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * Removes the records before an offset, those before a time, or all records. Resolves when the trim is durable. Disk
-   * space is freed in whole segments. Without `partition`, an offset applies to every partition, and empties those that
-   * end before it. Throws `OFFSET_OUT_OF_RANGE` if it is beyond the end of all of them, and `INVALID_ARGUMENT` if the
-   * trim could destroy the state of a journal or of entities.
+   * Removes the records before an offset, those before a time, or all records. Resolves when the trim is durable. Disk space is freed in
+   * whole segments. Without `partition`, an offset applies to every partition, and empties those that end before it. Throws
+   * `OFFSET_OUT_OF_RANGE` if the offset is beyond the end of every partition, and `INVALID_ARGUMENT` if the trim could destroy the state of
+   * a journal or of entities.
    */
   async trim(options: TrimOptions): Promise<TrimmedPartition[]> {
     this.#client.requireAccepting()
@@ -205,17 +205,17 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * Moves a group's cursors, all at once, and forgets the retries of `each` in those partitions. Resolves to the old and
-   * new cursors when that is durable. Rejects with `GROUP_ACTIVE` while the group has members and is not paused, and with
-   * `UNKNOWN_GROUP` or `OFFSET_OUT_OF_RANGE`.
+   * Moves a group's cursors, all at once, and clears the pending retries of `each` in those partitions. Resolves to the old and new cursors
+   * once the change is durable. Rejects with `GROUP_ACTIVE` while the group has members and is not paused, and with `UNKNOWN_GROUP` or
+   * `OFFSET_OUT_OF_RANGE`.
    */
   resetGroup(group: string, options: ResetGroupOptions): Promise<GroupReset> {
     return resetGroup(this.parts, group, options)
   }
 
   /**
-   * Deletes a group's cursors in this topic, so that its next consumer starts a new group. Resolves to the group as it
-   * was, when that is durable. Rejects with `GROUP_ACTIVE` while the group has members, and with `UNKNOWN_GROUP`.
+   * Deletes a group's cursors in this topic, so that its next consumer starts a new group. Once the deletion is durable, resolves to the
+   * group's previous state. Rejects with `GROUP_ACTIVE` while the group has members, and with `UNKNOWN_GROUP`.
    */
   deleteGroup(group: string, options?: DeleteGroupOptions): Promise<GroupDescription> {
     return deleteGroup(this.parts, group, options)
@@ -224,8 +224,8 @@ export class Topic<Value = unknown> {
   /**
    * Stops a group's deliveries until `resumeGroup`, even across restarts. Its consumers stay members, finish their records in flight, and
    * release their partitions as in a rebalance. With `checkpoint: 'manual'`, uncommitted records are therefore redelivered. Resolves when
-   * the pause is durable and all partitions are released, or after 5 s; a member that still lists partitions is then still working. Rejects
-   * with `UNKNOWN_GROUP`. A group of Kafka clients cannot be paused.
+   * the pause is durable and all partitions are released, or after 5 s. A member that still lists partitions at that point has not finished
+   * its work. Rejects with `UNKNOWN_GROUP`. A group of Kafka clients cannot be paused.
    */
   pauseGroup(group: string, options?: CallOptions): Promise<GroupDescription> {
     return setGroupPaused(this.parts, group, true, options)

@@ -38,8 +38,8 @@ const IN_USE: readonly string[] = ['EPERM', 'EBUSY']
  * Threads for disk work that does not belong to a writer: reads for the main thread, checksum verification, and topic settings. Owned by
  * the host. Tasks that wait for the object store run on separate threads, so that an unresponsive store blocks nothing else.
  *
- * The threads keep segments open between reads. Windows cannot rename an open file, so there they close the file after each read. On other
- * systems they start doing so once a rename fails for that reason, as it does on a mounted Windows share.
+ * The threads keep segments open between reads. Windows cannot rename an open file, so on Windows they close the file after each read. On
+ * other systems they do the same once a rename has failed because a file was open, as happens on a mounted Windows share.
  */
 export class ReaderPool {
   readonly #pool: TaskPool
@@ -106,7 +106,7 @@ export class ReaderPool {
     return reply.report
   }
 
-  /** A thread that runs out of memory exits, and Node reports only `ERR_WORKER_OUT_OF_MEMORY`. */
+  /** Runs a task on a pool. Translates Node's bare `ERR_WORKER_OUT_OF_MEMORY`, and throws `CLOSED` if the cold pool was ended. */
   async #run<Reply>(task: unknown, options: Parameters<TaskPool['run']>[1], isCold = false): Promise<Reply> {
     try {
       return await (isCold ? this.#coldPool() : this.#pool).run<Reply>(task, options)

@@ -124,7 +124,7 @@ export function storeCalls(fs: FileSystem, directory: string): StoreCalls {
   }
 }
 
-/** Do not wait for a clock that was set back by more than this. */
+/** `waitBeyond` does not wait if the clock was set back by more than this. */
 const CLOCK_BACK_MS_MAX = 1000
 
 /** Blocks until the clock has passed `timeMs`, so that a recreated topic gets a later creation time than the deleted one. */

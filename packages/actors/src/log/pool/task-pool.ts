@@ -50,7 +50,7 @@ class WaitingTasks implements TaskQueue {
 
   rejectAll(error: Error): void {
     for (let task = this.shift(); task !== null; task = this.shift()) {
-      // Piscina rejects queued tasks in the same way when a pool is destroyed.
+      // Call the task's internal `done`, as piscina itself does to reject queued tasks when a pool is destroyed.
       ;(task as Task & { done(error: Error): void }).done(error)
     }
   }
@@ -70,7 +70,7 @@ export class TaskPool {
 
   /** `name` may be any task that the module exports. */
   constructor(filename: string, name: string, threadsMax: number, code: ThreadCode) {
-    // Each thread looks up this task at startup. If piscina does not find it, it tries `new Function`, which a process may forbid.
+    // Give a default task `name`: if a starting thread finds no task, piscina tries `new Function`, which the process may forbid.
     this.#options = { filename, name, maxThreads: threadsMax, ...threadFlags(code) }
   }
 

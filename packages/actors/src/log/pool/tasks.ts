@@ -116,7 +116,7 @@ export async function ahead(request: AheadRequest): Promise<boolean> {
 /** How long `closeFiles` waits for threads that are busy with long tasks. */
 const OTHER_THREADS_MS = 1000
 
-/** Closes this thread's files, then waits for the other threads, so that each thread gets one such task. `left` counts those remaining. */
+/** Closes this thread's files, then waits for the other threads, so that each thread runs this task once. `left` counts the threads yet to run it. */
 export function closeFiles(left: Int32Array): void {
   for (const reader of readers.values()) reader.close()
   readers.clear()

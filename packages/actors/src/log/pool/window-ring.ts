@@ -111,7 +111,7 @@ export class WindowRing {
     }
   }
 
-  /** Returns the overwrite check for a window. The check fails one window early, because the pool may already be filling that memory. */
+  /** Returns the overwrite check for a window. It reports an overwrite one window early, because the pool may already be filling that memory. */
   #contentOf(window: number): WindowContent {
     return new WindowContent(this.#words, TAKEN_AT, window + 1, FILLED_AT, window + RING_WINDOWS - 1)
   }

@@ -25,7 +25,7 @@ import { RawReader } from './raw-reader.js'
 
 export type { RawPartition }
 
-/** Lanes and files are closed after being unused for one to two of these intervals. */
+/** The interval between sweeps. A sweep closes the lanes and files that have not been used since the previous one. */
 const SWEEP_MS = 5000
 
 export interface RawTopic extends Omit<KnownTopic, 'partitions'> {

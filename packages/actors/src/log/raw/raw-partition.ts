@@ -131,15 +131,15 @@ export class RawPartition {
       })
     shared.addWaiter()
     const { signals } = shared
-    // Defer to the next turn, or a caller that immediately watches again would starve the event loop.
+    // Defer the wake-up to the next turn. Otherwise a caller that immediately watches again would starve the event loop.
     if (this.end > offset || shared.isDeleted || client.isClosed) setImmediate(onSignal)
     else client.waits.add(shared.signalAt, signals, onSignal)
     return cancel
   }
 
   /**
-   * Calls `visit` with successive windows until it returns a result, which it must do for the last one. Throws `OFFSET_OUT_OF_RANGE` if
-   * `offset` is trimmed meanwhile.
+   * Calls `visit` with successive windows until it returns a result. `visit` must return a result for the last window. Throws
+   * `OFFSET_OUT_OF_RANGE` if `offset` is trimmed during the scan.
    */
   async #scan<T>(
     start: ReadFrom,

@@ -283,7 +283,7 @@ function afterKeyAndHeaders(i32: Int32Array, at: number): number {
   return i32[word + 2] === -1 ? keyEnd : keyEnd + lengthOf(i32[word + 2])
 }
 
-/** Read as unsigned, because a producer may have written any number. */
+/** Converts a stored length to a byte count: 0 if absent, and otherwise unsigned, because a producer may have written any number. */
 function lengthOf(length: number): number {
   return length === -1 ? 0 : length >>> 0
 }
@@ -436,7 +436,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
     const region = Region.allocate(length)
     region.u8.set(this.region.u8.subarray(this.#at, this.#end))
     const copy = new Batch<Value>(region, 0, length, this.partition, this.codec, Math.max(from, this.baseOffset))
-    // This may be a `part` that ends before the stored batch does.
+    // Shorten the copy if this batch is a `part` that ends before the stored batch does.
     const count = Math.max(this.#skip + this.count - copy.#skip, 0)
     return count < copy.count ? copy.part(copy.baseOffset, count) : copy
   }

@@ -10,7 +10,7 @@ export const CONTROL_HEADER = 'walrus-control'
 const CONTROL_BYTES = Buffer.from(CONTROL_HEADER)
 
 export function isControlRecord(record: LogRecord<unknown>): boolean {
-  // The byte search avoids decoding the headers of most tombstones. It can also match inside other header names and values.
+  // The byte search avoids decoding the headers of most tombstones. A match may be inside another header, so decode to confirm it.
   return !record.hasValue && record.headersContain(CONTROL_BYTES) && record.headers?.[CONTROL_HEADER] === true
 }
 

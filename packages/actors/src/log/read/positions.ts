@@ -1,7 +1,7 @@
-// Reads from positions that an application keeps outside the log.
+// Reading from positions that an application stores outside the log.
 //
-// A position is `PARTITION:OFFSET:CREATED:EPOCH-FIRST...`: the next offset to read, the topic's `createdMs`, and the last epochs of the
-// records before it, each with its first offset. The last two are in base 36.
+// A position is `PARTITION:OFFSET:CREATED:EPOCH-FIRST...`: the next offset to read, the topic's `createdMs`, and the latest epochs before
+// that offset, each with its first offset. `CREATED` and the epoch fields are in base 36.
 
 import { commonEnd, type Epoch, type History, shown, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
@@ -65,8 +65,8 @@ export function readFromPositions<Value>(
 }
 
 /**
- * Yields a batch only if the history was the same before and after it was read. Only a new writer starts an epoch, so the history is
- * fetched again only when the lease epoch changes between batches.
+ * Yields a batch only if the partition's history did not change while the batch was read. Only a new writer starts an epoch, so the history
+ * is fetched again only when the lease epoch changes between batches.
  */
 async function* readChecked<Value>(
   client: LogClient,

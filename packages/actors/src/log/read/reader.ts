@@ -201,7 +201,7 @@ async function* readPlaces<Value>(
     for (;;) {
       // The wait below resolves on any change after this point.
       wait?.arm()
-      // A deletion signals only once, and may have done so just before `arm`.
+      // Check again after `arm`: a topic deletion signals only once, and that signal may have come just before.
       requireReadable()
       if (wait !== undefined && readsAll && currentPartitions(client.memory, topic).length > readers.length) {
         // All records of an added partition are new, regardless of where the read started.
@@ -338,7 +338,7 @@ export class WatermarkWait {
     }
     for (let index = 0; index < this.#denials.length; index++) {
       const { denials } = this.#partitions[index]
-      // A denial ends the tracking of the partition's end. Restart it, because access may have been granted since.
+      // The client stops following a partition when access is denied. Follow it again, as access may have been granted since.
       if (denials !== this.#denials[index]) this.#client.follow(this.#places[index])
       this.#denials[index] = denials
     }

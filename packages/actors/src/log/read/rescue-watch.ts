@@ -3,8 +3,8 @@ import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 
 /**
- * Stops a reader that follows a cluster's topic if a rescue has discarded records before its offset. Otherwise it would skip the records
- * that replace them. On one host, no reader outlives such a loss.
+ * Stops a reader that follows a cluster's topic if a rescue has discarded records before its offset. Otherwise the reader would skip the
+ * records that replace them. A single-host log needs no watch, because none of its readers outlives such a loss.
  */
 export class RescueWatch {
   readonly #client: LogClient
@@ -35,7 +35,7 @@ export class RescueWatch {
     )
   }
 
-  /** Nodes of earlier releases keep no histories. */
+  /** Fetches the partitions' histories. Returns an empty list if the node runs an earlier release, which keeps none. */
   #histories(): Promise<History[]> {
     const { config, partitions } = this.#topic
     return this.#client.control

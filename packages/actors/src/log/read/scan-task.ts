@@ -116,7 +116,7 @@ function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }
     starts.push(start)
   }
   const bases = segmentBases(fs.list(directory))
-  // Segments entirely before the first offset may be deleted at any moment.
+  // Skip the segments that lie entirely before the first offset, because they may be deleted at any moment.
   const first = bases.findLast((base) => base <= offsetFrom) ?? 0
   for (const baseOffset of bases) {
     if (baseOffset < first) continue

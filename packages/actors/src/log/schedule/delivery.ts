@@ -350,7 +350,7 @@ function partitionOf(pending: Pending, id: number, { key, partition }: Scheduled
   return chosen ?? (key === null ? spread(id, partitions) : partitionOfKey(key, partitions))
 }
 
-/** Ids often increase in equal steps, so a plain modulo would skip some partitions. */
+/** Hashes an id to a partition. Ids often increase in equal steps, so a plain modulo would skip some partitions. */
 const spread = (id: number, partitions: number): number =>
   Math.floor(((Math.imul(id, 0x9e37_79b1) >>> 0) / 2 ** 32) * partitions)
 

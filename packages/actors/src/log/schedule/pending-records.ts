@@ -89,7 +89,7 @@ export class FollowedSchedule {
   async #catchUp(log: ReadOnlyScheduleLog): Promise<ScheduleStore> {
     const known = this.#known
     if (known?.next === log.next) return known.store
-    // Do not reuse a store that has lost items. They may only have been moved by an entry that was not visible yet.
+    // Do not reuse a store with missing items. They may not be lost, but merely moved by an entry that was not visible yet.
     if (known !== undefined && !known.hasLost && known.next >= log.first && known.next < log.next) {
       await known.store.follow(log.next)
       known.next = log.next

@@ -70,8 +70,8 @@ interface Gathered extends Pick<ScheduleRequest, 'items' | 'cancels'> {
 }
 
 /**
- * Batches one thread's calls for one topic into requests. Sends the requests one at a time, so that they are stored in call order. While it
- * is busy, it is registered as a producer, so that closing the log waits for it.
+ * Batches one thread's calls for one topic into requests, and sends them one at a time, so that they are stored in call order. While
+ * requests are pending, this object is registered as a producer, so that closing the log waits for them.
  */
 export class ScheduleRequests implements OpenProducer {
   static readonly #ofClient = new WeakMap<LogClient, Map<number, ScheduleRequests>>()

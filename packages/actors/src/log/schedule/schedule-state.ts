@@ -6,7 +6,7 @@ import type { Change, CheckpointPart, IntentPart, Receipt } from './schedule-for
 const RECEIPT_MS = 2 * REPEAT_MS_MAX
 /** This many receipts are kept regardless of their age. That protects clients of earlier releases, and guards against clock jumps. */
 const RECEIPTS_MIN = 10_000
-/** The limit on recent receipts, which must all fit into one checkpoint record. New clients have to wait while it is reached. */
+/** The maximum number of recent receipts, which must all fit into one checkpoint record. At this limit, new clients have to wait. */
 const RECEIPTS_MAX = 100_000
 /** The number of items per checkpoint record. A full record is 1 MiB. */
 const CHUNK_ITEMS = 65_536
@@ -72,7 +72,7 @@ export class ScheduleState {
   readonly targets = new Map<string, Pending>()
   /** The progress of each target, keyed by `keyOf`. An entry is kept until its target is deleted. */
   readonly progress = new Map<string, Progress>()
-  /** Partitions that are missing from `progress` have had no appends since this time. Checkpoints of earlier releases have no sequences. */
+  /** Partitions missing from `progress` have had no appends since this time. Needed because checkpoints of earlier releases store no sequences. */
   progressSinceMs = Number.NEGATIVE_INFINITY
   /** Keyed by `clientKeyOf`, oldest first. */
   receipts = new Map<string, Receipt>()

@@ -94,7 +94,7 @@ export class ScheduleStore {
     return this.#log.history
   }
 
-  /** `onFailed` is called at most once, and only after this has resolved. */
+  /** Opens the log and replays it. `onFailed` is called at most once, and only after `open` has resolved. */
   static async open(port: StorePort, onFailed: (error: Error) => void): Promise<ScheduleStore> {
     const log = await port.openLog()
     const store = new ScheduleStore(port, log, onFailed)
@@ -266,7 +266,7 @@ export class ScheduleStore {
       })
   }
 
-  /** Bounds write amplification: checkpoints add at most half of the bytes written, and copying adds about as much as was written. */
+  /** Picks the next task. To bound write amplification, checkpoints add at most 50% to the bytes written, and copying adds about 100%. */
   #nextTask(): 'checkpoint' | 'clean' | undefined {
     if (this.#ended !== undefined) return undefined
     const { logBytes, pendingBytes, checkpointBytes, cleanedTo } = this.state

@@ -146,7 +146,7 @@ export interface Destination {
   openTopic(name: string, request: TopicRequest, create?: boolean): Promise<OpenedTopic>
   /** Changes the settings of the topic that was created at `createdMs`. May add partitions. */
   alterTopic(name: string, request: TopicRequest, createdMs: number): Promise<TopicConfig>
-  /** Rejects with `UNKNOWN_TOPIC` if there is no such topic. After the deletion, so do all calls about its partitions. */
+  /** Deletes the topic, or rejects with `UNKNOWN_TOPIC` if it does not exist. Later calls about its partitions reject with the same code. */
   deleteTopic(name: string): Promise<void>
   /** Removes the acknowledged records before an offset. Resolves when the trim is durable. */
   trim(partition: DistantPartition, before: number, isOwner?: boolean): Promise<PartitionEnds>
@@ -163,15 +163,15 @@ export interface Destination {
   /** Lets the producer with this epoch write to more partitions. Rejects with `PRODUCER_FENCED` if any of them has seen a newer epoch. */
   resumeProducer(name: string, epoch: number, partitions: readonly DistantPartition[]): Promise<NamedProducer>
   /**
-   * Appends a closed batch, whose bytes are copied no later than in a microtask. Resolves to the batch's offset once it is acknowledged, or
-   * to the result of `ProducerTable.check` for a duplicate. A producer's batches arrive in order. If one fails, the caller resends all
-   * unacknowledged batches, except after `PRODUCER_FENCED`, `UNKNOWN_TOPIC`, or an `OUT_OF_SEQUENCE` or denial of the first batch.
+   * Appends a closed batch. Its bytes are copied during the call or in a microtask. Resolves to the batch's offset once it is acknowledged,
+   * or to the result of `ProducerTable.check` for a duplicate. A producer's batches arrive in order. If one fails, the caller resends all
+   * unacknowledged batches, except after `PRODUCER_FENCED` or `UNKNOWN_TOPIC`, or if the first batch was denied or `OUT_OF_SEQUENCE`.
    * `NOT_CONNECTED` and denials guarantee that this attempt stored nothing.
    */
   append(partition: DistantPartition, batch: ProducedBatch): Promise<number>
   /**
-   * Reads acknowledged batches, starting with the one that contains `offset`: up to `bytesMax`, but at least one. Resolves to undefined if
-   * there are none yet. The partition is known to reach `end`. The caller owns the returned memory.
+   * Reads acknowledged batches, starting with the one that contains `offset`: up to `bytesMax`, but at least one batch. Resolves to
+   * undefined if there are none yet. `end` is an offset that the partition is known to have reached. The caller owns the returned memory.
    */
   read(partition: DistantPartition, offset: number, bytesMax: number, end: number): Promise<Uint8Array | undefined>
   /** The partition's current ends. With `beyond`, first waits a limited time for a record at that offset. */

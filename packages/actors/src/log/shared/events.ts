@@ -114,7 +114,7 @@ export interface CursorEvent {
 
 /** Emitted when a topic is first opened after it may have lost records. Its groups have been rewound by then. */
 export interface DivergenceEvent {
-  /** The topic may have lost its last records, and reuses their offsets. */
+  /** The topic may have lost its last records. New records reuse their offsets. */
   type: 'log-diverged'
   /** The possible cause of the loss. `'reboot'` applies only to topics that acknowledge before they sync. */
   reason: LossReason

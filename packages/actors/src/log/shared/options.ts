@@ -98,7 +98,7 @@ export type StoreOptions = {
   encryption?: 'AES256' | 'aws:kms' | 'aws:kms:dsse' | undefined
   /** The id, alias or ARN of the key for `'aws:kms'` and `'aws:kms:dsse'`. Default: `$WALRUS_STORE_KMS_KEY_ID`. */
   kmsKeyId?: string | undefined
-  /** The time between commits, in milliseconds. `'store'` appends and `stored()` do not wait for it. Default: 1,000. */
+  /** The interval between commits, in milliseconds. Appends with `'store'` durability and calls to `stored()` commit sooner. Default: 1,000. */
   everyMs?: number | undefined
   /** How long objects stay in the bucket after the log has stopped using them, in milliseconds. Default: 600,000. */
   graceMs?: number | undefined
@@ -266,8 +266,8 @@ export type ProducerOptions = {
   /** All records go to this partition. */
   partition?: number | undefined
   /**
-   * Makes the producer idempotent: retried records are stored once. A producer that opens the same `producerId` fences
-   * the earlier one, and learns its last sequences.
+   * Makes the producer idempotent: retried records are stored once. A new producer with the same `producerId` fences the earlier one, and
+   * receives that producer's last sequence numbers.
    */
   producerId?: string | undefined
   /** Whether records carry the OpenTelemetry trace context of their sender. Default: true. */
@@ -451,7 +451,7 @@ export interface RecordOptions {
 /** Shared by all calls without options, so that an identity check can skip reading them. */
 export const NO_RECORD_OPTIONS: RecordOptions = Object.freeze({})
 
-/** Most calls pass no options. Skipping the schema saves the few milliseconds that building it adds to a thread's first call. */
+/** Detects empty options, which need no validation. Building the schema would add a few milliseconds to a thread's first call. */
 function isEmptyObject(options: unknown): boolean {
   if (typeof options !== 'object' || options === null || types.isProxy(options)) return false
   return Object.getPrototypeOf(options) === Object.prototype && Reflect.ownKeys(options).length === 0

@@ -1,5 +1,6 @@
-// Carries a cluster's denials from the forwarding thread to producers and waiting readers, which can only receive numbers from it. The
-// node's message explains which right is missing and how to grant it, so it is stored in the arena, and the number points to it.
+// Passes a cluster's denials from the forwarding thread to producers and waiting readers, which can only receive numbers from that thread.
+// The node's message explains which right is missing and how to grant it, so the message is stored in the arena, and the number points to
+// it.
 
 import { DENIAL_CODES, type Region, WalrusError } from '@walrus-log/core'
 import { ARENA_CHUNK_BYTES } from '../../runtime/memory/layout.js'

@@ -116,8 +116,8 @@ export class SharedPartition {
   }
 
   /**
-   * Sets or clears `awaitsStore`. The writer holds the sync state. Before clearing it, the writer moves the acknowledged point to the local
-   * point.
+   * Sets or clears `awaitsStore`. The writer must hold the sync state, and must move the acknowledged point to the local point before it
+   * clears the flag.
    */
   setAwaitsStore(writer: number | undefined): void {
     if (writer !== undefined && !this.awaitsStore) this.#moveLocal(this.durable)
@@ -145,8 +145,8 @@ export class SharedPartition {
   }
 
   /**
-   * Records that all data before `point` has its local durability, and returns the point that may be acknowledged. If that is an earlier
-   * point, wakes the store thread to upload the rest. The caller holds the sync state.
+   * Records that all data before `point` is durable locally, and returns the point that may be acknowledged. If the result is before
+   * `point`, wakes the store thread to upload the rest. The caller holds the sync state.
    */
   acknowledgeable(point: Point): Point {
     if (!this.awaitsStore) return point

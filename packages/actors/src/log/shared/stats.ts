@@ -38,7 +38,7 @@ export interface LatencyStats {
 export interface WriterStats {
   /** The writer's number, starting at 0. */
   writer: number
-  /** The partitions that it writes, as `topic/partition`. */
+  /** The partitions that this thread writes, as `topic/partition`. */
   partitions: string[]
   /** Records that were written. */
   records: number
@@ -99,7 +99,7 @@ export interface InspectedLog {
 /** A thread of a log, or a group of threads. The fields have the same meaning as for an actor. */
 export interface LogNode {
   path: string
-  /** Set only if it runs in a thread of the actor system. */
+  /** Set only if this part of the log runs in a thread of the actor system. */
   thread?: number | undefined
   state?: 'running' | 'restarting'
   restarts?: number
@@ -113,7 +113,7 @@ export interface LogNode {
 export interface ReaderPoolSnapshot {
   /** The current number of threads. */
   threads: number
-  /** Tasks that wait for a thread. */
+  /** The number of tasks that are waiting for a thread. */
   waiting: number
   /** Tasks done since the log was opened. */
   done: number

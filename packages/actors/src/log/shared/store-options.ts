@@ -9,7 +9,7 @@ export const isStoreUrl = (directory: string): boolean => /^s3:/i.test(directory
 /** A scheme needs at least two letters, because a single letter is a Windows drive. */
 export const isUrl = (directory: string): boolean => isStoreUrl(directory) || /^[a-z][a-z0-9+.-]+:\/\//i.test(directory)
 
-/** The `store` option of a log that is opened by its URL. No message quotes the URL, which may hold a secret. */
+/** Builds the `store` option of a log that is opened by its URL. Error messages never quote the URL, which may contain a secret. */
 export function storeAt(url: string, store: LogOptions['store']): StoreOptions {
   if (!isStoreUrl(url))
     throw invalid(

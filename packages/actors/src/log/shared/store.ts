@@ -96,8 +96,8 @@ export interface OpenStore {
   /** Cheap, and never waits. */
   stats(): StoreStats
   /**
-   * Makes the last commit, releases the lease, and ends the threads. Rejects unless everything is in the bucket, at the latest after
-   * `timeoutMs` without progress. Also called if opening the log fails, whether or not `start` was called.
+   * Makes the last commit, releases the lease, and ends the threads. Rejects if it cannot upload everything, and waits at most `timeoutMs`
+   * without progress. Also called if opening the log fails, whether or not `start` was called.
    */
   close(timeoutMs: number): Promise<void>
 }

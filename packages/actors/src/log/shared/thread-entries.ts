@@ -29,7 +29,7 @@ export class EarlyThreads {
       for (const kind of ['writer', 'sync'] as const)
         this.#waiting.set(kind, startThread(entryOf(kind), { name: `walrus-${kind}-0` }))
     } catch {
-      // Opening the log reports invalid options and failures to start a thread.
+      // Ignore the error. An invalid option or a failure to start a thread is reported later, when the log is opened.
       this.discard()
     }
   }

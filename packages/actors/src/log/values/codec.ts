@@ -167,7 +167,7 @@ function invalidValue(codec: Codec, value: unknown, cause?: unknown, topic?: str
   )
 }
 
-/** The usual cause is a topic that was created without a codec, and so defaults to `'bytes'`. */
+/** Returns advice for a value that the codec rejects. Usually the topic was created without a codec, and so defaults to `'bytes'`. */
 function remedy(value: unknown, topic: string | undefined): string {
   const suggested = codecFor(value)
   if (topic === undefined || suggested === undefined) return 'convert it, or choose another codec'

@@ -13,8 +13,8 @@ const searchesLeft = new Map<string, number>()
 
 /** Emits a process warning that names the part of a value that its JSON omits. Warns once per topic and thread. */
 export function warnOfLoss(value: unknown, json: string, topic: string): void {
-  // Look for `{}`, which an object without enumerable properties becomes, and for the `code` property of a system error. The second search
-  // omits the leading quote, because starting with such a common character makes it much slower.
+  // Look for `{}`, which is the JSON of an object without enumerable properties, and for the `code` property of a system error. The second
+  // search omits the leading quote, because a search that starts with such a common character is much slower.
   if (!json.includes('{}') && !json.includes('code":"E')) return
   const left = searchesLeft.get(topic) ?? SEARCHES_MAX
   if (left === 0) return

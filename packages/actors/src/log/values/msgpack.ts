@@ -6,9 +6,9 @@ import { addExtension, Packr } from '../../runtime/messages/packr.js'
 import { isOpaque, mapError, opaqueError } from './opaque.js'
 import { StoredMap } from './stored-map.js'
 
-// Packs the values of the 'msgpack' codec, and headers. Each is self-contained, without record structures that would have to be stored
-// outside the log. msgpackr packs objects, arrays and Maps directly, and consults its extensions for any other object. The check that a
-// value survives a round trip runs in an extension, so it costs most values nothing.
+// Packs headers, and the values of the 'msgpack' codec. Each result is self-contained, without record structures that would have to be
+// stored outside the log. msgpackr packs objects, arrays and Maps directly, and consults its extensions for any other object. The check
+// that a value survives a round trip runs in an extension, so it adds no cost for most values.
 
 const options = () => ({ useRecords: false, moreTypes: true, copyBuffers: true })
 
@@ -16,7 +16,7 @@ let isPacking = false
 let hasMaps = false
 
 class ValuePackr extends Packr {
-  /** msgpackr reads this option only when it encounters a `Map`. */
+  /** Detects that a value contains a `Map`: msgpackr reads this option only when it encounters one. */
   get mapAsEmptyObject(): boolean {
     hasMaps = true
     return false

@@ -9,13 +9,13 @@ const DEPTH_MAX = 100
 const OBJECTS_MAX = 10_000
 
 /**
- * Whether a value's content is not in its properties, so that it would be decoded as an empty object or not at all: a function, a promise,
- * a `WeakMap`, an iterator, a `URL`, or binary data of a class without a type number. Not for plain objects and arrays.
+ * Whether a value keeps its content outside its properties, so that it would be decoded as an empty object or not at all: a function, a
+ * promise, a `WeakMap`, an iterator, a `URL`, or binary data of a class without a type number. Do not pass plain objects or arrays.
  */
 export function isOpaque(value: object): boolean {
   if (typeof value === 'function' || types.isBoxedPrimitive(value)) return true
   if (ArrayBuffer.isView(value)) return bodyKindOf(value) < 0
-  // Built-in classes have a tag, except those that msgpack can represent. A user's class may have one too, and its fields are stored.
+  // Built-in classes that msgpack cannot represent have a tag. A user's class may have one too, but its fields can be stored.
   if (tagOf(value) === undefined || types.isSet(value) || types.isArrayBuffer(value) || isError(value)) return false
   return types.isMap(value) ? builtInClass(value) === undefined : Object.keys(value).length === 0
 }

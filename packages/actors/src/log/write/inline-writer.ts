@@ -105,7 +105,7 @@ export class InlineWriter implements WriterThreads {
   }
 
   #arm(delayMs: number | undefined): void {
-    // Timers have a resolution of one millisecond.
+    // Keep the current timer unless the new one would fire more than 1 ms earlier, which is the resolution of timers.
     if (delayMs === undefined || performance.now() + delayMs + 1 >= this.#timerDueMs) return
     clearTimeout(this.#timer)
     this.#timerDueMs = performance.now() + delayMs
