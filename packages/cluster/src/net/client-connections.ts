@@ -56,7 +56,7 @@ export interface ClientConnectionsOptions extends Partial<ClientLimits> {
   key?: string
   /** Finds the correct port to announce to a client that appends or reads at the wrong port. The call is still passed to `answer`. */
   routeOf?: RouteOf
-  /** Called when a client has greeted at this data thread's port. */
+  /** Called when a client has sent its greeting to this data thread's port. */
   onReached?: () => void
   /** The bytes in flight on the node's other threads, which also count towards `allBytesMax`. */
   bytesElsewhere?: () => number

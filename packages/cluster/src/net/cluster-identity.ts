@@ -1,11 +1,11 @@
 import { nameOf } from './addresses.js'
 import type { Address, Hello, Refusal } from './wire/messages.js'
 
-/** A cluster's id has 16 characters. */
+/** A generous limit: a cluster's id has only 16 characters. */
 const ID_BYTES_MAX = 64
 /** Two words: the lengths of the id and of the addresses. */
 const LENGTHS_BYTES = 8
-/** How many node addresses are stored. The space below fits that many, even with the longest host names. */
+/** The maximum number of stored node addresses. `ADDRESSES_BYTES_MAX` has room for that many, even with the longest host names. */
 const ADDRESSES_MAX = 16
 const ADDRESSES_BYTES_MAX = 8 * 1024
 /** How many addresses of other clusters are remembered for error messages. */
@@ -48,7 +48,7 @@ export class ClusterIdentity {
     Atomics.store(this.#length, 0, this.#bytes.write(id))
   }
 
-  /** Empty until a node has greeted. */
+  /** Empty until the first greeting from a node arrives. */
   get id(): string {
     return this.#bytes.toString('utf8', 0, Atomics.load(this.#length, 0))
   }

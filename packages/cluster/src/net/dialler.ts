@@ -38,7 +38,7 @@ export class Dialler {
     this.#read = read
   }
 
-  /** `opening` is written first, to select the protocol at a port that serves several. */
+  /** Creates a dial to the address. The `opening` bytes are sent first, to select the protocol at a port that serves several protocols. */
   to(address: Address, opening?: Uint8Array): Dial {
     return ({ onConnected, onFailed }) =>
       this.#dial(address, {
@@ -73,7 +73,7 @@ export class Dialler {
     let tcp: Socket
     let isCancelled = false
     const fallBack = (): void => {
-      // Only the first attempt of a dial may report that nothing is listening.
+      // Report a failure here as 'lost', because only the first attempt of a dial may report that nothing is listening.
       const onClosed = (): void => onFailed('lost')
       tcp = this.#connect(address)
       tcp.on('error', () => {}).once('close', onClosed)
@@ -108,7 +108,7 @@ export class Dialler {
     return (left.length > 0 ? left : all).toSorted((one, other) => isPreferred(other) - isPreferred(one))
   }
 
-  /** Records that the node at the address has greeted. */
+  /** Records that the node at the address has sent its greeting. */
   accepted(address: Address): void {
     const peer = this.#peerAt(address)
     peer.refused.clear()

@@ -34,7 +34,7 @@ export class LinkGuard {
    */
   check(connection: Connection, { node, disk, generation }: Hello): Refusal | undefined {
     if (!this.allows(connection)) return OUTDATED
-    // All commands greet with this id.
+    // All CLI commands identify themselves as node 0, so that id is not tracked.
     if (node === 0) return undefined
     const secured = this.#secured.get(node)
     const isKnown = secured !== undefined && secured.disk === disk && generation <= secured.generation

@@ -28,7 +28,7 @@ const NEEDS_SECRET: RefusalMessage = {
   code: 'UNAUTHENTICATED',
 }
 const NOT_A_NODE: RefusalMessage = { refused: "this is a node's raft port; connect to its client port" }
-/** Any plain answer tells a TLS dialler that this node has no secret. */
+/** The reply to a TLS handshake if this node has no secret. The dialler draws that conclusion from any non-TLS reply. */
 const NO_SECRET: RefusalMessage = { refused: 'this node has no secret' }
 
 export class LinkListener {

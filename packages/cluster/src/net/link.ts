@@ -17,9 +17,9 @@ export interface LinkEvents {
   onMessage(message: NodeMessage): void
   /** Called when the other side reports that it is still receiving or replicating what was sent. */
   onReceipt(receipt: Receipt): void
-  /** Frames are arriving slowly. */
+  /** Called while frames are arriving slowly. */
   onReceiving(): void
-  /** Batches of the partition are slowly arriving at the other side. */
+  /** Called while the other side is slowly receiving batches of the partition. */
   onReplicating(partition: string): void
   /** Called when the other side has refused this side. */
   onRefused(refusal: Refusal): void

@@ -39,17 +39,17 @@ export interface LinksOptions {
   onRefused: (refusal: Refusal) => void
   /** Called when the node's host refuses connections, which means that its process has exited. */
   onGone: (node: number) => void
-  /** Batches of the partition are slowly arriving at another node. */
+  /** Called while another node is slowly receiving batches of the partition. */
   onReplicating?: (partition: string) => void
-  /** Written first, to select the protocol at ports that serve several. */
+  /** Bytes that are sent first, to select the protocol at a port that serves several protocols. */
   opening?: Uint8Array
   /** Set on a data thread, whose port requires this key. Its links carry only replication messages and reads. */
   key?: string
   /** Finds the correct port to announce to a node that sends a replica's message to the wrong port. The message still goes to `onMessage`. */
   routeOf?: RouteOf
-  /** Another node has greeted at this data thread's port. */
+  /** Called when another node has sent its greeting to this data thread's port. */
   onReached?: (node: number) => void
-  /** Called if a port that another node keeps announcing sends no greeting. That node's main port is used instead. At most one call per node. */
+  /** Called, at most once per node, if a port that the node keeps announcing sends no greeting. The node's main port is used instead. */
   onUnreachable?: (node: number, address: Address) => void
 }
 
@@ -70,7 +70,7 @@ const BULK_KINDS: ReadonlySet<NodeMessage['to']> = new Set(['copy'])
 
 export interface AskOptions {
   timeoutMs?: number
-  /** Written first, to select the protocol at a port that serves several. */
+  /** Bytes that are sent first, to select the protocol at a port that serves several protocols. */
   opening?: Uint8Array
 }
 
@@ -191,7 +191,7 @@ export class Links {
       onReceiving: () => calls.receiving(),
       onReplicating,
       onRefused: (refusal) => {
-        // A refusal with a code is reported as a denial.
+        // Skip a refusal that has a code, because it is reported separately as a denial.
         if (!isOtherVersion && refusal.code === undefined) onRefused(this.#guard.believed(refusal, link.connection!))
       },
       onClosed: (ending, denial) => {
@@ -314,7 +314,7 @@ export class Links {
     return this.#channels.get(node)![0].address.host
   }
 
-  /** The port may lead to another node or cluster, so a refusal there says nothing about this node's membership. */
+  /** Dials a data thread's port. Refusals are ignored, because the port may now belong to another node or cluster. */
   #dialThread(node: number, { port, key }: Route, onClosed: () => void): Link {
     const { machine, opening } = this.#options
     const dial = this.#dialler.to({ host: this.#hostOf(node), port }, opening)
@@ -351,7 +351,7 @@ export class Links {
   to(node: number, timeoutMs = ASK_MS, isLoad = false, onProgress?: () => void): Remote<NodeCalls> {
     return remoteOf<NodeCalls>(async (name, args) => {
       if (!this.isConnected(node, isLoad)) throw notAnswered(`there is no connection to node ${node}`)
-      // Reads need no ordering, so each takes the best route. A data thread answers few other calls.
+      // Reads need no ordering, so they may go directly to a data thread. Other calls use the main port.
       const direct = name === 'read' ? this.#routes.linkTo(node, args[0]) : undefined
       const link = direct ?? this.#channels.get(node)![Number(isLoad)].link!
       return this.#calls.get(link)!.ask(name, args, { timeoutMs, isLoad, onProgress })

@@ -33,7 +33,7 @@ export async function openPort(
   // An error such as EMFILE affects only one connection. The next accept may succeed.
   server.on('error', () => {})
   const address = server.address() as AddressInfo
-  // Clients may resolve `localhost` to either address. Errors are ignored because a host may have only one of them.
+  // Clients may resolve `localhost` to IPv4 or IPv6, so listen on both. Ignore errors, because a host may support only one.
   const second = host === 'localhost' ? open().on('error', () => {}) : undefined
   second?.listen(address.port, address.family === 'IPv6' ? '127.0.0.1' : '::1')
   return {

@@ -34,7 +34,7 @@ export function isSameKey(own: string, offered: unknown): boolean {
   return one.length === other.length && timingSafeEqual(one, other)
 }
 
-/** Locates this node's replica of a partition. Returns undefined if it is at the current port, and null if the peer should use the main port. */
+/** Finds the port of this node's replica of a partition. Returns undefined for the current port, and null if the peer should use the main port. */
 export type RouteOf = (partition: string) => Route | null | undefined
 
 /** Decides which routes to announce on one connection. */
@@ -66,7 +66,7 @@ export class RouteAnnouncer {
 
 export interface RoutesOptions {
   machine: Pick<Machine, 'nowMs' | 'after'>
-  /** Connects to a thread's port on the node's host. The link becomes ready only if that thread greets. */
+  /** Connects to a thread's port on the node's host. The link becomes ready only if the greeting comes from that thread. */
   dial: (node: number, route: Route, onClosed: () => void) => Link
   /** Rejects after `PORT_SILENT_MS` without an answer. */
   probe: (link: Link) => Promise<unknown>
@@ -90,7 +90,7 @@ interface Port {
 }
 
 interface NodeRoutes {
-  /** By port number and key. */
+  /** Keyed by port number and port key. */
   readonly ports: Map<string, Port>
   readonly partitions: Map<string, { port: Port; usedAt: number }>
 }

@@ -89,7 +89,7 @@ export function assemble(base: NodeBase, joined: Surroundings, setup: ReplicaSet
   const adminCalls: Part['methods'] = {
     ...admin,
     status: () => securing.addTo(threads.addTo(admin.status())),
-    // A node that removes itself knows that the removal has succeeded when the other nodes refuse it.
+    // If a node removes itself, being refused by the other nodes shows that the removal has succeeded.
     remove: (id) =>
       id === node ? Promise.race([admin.remove(id), membership.excluded.catch(() => null)]) : admin.remove(id),
   }

@@ -104,7 +104,7 @@ export class Balancer implements Part {
     const { machine, node, metadata, links, majority } = this.#options
     await metadata.refresh(majority.signal)
     const planner = this.#planner ?? node
-    // Two nodes may each believe that the other is the planner.
+    // Forward the call at most once, because two nodes may each believe that the other is the planner.
     if (planner !== node && !isForwarded) return links.to(planner).balance(true)
     return this.#updatedSchedule().status(planner, machine.nowMs())
   }

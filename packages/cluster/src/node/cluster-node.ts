@@ -150,7 +150,7 @@ export class ClusterNode {
   async #close(): Promise<void> {
     try {
       await leave({ ...this.parts, listener: this.#listener })
-      // Close this last, so that Kafka clients can learn the new leaders first.
+      // Close the Kafka port last, so that its clients can still learn the new leaders.
       if (this.#kafka !== undefined) await this.#kafka.close()
     } finally {
       await this.#base.end()

@@ -17,7 +17,7 @@ export class Leases implements Part {
     this.#options = options
   }
 
-  /** The caller sees the result in the partition's leases. */
+  /** Proposes a lease to the metadata. To learn whether it was accepted, the caller must check the partition's leases. */
   async propose(partition: string, { number, ...lease }: Lease): Promise<void> {
     const { machine, node, generation, metadata, catalog, tasks } = this.#options
     const key = leaseKey(partition, number)

@@ -118,7 +118,7 @@ export class MovedReplicas {
     const { machine, node, directory: log, catalog, replicas, watermarks } = this.#options
     const { topic, partition } = partitionOf(key)
     const chain = catalog.chains.get(key)!
-    // A different creation time means a different topic, unless this node had a replica: earlier versions dated each folder separately.
+    // Creation times identify a topic. But earlier versions dated each folder separately, so also match if this node had a replica.
     const { createdMs } = new TopicStore(machine.fs, log).get(topic)
     if (createdMs === catalog.topics.get(topic)!.createdMs || chain.some((lease) => lease.copies.includes(node))) {
       const { at, synced } = watermarks.take(topic, createdMs, partition)

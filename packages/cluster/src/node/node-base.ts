@@ -32,7 +32,7 @@ import type { NodeSecurity } from './security/node-security.js'
 import { SecurityMode } from './security/securing.js'
 import { StoreBinding } from './tier/store-binding.js'
 
-/** A node listens while it joins its cluster. Until `dispatcher` is set, messages are dropped and callers are told to retry. */
+/** A node already listens while it joins its cluster. Until `dispatcher` is set, messages are dropped and callers are told to retry. */
 export class NodeBase {
   readonly services: Needs<'membership' | 'security' | 'links' | 'tasks' | 'majority' | 'watermarks' | 'raft'>
   readonly mode: SecurityMode

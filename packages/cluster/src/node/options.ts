@@ -165,7 +165,7 @@ export function checkThreadPorts(ports: Ports): void {
 /** The minimum interval between lease rollovers, whatever the settings. */
 const LEASE_CHECK_MS_MIN = 100
 const REPLICA_BEAT_MS = 250
-/** The first replica in line starts a failover one heartbeat after it misses the leader, the second after two, and so on. */
+/** The first replica in line starts a failover one heartbeat after the leader is found missing, the second after two, and so on. */
 const RECOVER_MS = REPLICA_BEAT_MS
 
 /** `isOwn`: an internal topic, whose leases never roll over. */

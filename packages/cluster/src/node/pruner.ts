@@ -8,9 +8,9 @@ export type PrunerOptions = Needs<'metadata' | 'catalog' | 'peers' | 'tasks'>
 
 /** The number of heartbeats between checks (about a minute). */
 const CHECK_BEATS = 80
-/** Checks in about an hour. That is longer than any call that creates a token, and long enough for a node to remove a deleted topic's files. */
+/** The number of checks in about an hour, which outlasts any call that creates a token and lets nodes remove a deleted topic's files. */
 const TOKEN_CHECKS = 60
-/** Pruning anything but deleted topics prevents a rollback. It waits until this many registers are prunable and the upgrade is a week old. */
+/** Pruning anything but deleted topics prevents a rollback, so it waits until this many registers are prunable and the upgrade is a week old. */
 const PRUNABLE_MIN = 10_000
 const ROLLBACK_MS = 7 * 86_400_000
 /** The maximum number of keys dropped at once, so that the Raft entry stays below 1 MiB. */
@@ -71,7 +71,7 @@ export class Pruner implements Part {
     return this.#options.machine.sooner?.(count) ?? count
   }
 
-  /** Pruning needs all members to be up and to support it. An earlier release proposes changes that a pruning would not invalidate. */
+  /** Whether all members are up and support pruning. A node of an earlier release could propose a stale change that pruning would not block. */
   get #isPossible(): boolean {
     const { catalog, peers } = this.#options
     return [...catalog.nodes].every(
@@ -88,7 +88,7 @@ export class Pruner implements Part {
       guardsOf(key).map((guard): [string, number] => [guard, registers.versionOf(guard)]),
     )
     for (let at = 0, count = catalog.pruned.count; at < keys.length; at += KEYS_MAX) {
-      // Another node's pruning may have changed which keys can be dropped.
+      // If another node has pruned in the meantime, these keys may no longer be safe to drop.
       if (!this.#isPossible || catalog.pruned.count !== count) return false
       const drop = keys.slice(at, at + KEYS_MAX)
       const entry: PrunedEntry = { ...catalog.pruned, count: ++count, isFinal: isFinal || catalog.isPruned }

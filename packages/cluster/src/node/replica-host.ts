@@ -12,7 +12,7 @@ export interface ReplicaHost {
   /** The thread's own ports, if it has any. */
   readonly raftRoute?: Route | undefined
   readonly clientRoute?: Route | undefined
-  /** The thread has exited, and another thread may open its replicas' files. */
+  /** True once the thread has exited. Another thread may then open its replicas' files. */
   readonly isOver: boolean
   start(start: ReplicaStart): Promise<StartedReplica>
 }

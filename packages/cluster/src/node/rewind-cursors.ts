@@ -61,7 +61,7 @@ function readCursors(fs: FileSystem, log: PartitionLog): CursorTable {
     try {
       table.maybeTake(decodeCursor(value, offset))
     } catch (error) {
-      // The group coordinator also skips records that are not cursors.
+      // Skip a record that is not a cursor, as the group coordinator does.
       if (!isWalrusError(error)) throw error
     }
   }

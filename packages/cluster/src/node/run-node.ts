@@ -29,8 +29,8 @@ const KAFKA_SETTINGS = ['kafkaAdvertise', 'kafkaAutoCreate', 'kafkaPartitions', 
 export type RunningNode = Pick<ClusterNode, 'addresses' | 'excluded' | 'close'>
 
 /**
- * Starts a node with its logging and HTTP server, and resolves once it serves clients. `onPlainAllowed` receives whether its links may be
- * plain, once before this resolves and again whenever that may have changed.
+ * Starts a node with its logging and HTTP server, and resolves once it serves clients. `onPlainAllowed` is told whether the node's links
+ * may be plain, once before the promise resolves and again whenever that may have changed.
  */
 export async function runNode(
   { initialPeers, leaseEntries, checkMs, httpPort, ...settings }: NodeSettings,
@@ -84,10 +84,10 @@ export async function runNode(
   }
 }
 
-/** Warns about a log or backup next to a new node, which may have been meant to serve it. The two may still share a directory. */
+/** Warns if a new node's data directory has a log or backup that the operator may have meant to adopt. Sharing the directory is allowed. */
 function unadoptedWarnings({ dataDir, nodeId }: Pick<NodeSettings, 'dataDir' | 'nodeId'>): string[] {
   const [log, own] = [path.join(dataDir, 'default'), path.join(dataDir, `node-${nodeId}`)]
-  // Adoption replaces the folder with a file.
+  // The trailing separator matches only a folder, because adoption leaves a file with the same name.
   if (existsSync(own) || !existsSync(`${log}${path.sep}`)) return []
   return [
     `this node starts empty, and does not serve the log in ${log}; to serve that log, stop the node, move ${own} away, and run 'walrus cluster adopt'`,

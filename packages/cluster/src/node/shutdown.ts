@@ -50,7 +50,7 @@ function hasMajority({ catalog, peers }: ShutdownOptions): boolean {
   return ids.filter((id) => peers.isAlive(id)).length > ids.length / 2
 }
 
-/** Whether another node stays up to take over. A node that has not registered must not add itself to the metadata now. */
+/** Whether another node stays up to take over. False if this node has not registered, because it must not add itself to the metadata now. */
 function canHandOver(options: ShutdownOptions): boolean {
   const { node, catalog, peers } = options
   if (!catalog.nodes.has(node)) return false

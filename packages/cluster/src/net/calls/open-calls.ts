@@ -12,7 +12,7 @@ const SLOW_MS = 2 * REPORT_MS
 export interface CallOptions {
   /** How long the call may go without progress. */
   timeoutMs: number
-  /** The call or its answer may be large. If it times out, the connection is presumed dead. */
+  /** Whether the call or its answer may be large. If such a call times out, the connection is presumed dead. */
   isLoad?: boolean
   /** Called a few times a second while a slow call makes progress. If a partition is passed, only that partition has progressed. */
   onProgress?: ((partition?: string) => void) | undefined

@@ -14,7 +14,7 @@ export interface SingleCall {
   /** Time limit for the greeting. */
   timeoutMs: number
   dial: (events: Pick<LinkEvents, 'onHello' | 'onRefused' | 'onClosed'>) => Link
-  /** Returns a refusal if the call must not be sent to the node that greeted. */
+  /** Checks the node's greeting, and returns a refusal if the call must not be sent to that node. */
   check: (hello: Hello, link: Link) => { code: 'NOT_CONNECTED' | 'INVALID_ARGUMENT'; refusal: Refusal } | undefined
   ask: (link: Link) => Promise<unknown>
 }
@@ -57,7 +57,7 @@ async function attempt({ machine, address, timeoutMs, dial, check, ask }: Single
           else isUnauthenticated = true
         },
         onClosed: (ending, denial) => {
-          // A call that was sent may have run, even if its token has since been revoked. It fails as if the connection was lost.
+          // A call that was sent may have run, even if its token has since been revoked, so it fails as if the connection had been lost.
           if (isSent) return
           if (denial !== undefined) reject(denial)
           else if (isUnauthenticated) resolve(ANOTHER_TOKEN)

@@ -18,7 +18,7 @@ assert(CLUSTER_BATCH_BYTES_MAX + 1024 * 1024 <= FRAME_BYTES_MAX, 'a batch fits a
 /** The first bytes that a client of the binary protocol sends to a client port. Read as a length, they exceed the text protocol's limit. */
 export const OPENING = Buffer.from('WLN1')
 
-/** Clients in other languages encode large numbers as 64-bit integers. */
+/** Must also decode 64-bit integers, which clients in other languages use for large numbers. */
 const packr = new Packr({ useRecords: false, moreTypes: false, int64AsType: 'number' })
 
 /** A payload of at least this size is not copied into its frame. For a smaller one, a second write costs more than the copy. */
@@ -197,7 +197,7 @@ export class MessageReader {
   readonly #frames: LongFrames
   readonly #isNode: boolean
 
-  /** A node checks each message's unpacked size first. A client accepts any answer that fits a frame. */
+  /** On a node, each message's unpacked size is checked before it is decoded. On a client, any answer that fits in a frame is accepted. */
   constructor(isNode = true, firstBytesMax = FRAME_BYTES_MAX) {
     this.#frames = new LongFrames(firstBytesMax)
     this.#isNode = isNode

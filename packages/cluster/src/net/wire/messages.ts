@@ -27,7 +27,7 @@ export interface Hello extends Versions {
   wantsRoutes?: boolean
   /** The sender is a node's data thread. Its messages do not prove that the node's main thread is alive. */
   isDataThread?: boolean
-  /** At a data thread's port: the key of its `Route`. The thread repeats it in its own greeting. */
+  /** Set only on connections to a data thread's port. It is the key from the thread's `Route`, which the thread repeats in its own greeting. */
   key?: string
   /** A client's token. Sent only over TLS, to a node that has been verified. */
   token?: string
@@ -102,8 +102,8 @@ export const VERSIONS: Versions = { version: PROTOCOL_VERSION, versionMin: 4 }
 /** The messages between nodes. Any of them may be lost; a caller that needs an answer retries. */
 export type NodeMessage =
   /**
-   * A heartbeat. `hears` lists the nodes that the sender hears, and is omitted just after a start. `isWell` is false while the sender's
-   * threads or disks hang, so that others take over its leases. `isCopied`: another process has greeted the sender with the receiver's id.
+   * A heartbeat. `hears` lists the nodes that the sender is hearing from, and is omitted just after a start. `isWell` is false while the
+   * sender's threads or disks hang, so that others take over its leases. `isCopied` means that another process is using the receiver's id.
    */
   | { to: 'beat'; places: Places; isWell: boolean; hears?: readonly number[]; isCopied?: boolean }
   | { to: 'raft'; message: RaftMessage }

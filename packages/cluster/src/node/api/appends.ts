@@ -3,7 +3,7 @@
 import { OpenRequests, WalrusError } from '@walrus-log/core'
 import type { Outcome, Refusal, Settled } from '../../replication/submission.js'
 
-/** After this time the append is refused, and the client retries. */
+/** An append that has waited this long is refused, and the client retries. */
 const WAIT_MS = 10_000
 const EXPIRY_CHECK_MS = 1000
 

@@ -58,7 +58,7 @@ export class ClusterAdminApi {
       return behind.has(id) || (!isVoter(id) && voters.length < VOTERS_MAX) ? 'catching up' : 'up'
     }
     const hasMajority = voters.filter(({ id }) => peers.isAlive(id)).length > voters.length / 2
-    // A node that has just started without a majority knows the others only from its own Raft log.
+    // Also list members that are missing from the catalog: a node that starts without a majority knows them only from its own Raft log.
     const unregistered = hasMajority ? [] : members.filter(({ id }) => !catalog.nodes.has(id))
     const nodes = [
       ...[...catalog.nodes].map(([id, entry]) => {
@@ -179,7 +179,7 @@ export class ClusterAdminApi {
     const hasAll = async (key: string, { copies }: LeaseEntry): Promise<boolean> => {
       const { topic, partition } = partitionOf(key)
       const { next, behind, lags } = await reads.partitionStatus(topic, partition)
-      // Only the partition leader knows the replicas' lag.
+      // The partition leader did not answer, and only it knows the replicas' lag.
       if (next === null) return false
       const lacking = [...behind]
       // Ask each replica too: the leader may not know yet that a node has restarted with fewer records.

@@ -40,7 +40,7 @@ export class DataApi {
       if (readEarlier === undefined) return read
       return read.catch((error) => {
         if (systemErrorCode(error) !== 'OFFSET_OUT_OF_RANGE') throw error
-        // The caller needs the underlying error code, not `ACTOR_FAILED`.
+        // Unwrap `ACTOR_FAILED`, because the caller needs the underlying error code.
         return readEarlier(partition, from, bytesMax).catch((failure: Error) => {
           throw systemErrorCode(failure) === 'ACTOR_FAILED' ? (failure.cause ?? failure) : failure
         })

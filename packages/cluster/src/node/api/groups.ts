@@ -54,7 +54,7 @@ interface Term {
 
 /** How many bytes `GET` reads ahead. */
 const READ_BYTES = 256 * 1024
-/** How long after a loss of cursors an affected group may still reconnect. This matches Kafka's default retention of offsets. */
+/** How long after cursors are lost an affected group is still expected to reconnect. This matches Kafka's default retention of offsets. */
 const LOST_CURSORS_MS = 7 * 86_400_000
 
 export class GroupApi implements Part {
@@ -110,7 +110,8 @@ export class GroupApi implements Part {
 
   /** Returns the same object for the lifetime of a coordinator. Rejects if this node is not the coordinator. */
   async kafkaGroups(): Promise<KafkaGroupCalls> {
-    // After a rejection, the Kafka listener forgets its members without releasing their partitions. A new coordinator frees them.
+    // Without a majority this call rejects, and the Kafka listener then forgets its members. Close the coordinator to free their
+    // partitions.
     if (this.#options.majority.isMissing && this.#term !== undefined) this.close()
     const term = await this.#with(async (term) => term)
     // If the coordinator had already ended, `#with` has just closed it, and a second call opens a new one.
@@ -126,7 +127,7 @@ export class GroupApi implements Part {
     const { machine, node, catalog } = this.#options
     void this.#term?.then(
       ({ cursors, coordinator }) => {
-        // The next coordinator may run under the same lease.
+        // Mark the cursors as closed explicitly, because the next coordinator may run under the same lease.
         cursors.isOver = true
         coordinator.close(notCoordinator())
       },
@@ -174,7 +175,7 @@ export class GroupApi implements Part {
     if (!catalog.chains.has(partition) || number !== 0) throw topicDeleted(partition)
     const key = { group: GET_GROUP, topic, createdMs: catalog.topics.get(topic)!.createdMs, partition: 0 }
     const trimmed = (): number => catalog.trimmed(partition)
-    // Other replicas may have records that the partition leader's files lack.
+    // Report 0 as the first offset, because other replicas may have records that the partition leader's files lack.
     const endsOf = async (): Promise<Ends> => ({ ...(await reads.endsOf(partition)), first: 0 })
     const member = new GetMember({
       key,
@@ -209,13 +210,13 @@ export class GroupApi implements Part {
         (entry) => entry.topic === topic && entry.partition === partition,
       )
       await cursors.write([...affected.map((entry) => rewound(entry, to)), ...forgetKafkaMembers(cursors.table)])
-      // The next coordinator learns the generations from the log.
+      // Close this coordinator. The next one reads the new generations from the log.
     }).finally(() => this.close())
     return null
   }
 
   async #with<Result>(use: (term: Term) => Promise<Result>): Promise<Result> {
-    // Without a majority, the other nodes may have a new coordinator.
+    // Reject if there is no majority, because the other nodes may have chosen a new coordinator.
     this.#options.majority.signal.throwIfAborted()
     this.#term ??= this.#open()
     const opening = this.#term
@@ -239,7 +240,7 @@ export class GroupApi implements Part {
     const isAdopted = catalog.topics.get(CURSOR_TOPIC)?.leaseFirst !== undefined
     const adoptedEnd = isAdopted ? catalog.chains.get(CURSORS_PARTITION)?.at(1)?.first : 0
     const cursors = await CoordinatorCursors.open(machine, replica, lease.number, () => this.#deadKeys(), adoptedEnd)
-    // If there are no cursors, there were no members to wait for.
+    // If there are no cursors, the previous coordinator had no members, so there is no need to wait.
     const claimed = cursors.table.size === 0 ? Promise.resolve() : this.#claimed
     const endsOf = (topic: string, partition: number): Promise<Ends> => reads.endsOf(catalog.keyOf(topic, partition))
     const kafka: KafkaGroups = new KafkaGroups({

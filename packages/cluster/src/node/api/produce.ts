@@ -36,7 +36,7 @@ export interface ProduceApiOptions extends Needs<'catalog' | 'topics' | 'replica
   tier: Tier | undefined
 }
 
-/** A client that has no answer after this time retries. */
+/** The time limit for a call, after which the client retries. */
 const WAIT_MS = 10_000
 /** The size limit of an answer to `follow`. Larger reads use `read`, which data threads and followers also answer. */
 const FOLLOW_BYTES_MAX = 64 * 1024
@@ -47,7 +47,7 @@ export class ProduceApi implements Part {
   readonly methods
   readonly #options: ProduceApiOptions
   readonly #data: DataApi
-  /** The time that appends wait at this node until they are committed. */
+  /** A histogram of how long appends wait at this node until they are committed. */
   readonly waits = new AckLatency()
   #followReads = 0
 
@@ -132,7 +132,8 @@ export class ProduceApi implements Part {
     return topics.open(name, request, majority.signal, found, (wanted, known) => {
       if (known === undefined && !create) throw new WalrusError('UNKNOWN_TOPIC', `unknown topic ${name}`)
       if (known === undefined) return requireEffectRight(caller, name, { does: 'create', owner: wanted.owner })
-      // Recording the detected owner of an older topic needs no extra right. Setting any other owner does: it blocks trims and retention.
+      // Recording the detected owner of an older topic needs no extra right. Any other owner needs one, as owners block trims and
+      // retention.
       const isMarkOnly = known.owner === undefined && isDeepEqual(wanted, { ...known, owner: found })
       if (!isMarkOnly) requireEffectRight(caller, name, { does: 'change' })
     })
@@ -161,7 +162,7 @@ export class ProduceApi implements Part {
     const { catalog } = this.#options
     const lease = catalog.chains.get(partition)?.at(-1)
     if (lease === undefined || catalog.isDeleted(partition)) return null
-    // Replicas are compacted independently, so a reader that switched between them could miss a key's tombstone.
+    // Read a compacted topic only from the leader. Replicas compact independently, so switching between them could skip a tombstone.
     const isSpread = catalog.topics.get(partitionOf(partition).topic)?.settings?.cleanup !== 'compact'
     const followers = lease.copies.filter((replica) => isSpread && replica !== lease.holder)
     return { holder: lease.holder, followers, lease: lease.number }
@@ -209,7 +210,7 @@ export class ProduceApi implements Part {
     const leases = chain?.slice(chain.findLastIndex(({ number }) => number < known) + 1)
     if (ends === undefined || !leases?.every(({ holder }) => holder === node)) throw refusal(partition, 'not-holder')
     const range = tier === undefined ? ends : { first: tier.first(partition, ends.next), next: ends.next }
-    // This is how running clients learn of added partitions.
+    // Include the partition count, so that running clients learn of added partitions.
     const entry = catalog.topics.get(partitionOf(partition).topic)
     return entry?.settings?.initialPartitions === undefined ? range : { ...range, partitions: entry.partitions }
   }

@@ -12,11 +12,11 @@ const BATCHES_MAX = 16
 const SMALL_BATCHES_MAX = 2
 /** The size limit of a batch, unless a single entry is larger. */
 const BATCH_BYTES = 256 * 1024
-/** After this time a batch is presumed lost, and is resent with all later ones. */
+/** A batch that is unanswered for this long is presumed lost, and is resent with all later ones. */
 const RESEND_MS = 1000
 /** The initial backoff after a refusal, while the next partition leader takes over. */
 const BACKOFF_MS_MIN = 20
-/** A batch fails after this time. That is long before the replicas forget its producer, at which point a retry could be stored twice. */
+/** A batch fails at this age, long before the replicas forget its producer. After they forget it, a retry could be stored twice. */
 const BATCH_AGE_MS_MAX = 3_600_000
 
 interface Put {

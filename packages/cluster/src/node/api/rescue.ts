@@ -77,7 +77,7 @@ export async function rescue(
     node,
     end,
     acknowledged: Math.max(...[...statuses.values()].map(({ acknowledged }) => acknowledged)),
-    // The partition leader has every committed record.
+    // Unreachable replicas do not matter if the chosen one is the leader, because the leader has every committed record.
     silent: isHolding ? [] : lease.copies.filter((copy) => !statuses.has(copy)),
     damaged: lease.copies.filter((copy) => statuses.get(copy)?.end === null),
     ...(mayLoseOlder && { mayLoseOlder, outdated }),

@@ -131,7 +131,7 @@ export class ScheduleApi implements Part {
   }
 
   #here(): Scheduler {
-    // Without a majority, the other nodes may have a new scheduler.
+    // Throw if there is no majority, because the other nodes may have started a new scheduler.
     this.#options.majority.signal.throwIfAborted()
     if (this.#scheduler === undefined) throw refusal(PARTITION, 'not-holder')
     return this.#scheduler
@@ -189,7 +189,7 @@ export class ScheduleApi implements Part {
       return found
     }
     const { first, next } = await status()
-    // Wait until the writes of an earlier scheduler under the same lease are committed.
+    // Wait for any writes that an earlier scheduler made under the same lease to be committed.
     for (let retries = 0; (await status()).committed < next; retries++)
       await pause(machine, backoffMs(retries, POLL_MS, APPEND_MS))
     const producerId = namelessProducer(machine)
@@ -223,7 +223,7 @@ export class ScheduleApi implements Part {
 
   async #openWriter(target: ScheduleTarget, index: number, name: string): Promise<TargetWriter> {
     const { node, catalog, produce, links, reads } = this.#options
-    // The key would refer to the wrong topic if this one was deleted and recreated.
+    // If the topic was deleted and recreated, the partition key would refer to the new topic.
     if (catalog.topics.get(target.topic)?.createdMs !== target.createdMs)
       throw topicDeleted(partitionKey(target.topic, index))
     const partition = catalog.keyOf(target.topic, index)

@@ -103,7 +103,7 @@ export class TextApi implements TextHandler, Part {
 
   async get(topic: string, signal: AbortSignal): Promise<Uint8Array | undefined> {
     const { machine, catalog, majority } = this.#options
-    // Only new requests fail. Pending ones continue, because the cursor may already have moved for them.
+    // Without a majority, only new requests fail. Pending ones continue, because the cursor may already have moved for them.
     majority.signal.throwIfAborted()
     await this.#require(topic)
     const partition = catalog.keyOf(topic, 0)
@@ -128,7 +128,7 @@ export class TextApi implements TextHandler, Part {
     await this.#require(topic)
     const partition = this.#options.catalog.keyOf(topic, 0)
     const chain = this.#options.catalog.chains.get(partition)
-    // A lease without entries may have been pruned. It began at the same offset as the next one.
+    // If the lease had no entries and was pruned, use the next lease, which begins at the same offset.
     const lease = chain?.[chain.findLastIndex((earlier) => earlier.number < number) + 1]
     if (lease === undefined || number < chain![0].number) return undefined
     if (lease.number !== number && isEndForgotten(chain!, number)) {
@@ -141,7 +141,7 @@ export class TextApi implements TextHandler, Part {
         const read = await this.#options.reads.read(partition, at)
         const payload = read.values[at - read.first]
         if (payload !== undefined) return { next: at - lease.first + 1, payload }
-        // The offset may be a gap that is followed by more records.
+        // The offset may fall in a gap, so continue from the next record.
         at = nextValue(read, at)
       } catch (error) {
         if (systemErrorCode(error) !== 'ASK_TIMEOUT' || signal.aborted) throw error
@@ -197,7 +197,7 @@ export class TextApi implements TextHandler, Part {
 
   #requireUsable(topic: string): void {
     this.#requireOpen()
-    // A topic with an invalid name, which an earlier version accepted, has no files on any node.
+    // Reject an invalid name even if an earlier version accepted it, because such a topic has no files on any node.
     checkName('topic', topic)
     this.#options.reads.leaseOf(this.#options.catalog.keyOf(topic, 0))
   }

@@ -28,7 +28,7 @@ export interface TokenApiOptions {
   catalog: Pick<Catalog, 'nodes'>
   links: Pick<Links, 'to'>
   node: number
-  /** Resolves once this node's threads have the tokens that are in its registers. */
+  /** Resolves once this node's threads have received the tokens that are currently in the node's registers. */
   published: () => Promise<void>
 }
 
@@ -82,7 +82,7 @@ export class TokenApi {
     return this.#change(name, create, usedKey)
   }
 
-  /** Applies `change` to the register, retrying on conflict. A result of undefined deletes it. The same step gives `usedKey` a version. */
+  /** Applies `change` to the register, retrying on conflict. A result of undefined deletes it. `usedKey` is marked as used in the same commit. */
   async #change(
     name: string,
     change: (entry: TokenEntry | undefined) => TokenEntry | undefined,

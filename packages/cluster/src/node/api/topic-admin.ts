@@ -85,7 +85,7 @@ export class TopicAdminApi implements Part {
 
   async #deleteTopic(topic: string, createdMs: number): Promise<null> {
     if (isOwnTopic(topic)) throw refused(`${topic} is the cluster's own topic, and cannot be deleted`)
-    // A topic with this name shares its folder with the Raft metadata.
+    // A topic named `raft` cannot be deleted, because it shares its folder with the Raft metadata.
     if (topic.toLowerCase() === 'raft')
       throw refused(`a topic named ${topic} cannot be deleted from a cluster; trim it`)
     await this.#options.topics.delete(topic, createdMs, this.#options.majority.signal)
@@ -202,7 +202,7 @@ export class TopicAdminApi implements Part {
     try {
       return await read(new TopicStore(machine.fs, directory).partitionDirectory(topic, partition), open)
     } catch (error) {
-      // Segments were removed during the read.
+      // `ENOENT` means that segments were removed during the read.
       throw systemErrorCode(error) === 'ENOENT' ? refusal(key, 'not-holder') : error
     }
   }

@@ -20,7 +20,7 @@ export function firstRequestOf(socket: Socket, bytesMax: number, onOversized: ()
     },
   })
   let bytesLeft = bytesMax
-  /** The empty line may begin in the previous chunk. */
+  /** The end of the previous chunk, where the empty line after the headers may begin. */
   let tail = ''
   const onData = (chunk: Buffer): void => {
     const text = tail + chunk.toString('latin1', 0, bytesLeft)

@@ -12,13 +12,13 @@ const NEEDS_TOKEN =
   "UNAUTHENTICATED: the metrics need a token with the right 'monitor'; send it over HTTPS as 'Authorization: Bearer <token>'"
 
 export class HttpAccess {
-  /** Whether the sender is known to have `monitor`. Health probes do not wait for this decision. */
+  /** Whether the sender is known to have the `monitor` right. Health probes do not wait for this decision. */
   mayMonitor = false
   readonly #incoming: Incoming
   readonly #presented: Presented
   readonly #refusal: Promise<WalrusError | undefined>
 
-  /** Without an authenticator the node has no secret. It then ignores the header, which may be meant for a proxy. */
+  /** Without an authenticator, the node has no secret and ignores the `Authorization` header, which may be meant for a proxy. */
   constructor(authenticator: Authenticator | undefined, incoming: Incoming, authorization: string | undefined) {
     this.#incoming = incoming
     this.#presented = presentedBy(incoming.peer, /^bearer +(.*)$/i.exec(authorization ?? '')?.[1])

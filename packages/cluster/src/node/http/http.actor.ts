@@ -36,7 +36,7 @@ export default defineActor<HttpThread, HttpThreadArgs>(({ args: { node, log } })
   let http: OpenHttp | undefined
   let security: HttpSecurity | undefined
   let authenticator: Authenticator | undefined
-  // The node pushes each change, and scrapers retry, so an unknown token does not justify a Raft round trip.
+  // Do not ask Raft about an unknown token: the node pushes each change to this thread, and scrapers retry.
   const refresh = async (): Promise<void> => {
     if (!security?.access.isCurrent) throw new Error('this node is starting')
   }

@@ -97,7 +97,7 @@ export async function startHttp(
       send(response, [500, access.mayMonitor ? error.message : 'internal error']),
     )
   })
-  // Node's default response is lost over TLS, because it destroys the socket immediately.
+  // Send the error response here. Node's default handler destroys the socket immediately, which loses the response over TLS.
   http.on('clientError', (_error, stream) => {
     if (waiting.has(stream) && stream.writable) stream.end(BAD_REQUEST)
     else stream.destroy()

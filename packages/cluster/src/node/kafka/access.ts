@@ -43,7 +43,7 @@ export interface AccessOptions {
 /** The security hooks for one connection. SASL is offered only over TLS, so that no client sends its token in the clear. */
 export function securityOf(incoming: Incoming, { authenticator, registers, onBadRequest }: AccessOptions): Security {
   const { peer, address } = incoming
-  /** The name to log. */
+  /** The client's name, for log lines. */
   let name = nameOfPresented(presentedBy(peer))
 
   const sessionOf = (caller: Caller): Session => ({

@@ -165,7 +165,7 @@ export class LedPartition implements BackendPartition {
 
   offsets(): PartitionOffsets {
     const { first, next: end } = this.#ends
-    // The replica may not have learned of a trim yet.
+    // Also apply the catalog's trim offset, because the replica may not have learned of the trim yet.
     return { first: Math.min(Math.max(first, this.#node.catalog.trimmed(this.#key)), end), end }
   }
 
@@ -214,7 +214,7 @@ export class LedPartition implements BackendPartition {
     const { buffer, byteOffset, length } =
       batches.bytes.byteOffset % 8 === 0 ? batches.bytes : new Uint8Array(batches.bytes)
     const region = new Region(buffer, byteOffset, length)
-    // The replica may have committed past the high watermark that the client will be sent.
+    // Leave out batches beyond the high watermark that is reported to the client. The replica may have committed more since.
     let to = batches.next <= end ? length : 0
     while (to < length && batchBaseOffset(region, to) < end) to += batchLength(region, to)
     try {

@@ -28,9 +28,9 @@ export interface KafkaMeasures {
 }
 
 /**
- * Serves once this node has registered, and only while all nodes support Kafka's producers and cursors: an earlier version would drop such
- * a producer's batches as duplicates. Early connections wait for the registration. While any node runs an earlier version, connections are
- * closed and clients keep retrying.
+ * Serves Kafka clients once this node has registered. Connections that arrive earlier wait for the registration.
+ * While any node runs a version that does not support Kafka's producers and cursors, connections are closed and clients keep retrying,
+ * because that node would drop a Kafka producer's batches as duplicates.
  */
 export class KafkaListener {
   readonly backend: NodeBackend

@@ -109,7 +109,7 @@ export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, opti
   }
   fs.syncDirectory(dataDir)
   const note = `This log is node ${node} of a cluster now, in the folder node-${node}. Programs use it by Cluster.connect.\n`
-  // Leave no note in place of a backup's `node-N` folder, because a node of the new cluster may need that name.
+  // Do not replace a backup's `node-N` folder with a note file, because a node of the new cluster may need that name.
   if (!fs.exists(source) && !/^node-\d+$/.test(namespace)) publishFile(fs, dataDir, namespace, Buffer.from(note))
   return new TopicStore(fs, target).list()
 }
@@ -270,7 +270,7 @@ export function adoptedRegisters(fs: FileSystem, directory: string): Register[] 
 /** Call once the cluster has committed any entry, because its initial registers are then durable. */
 export function finishAdoption(fs: FileSystem, directory: string): void {
   if (!isAdopted(fs, directory)) return
-  // From now on the partitions track the producers' names and epochs, and the metadata has the histories.
+  // These files are no longer needed: the partitions now track the producers' names and epochs, and the metadata has the histories.
   for (const { name } of new TopicStore(fs, directory).list()) {
     const folder = path.join(directory, name)
     for (const file of [REGISTRY_FILE, HISTORY_FILE])

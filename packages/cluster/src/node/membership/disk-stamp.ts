@@ -4,7 +4,7 @@
 import { type NodeEntry, nodeKey } from '../../metadata/catalog.js'
 import type { Needs, Part, Phase } from '../part.js'
 
-/** Heartbeats between stamp increments (about a minute). A snapshot of a running node passes as current if the node dies within this time. */
+/** Heartbeats between stamp increments (about a minute). A disk snapshot taken since the last increment is not detected as stale. */
 const RAISE_BEATS = 80
 
 type DiskStampOptions = Needs<'membership' | 'metadata' | 'catalog' | 'peers' | 'tasks'>

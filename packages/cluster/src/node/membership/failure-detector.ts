@@ -17,7 +17,7 @@ export interface FailureDetectorOptions {
   catalog: Catalog
   /** A node that is silent for this long is presumed dead. */
   goneMs: number
-  /** Called when the view of any node changes. */
+  /** Called when this node's view of any other node changes. */
   onViews: (views: [number, NodeView][]) => void
   /** Called when a live node has missed two heartbeats, and again when it returns. */
   onAlive?: (node: number, isAlive: boolean) => void
@@ -40,11 +40,11 @@ export class FailureDetector {
   isWell = true
   /** The nodes whose last heartbeat reported a hang. */
   readonly #unwell = new Set<number>()
-  /** The nodes that each other node hears, according to its last heartbeat. */
+  /** The nodes that each other node is hearing from, according to its last heartbeat. */
   readonly #hears = new Map<number, readonly number[] | undefined>()
   /** Consecutive missed heartbeats, for each node that has been alive. */
   readonly #missedBeats = new Map<number, number>()
-  /** Nodes whose id another process has used since the last heartbeat. */
+  /** The nodes whose id has been used by another process since the last heartbeat. */
   readonly #copied = new Set<number>()
 
   constructor(options: FailureDetectorOptions, places: Places) {
@@ -96,7 +96,7 @@ export class FailureDetector {
       this.#options.onPlaces(this.#places)
       this.#isSaved = true
     } catch {
-      // At worst, the next start uses outdated addresses.
+      // Ignore the failure. At worst, the next start uses outdated addresses.
     }
   }
 
@@ -111,7 +111,7 @@ export class FailureDetector {
     const others = Object.keys(this.#places)
       .map(Number)
       .filter((id) => id !== node)
-    // A node that has just started hears no others yet, so it omits `hears`.
+    // A node that has just started has not heard from the others yet, so it omits `hears`.
     const isOld = machine.nowMs() - this.#beganMs >= this.#options.goneMs
     const hears = isOld ? { hears: others.filter((id) => this.isHeard(id)) } : {}
     for (const id of others) {
@@ -167,12 +167,12 @@ export class FailureDetector {
     return this.#options.links.silentMs(id) < this.#options.goneMs
   }
 
-  /** Whether the two nodes hear each other. A node that can send but not receive is of no use to the others. */
+  /** Whether this node and node `id` hear from each other. A node that can send but not receive is of no use to the others. */
   #isConnected(id: number): boolean {
     return this.isHeard(id) && (this.#hears.get(id)?.includes(this.#options.node) ?? true)
   }
 
-  /** The nodes that `id` hears, except those that this node knows to have exited or to be hanging. */
+  /** The nodes that `id` is hearing from, except those that this node knows to have exited or to be hanging. */
   #heardBy(id: number): readonly number[] | undefined {
     const { links } = this.#options
     if (!this.isHeard(id)) return undefined

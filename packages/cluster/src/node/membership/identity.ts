@@ -50,7 +50,7 @@ const NO_ROLLBACK =
 const NO_ROLLBACK_PRUNED =
   "this node's cluster has pruned its metadata, which this release cannot read; run the newer release again"
 
-/** Reads the node's identity and durably increments its generation, so that messages of earlier incarnations are never mistaken for this one's. */
+/** Reads the node's identity and durably increments its generation, so that messages from earlier incarnations are recognized as stale. */
 export function beginIncarnation(machine: Machine, directory: string, node: number, hasSecret: boolean): Identity {
   const { fs } = machine
   const identity = readIdentity(fs, directory) ?? newIdentity(machine, directory, node)
@@ -76,7 +76,7 @@ export function secretMissing(directory: string): WalrusError {
 }
 
 function newIdentity({ fs, randomBytes }: Machine, directory: string, node: number): Identity {
-  // The leases under which these records were written are unknown, so no leader could continue the log.
+  // Refuse a directory that already has topics. The leases that wrote their records are unknown, so no leader could continue the log.
   if (!isAdopted(fs, directory) && new TopicStore(fs, directory).list().length > 0) {
     const message = `${directory} has topics that do not belong to a node, such as those of a backup; start the node with an empty directory and load the records with 'walrus restore', or rename the folder and start a cluster from it with 'walrus cluster adopt'`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
@@ -129,7 +129,7 @@ export function readIdentity(fs: FileSystem, directory: string): Identity | unde
         return { ...identity, security }
     }
   } catch {
-    // The error is thrown below.
+    // Fall through to the error below.
   }
   const message = `${file} is not a valid identity file; replace the node by one with a new id, an empty directory and --join`
   throw new WalrusError('SEGMENT_CORRUPT', message, { file })

@@ -32,14 +32,14 @@ export async function joinOrFound(
   const { nodeId, join, peers, onEvent } = options
   requireReachable(own.host, join)
   if (membership.identity.isContested) {
-    // The last start was contested. Before serving, give the other cluster's nodes time to contest this one too.
+    // At the last start, another cluster claimed this node (see `contest`). Before serving, give that cluster time to do so again.
     await Promise.race([
       Promise.all([pause(machine, FOUNDING_MS), requireOwnPeers(peers, membership, links)]),
       membership.excluded,
     ])
     membership.remember({ isContested: false })
   }
-  // Check the node at `join` only if this node is alone. Otherwise a mismatch is more likely that node's fault.
+  // Check the cluster of the node at `join` only if this node is alone. Otherwise a mismatch is more likely the other node's fault.
   if (membership.identity.cluster !== '')
     return membership.isAlone ? requireSameCluster(join, membership, links) : undefined
   if (join.length > 0) {
@@ -123,7 +123,7 @@ export async function joinCluster({ machine, links, addresses, own, onWaiting }:
     try {
       return await links.at(addresses[attempt % addresses.length]).join(own)
     } catch (error) {
-      // No node answers yet, or there is no Raft leader.
+      // Retry only if no node answers yet or there is no Raft leader.
       if (!isWalrusError(error) || (error.code !== 'ASK_TIMEOUT' && error.code !== 'NOT_CONNECTED')) throw error
       const reason = reasonOf(error)
       if (reason !== lastReason) onWaiting(reason)
@@ -140,7 +140,7 @@ export async function admitNode(
 ): Promise<Joined> {
   const { identity } = membership
   const { node, disk, host, port } = joining
-  // A member that has just started does not know yet which disk that id belongs to.
+  // Refresh first, because a member that has just started may not know which disk the joining node's id belongs to.
   await metadata.refresh()
   const mismatch = storeMismatch(joining, identity, catalog)
   if (mismatch !== undefined) throw new WalrusError('INVALID_ARGUMENT', mismatch, { field: 'store' })
@@ -206,7 +206,7 @@ export async function register(node: RegisterOptions, listener: Address, kafka: 
   const key = nodeKey(options.nodeId)
   const own = membership.at!
   const { disk, generation, store } = membership.identity
-  // A wildcard address cannot be connected to.
+  // Clients cannot connect to a wildcard address, so register the node's own host instead.
   const reachable = { host: isWildcard(listener.host) ? own.host : listener.host, port: listener.port }
   const { host: clientHost, port: clientPort } = options.clientAdvertise ?? reachable
   const entry: NodeEntry = { ...own, clientHost, clientPort, disk, generation, isLeaving: false, isDraining: false }
@@ -237,7 +237,7 @@ export async function register(node: RegisterOptions, listener: Address, kafka: 
     entry.canPruneSinceMs = before === undefined ? 0 : (before.canPruneSinceMs ?? machine.dateMs())
     const { fields, expected } = securing.registration()
     const cursorsLease = catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number
-    // A change whose answer was lost may have registered this incarnation already.
+    // This incarnation may already be registered, by an earlier attempt whose answer was lost.
     const isFirst = !membership.hasMetRegistered && before?.generation !== generation
     const started = starts.registration(options.nodeId, isFirst, machine.dateMs(), cursorsLease)
     isDone = await metadata.change({

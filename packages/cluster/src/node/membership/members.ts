@@ -29,7 +29,7 @@ export function members(options: Options, isWell: () => boolean): Part {
       links.recheck()
       const nodes = [...catalog.nodes].map(([id, { generation, host, port }]) => [id, { generation, host, port }])
       peers.learn(Object.fromEntries(nodes) as Places)
-      // The node that left may have had a vote, which this node can take now.
+      // If a voter has left, this node may be able to take its place.
       if (raft.isStarted) tasks.watch('becoming a voter', voters.becomeVoter())
       peers.updateViews()
     },
@@ -60,6 +60,6 @@ export function majorityWatch({
     const answering = voters.filter(({ id }) => peers.isAlive(id)).length
     majority.update({ answering, voters: voters.length }, machine.nowMs())
   }
-  // This fails only if the Raft peer has failed, which is reported separately.
+  // Ignore errors: the check fails only if the Raft peer has failed, which is reported separately.
   return { tick: () => void check().catch(() => {}) }
 }

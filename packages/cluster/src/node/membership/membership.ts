@@ -107,7 +107,7 @@ export class NodeMembership {
       this.isKnownElsewhere = true
       return { reason: `node ${node} belongs to no cluster yet`, isFinal: false }
     }
-    // While plain links are allowed, a greeting could be forged, so it must not stop this node.
+    // Do not contest while plain links are allowed, because a forged greeting could then stop this node.
     const isMistaken = hello.callee === node && cluster !== '' && hello.cluster !== cluster && !this.#options.allowPlain
     if (isMistaken && hello.at !== undefined) this.contest(hello.at)
     const refusal = refusalOf(hello, this.#identity, this.catalog) ?? this.#besideOriginal(hello)
@@ -147,7 +147,7 @@ export class NodeMembership {
     try {
       if (!this.#identity.isContested) this.remember({ isContested: true })
     } catch {
-      // The next start will be contested again.
+      // Ignore the failure, because the other cluster will contest the next start too.
     }
   }
 
@@ -160,7 +160,7 @@ export class NodeMembership {
 
   /** Handles a refusal from another node, or one that this node has derived from the metadata. */
   refused({ reason, isFinal }: Refusal): void {
-    // A joining node learns the reason from the answer to `join`.
+    // Do not report a refusal while joining, because the answer to `join` gives the reason.
     if (reason === this.#refusal || this.#identity.cluster === '') return
     this.#refusal = reason
     this.#options.onEvent?.({ type: isFinal ? 'excluded' : 'refused', reason })

@@ -14,11 +14,11 @@ export function refusalOf(hello: Hello, own: Identity, catalog: Catalog | undefi
   const forEver = (reason: string): Refusal => ({ reason, isFinal: true })
   if (own.cluster !== '' && cluster !== '' && cluster !== own.cluster)
     return forNow(`node ${own.node} ${OTHER_CLUSTER}`)
-  // Commands greet with id 0.
+  // CLI commands identify themselves as node 0.
   if (catalog === undefined || node === 0) return undefined
   if (catalog.isRemoved(node))
     return forEver(`node ${node} was removed from this cluster; start it with a new id and an empty directory`)
-  // A joining node learns of a mismatch from the answer to `join`.
+  // Skip this check for a joining node, which learns of a mismatch from the answer to `join`.
   const mismatch = cluster === '' ? undefined : storeMismatch(hello, own, catalog)
   if (mismatch !== undefined) return forNow(mismatch)
   if (catalog.isPruned && hello.canPrune !== true)
@@ -38,7 +38,7 @@ export function refusalOf(hello: Hello, own: Identity, catalog: Catalog | undefi
   )
 }
 
-/** A node that cannot read the cluster's store would treat the records there as lost. An earlier release names no store. */
+/** Explains why the node's store is unacceptable, if it is. A node without the cluster's store would treat the records there as lost. */
 export function storeMismatch({ node, store }: Hello, own: Identity, catalog: Catalog): string | undefined {
   const active = catalog.store ?? (own.store?.isActive ? own.store : undefined)
   if (active !== undefined) return store === active.id ? undefined : storeNeeded(node, active.url)

@@ -3,7 +3,7 @@
 import { setMaxListeners } from 'node:events'
 import { WalrusError } from '@walrus-log/core'
 
-/** How long the majority may be missing before that is reported. This gives a starting or restarting node time to be heard. */
+/** How long the majority may be missing before that is reported. This gives a starting or restarting node time to connect. */
 const GRACE_MS = 3000
 
 /** How many of the Raft voters are reachable. */

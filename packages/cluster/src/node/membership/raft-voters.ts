@@ -17,7 +17,7 @@ const ASK_MS = 2000
 const RETRY_MS = 200
 /** How often the leader checks whether a membership change is committed. */
 const COMMITTED_MS = 10
-/** The maximum number of attempts. Together they last as long as a leader election may take. */
+/** The maximum number of attempts, chosen so that the retries last as long as a leader election may take. */
 const ATTEMPTS_MAX = 20
 
 type Peer = Pick<ActorRef<RaftPeer>, 'ask' | 'tell'>

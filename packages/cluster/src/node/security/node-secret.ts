@@ -34,7 +34,7 @@ export class NodeSecret {
     return this.lines.map((line) => keyIdOf(caKeyOf(line)))
   }
 
-  /** Opens the file by its path each time, so a replaced file or symbolic link counts as a change. */
+  /** Watches the secret file. It is opened by its path each time, so a replaced file or symbolic link counts as a change. */
   watch(onChange: () => void, log: (message: string, level: 'info' | 'warn') => void): void {
     const file = this.#file
     if (file === undefined) return

@@ -13,7 +13,7 @@ import { PortSecurity, type SecurityState } from './port-security.js'
 
 /** Other threads of the node that have ports. */
 export interface SecuredThreads {
-  /** Resolves once they have the state, or are considered hung. */
+  /** Resolves once all threads have the state, or are considered hung. */
   secure(state: SecurityState): Promise<void>
 }
 

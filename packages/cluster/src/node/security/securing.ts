@@ -122,7 +122,7 @@ export class Securing implements Part {
     return { fields, expected: [SECURITY_KEY, catalog.security.version] }
   }
 
-  /** The last member to drop `--allow-plain` secures the cluster. Otherwise a forgotten flag could reopen it. */
+  /** Secures the cluster when the last member drops `--allow-plain`. Otherwise a forgotten flag could later allow plain connections again. */
   async registered(): Promise<void> {
     const { catalog } = this.#options
     this.#isRegistered = true

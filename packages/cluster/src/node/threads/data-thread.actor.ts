@@ -26,7 +26,7 @@ type Context = ActorContext<DataThreadProtocol, DataThreadArgs>
 /** The limit on latency samples between two heartbeats. Further samples are dropped. */
 const WAITS_MAX = 100_000
 
-/** A simulation gives each thread a machine of its own. */
+/** Defines the data thread's actor. The machine is a parameter so that a simulation can give each thread its own. */
 export function dataThreadOn(machineOf: (context: Context) => NodeMachine, setupOf: () => ReplicaSetup) {
   return defineActor<DataThreadProtocol, DataThreadArgs>(
     (context) => new DataThread(machineOf(context), setupOf(), context).handlers(),
@@ -83,7 +83,7 @@ class DataThread {
     })
     const routeOf: RouteOf = (partition) => (this.#replicas.get(partition) === undefined ? null : undefined)
     this.#links = this.#newLinks(routeOf)
-    // A thread's port answers only these calls.
+    // The only calls that a data thread's port answers.
     const methods: Partial<NodeMethods> = {
       appendAll: this.#hold.gated(this.#api.methods.appendAll),
       read: this.#api.methods.read,
@@ -125,9 +125,9 @@ class DataThread {
         if (message.to !== 'copy') return
         const replica = this.#replicas.get(message.partition)
         if (replica !== undefined) replica.inlet.receive(from, message.message)
-        // A follower repeats its answer only at the next heartbeat, which would delay the clients of a leader that has just moved.
+        // Forward the answer to the leader that has just moved. Waiting for the follower to repeat it would delay the leader's clients.
         else if (message.message.type === 'fed') this.#main.passOn(from, message.partition, message.message)
-        // The sender is redirected to the main port, and resends the message there.
+        // Drop the batches. The sender is redirected to the main port, and resends the message there.
         else if (message.message.type === 'feed') freeBytes(message.message.batches)
       },
       answer: (name, args) => runNodeCall({ read: this.#api.methods.read }, name, args),
@@ -144,7 +144,7 @@ class DataThread {
     })
   }
 
-  /** The main thread admits nodes, and only those learn the key. This check disconnects a node that has since been removed or replaced. */
+  /** Disconnects a node that was removed or replaced after it learned the key. All other admission checks run on the main thread. */
   #check({ node, generation, cluster }: Hello): Refusal | undefined {
     const own = this.#args.hello
     const isKnown = generation >= (this.#news.places[node]?.generation ?? Number.POSITIVE_INFINITY)
@@ -181,7 +181,7 @@ class DataThread {
         this.#watched.get(ref)?.(end)
         this.#watched.delete(ref)
       },
-      // The replicas are children of this actor, so they have already ended.
+      // There is no need to stop the replicas: they are children of this actor, so they have already ended.
       onStop: async () => {
         this.#replicas.close()
         await Promise.all([this.#links.close(), this.#listener?.close()])

@@ -31,7 +31,7 @@ export interface DataThreadsOptions
 const LATE_BEATS = 2
 /** After a thread misses this many heartbeats, its node reports a hang, so that other nodes take over its leases. */
 const HANGING_BEATS = GONE_MS / BEAT_MS
-/** After this many missed heartbeats the thread is killed, and its replicas restart on thread 0. */
+/** A thread that has missed this many heartbeats is killed, and its replicas restart on thread 0. */
 const KILL_BEATS = 14
 /** How long a move waits for a new thread to start, and then for another node to reach it. */
 const START_MS = 30_000
@@ -229,7 +229,7 @@ export class DataThreads implements Part {
       this.#options
     const { raftThreadPort = 0, clientThreadPort = 0 } = settings
     const portFrom = (first: number): number => (first === 0 ? 0 : first + number - 1)
-    // A randomly chosen port would not be reachable at the advertised address.
+    // Do not announce a randomly chosen port to clients, because it would not be reachable at the advertised address.
     const isHidden = settings.clientAdvertise !== undefined && clientThreadPort === 0
     const thread = new RemoteThread({
       machine,
@@ -337,5 +337,5 @@ export class DataThreads implements Part {
 
 const onlyRefusals = ({ refusals }: AdmissionReport): AdmissionReport => ({ ...noConnections(), refusals })
 
-/** The group coordinator runs on thread 0, and uses the cursor partition's replica directly. */
+/** Internal topics stay on thread 0, because the group coordinator runs there and uses the cursor partition's replica directly. */
 const mayMove = (partition: string): boolean => !isOwnTopic(partitionOf(partition).topic)

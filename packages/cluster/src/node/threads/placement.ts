@@ -3,7 +3,7 @@
 /** One thread's work during one round, as fractions of the round's duration. */
 export interface ThreadLoad {
   load: number
-  /** The time spent in each replica's own calls. */
+  /** The time spent in each replica's own calls, by partition. */
   costs: [partition: string, cost: number][]
   /** The replicas whose syncs were mostly served by the thread's write-ahead log. */
   sharing?: string[]
@@ -48,7 +48,7 @@ const MOVES_MAX = 32
 interface Streak {
   rounds: number
   costs: Map<string, number>
-  /** Each replica's number of consecutive rounds with a large cost. One round is unreliable, because a thread's pause inflates it. */
+  /** For each replica, the number of consecutive rounds with a large cost. One round is unreliable, because a thread pause inflates costs. */
   largeRounds: Map<string, number>
 }
 

@@ -49,7 +49,7 @@ async function sealLargeSegment(machine: Machine, replica: LocalReplica): Promis
 function isAtRest(partition: Replica): boolean {
   const { log } = partition
   if (partition.failure !== undefined || log.isSyncing || log.synced < log.next) return false
-  // A lease must begin at an offset that a majority has reached.
+  // Wait until everything is committed, because the next lease must begin at an offset that a majority has reached.
   if (partition.isHolding && partition.committed < log.next) return false
   return log.maintenanceLock.reclaim() && partition.leaveWal()
 }

@@ -43,7 +43,7 @@ export class RemoteThread implements ReplicaHost {
   raftRoute: Route | undefined
   clientRoute: Route | undefined
   isOver = false
-  /** Whether another node has greeted at this thread's port. */
+  /** Whether another node has sent a greeting to this thread's port. */
   isReached = false
   /** Heartbeats since the thread last answered one. */
   missedBeats = 0
@@ -144,7 +144,7 @@ export class RemoteThread implements ReplicaHost {
     this.#ends.delete(partition)
   }
 
-  /** A thread that is stuck in a system call exits only when the call returns. */
+  /** Kills the thread. If it is stuck in a system call, it exits only when that call returns. */
   kill(reason: string): void {
     if (this.#ref === undefined || this.#killedFor !== undefined) return
     this.#killedFor = reason
@@ -186,7 +186,7 @@ export class RemoteThread implements ReplicaHost {
     const ended = new Promise<{ error?: Error | undefined }>((resolve) => this.#ends.set(key, resolve))
     const ref = await thread?.start(start).catch(() => undefined)
     if (thread === undefined || ref === undefined) {
-      // The replica may already have started and written to its files.
+      // Kill the thread, because the replica may already have started and written to its files.
       this.kill('it did not answer a call')
       await this.#over
       throw new WalrusError('ACTOR_STOPPED', `thread ${this.thread} has ended; retry`)

@@ -13,7 +13,7 @@ export class RestingReplicas {
     this.#machine = machine
   }
 
-  /** Calls `poll` about once a second, until it is deleted. */
+  /** Calls `poll` about once a second, until it is removed with `delete`. */
   add(poll: () => void): void {
     this.#polls.add(poll)
     this.#schedule()

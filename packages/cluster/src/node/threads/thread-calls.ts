@@ -23,7 +23,7 @@ export interface DataThreadArgs {
   /** The node's log directory. */
   directory: string
   hello: Hello
-  /** The state when the thread was started. */
+  /** The security state at the time the thread was started. */
   security: SecurityState
   main: ActorRef<DataThreadUser>
   user: ActorRef<ReplicaUser>
@@ -67,7 +67,7 @@ export interface NodeNews {
 
 /** The measurements of a data thread, including thread 0. Load and costs cover the time since the last heartbeat. */
 export interface ThreadMeasure extends ThreadLoad {
-  /** The totals of its write-ahead log, the number of replicas that use it, and its last error. */
+  /** The totals of the thread's write-ahead log, the number of replicas that use the log, and its last error. */
   wal?: WalCounts & { tickets: number; error: string | undefined }
 }
 
@@ -76,19 +76,19 @@ export interface ThreadReport extends ThreadMeasure {
   waitsMs: number[]
   /** Omitted until the first heartbeat. */
   ports?: PortReports
-  /** Its clients' bytes in flight. */
+  /** The bytes in flight of the thread's clients. */
   bytes: number
 }
 
 export interface DataThreadUser extends Pick<ReplicaOutlet, 'settle'> {
-  /** Another node has greeted at the thread's port. */
+  /** Reports that another node has sent a greeting to the thread's port. */
   reached(): void
   ended(partition: string, error: string | undefined): void
   /** Forwards a follower's answer to a replica that has moved off the thread. */
   passOn(from: number, partition: string, message: Fed): void
   /** Logs a refused connection. */
   refused(message: string): void
-  /** The partition's batches are slowly arriving at another node. */
+  /** Reports that another node is slowly receiving the partition's batches. */
   replicating(partition: string): void
 }
 

@@ -1,4 +1,4 @@
-// The replicas of one data thread, and the storage that they share. Each data thread has one instance, which only it calls.
+// The replicas of one data thread, and the storage that they share. Each data thread has its own instance, which no other thread uses.
 
 import type { ActorDefinition, ActorRef } from '@walrus-log/actors'
 import { BoundedFileSystem } from '@walrus-log/core'
@@ -110,7 +110,7 @@ export class ThreadReplicas implements ReplicaHost {
     })
   }
 
-  /** Covers the time since the last call. */
+  /** Measures the thread's work since the last call. */
   measure(): ThreadMeasure {
     const { machine } = this.#options
     const before = this.#measured

@@ -11,8 +11,9 @@ const RETRY_MS_MAX = 30_000
 const WHOLE_BUCKET = ''
 
 /**
- * The live node with the lowest id is the collector. It is safe for several to run at once, even with stale metadata, because an object
- * that one version of an entry excludes stays excluded. Pending work is kept only in memory, so each new collector sweeps the whole bucket.
+ * The live node with the lowest id is the collector. Several can safely run at once, even with stale metadata, because an object that has
+ * been dropped from a partition's entry is never listed again. Pending work is kept only in memory, so each new collector sweeps the whole
+ * bucket.
  */
 export class Collector {
   readonly #parts: TierParts
@@ -119,7 +120,7 @@ export class Collector {
     })
   }
 
-  /** Deletes what the former owner uploaded after this cluster was copied from it. */
+  /** Deletes the objects that the store's former owner uploaded after this cluster was created as a copy of that owner. */
   async #collectForeign(partition: string, objects: ObjectName[]): Promise<void> {
     const foreign = (): ObjectName[] => objects.filter((object) => isForeign(this.#parts, object))
     if (foreign().length === 0) return

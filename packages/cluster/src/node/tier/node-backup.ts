@@ -1,5 +1,5 @@
-// Backs up a tiered node's folder without its cluster. The node's Raft log has the index of the bucket, which holds the records that are no
-// longer on disk. Together they substitute for the cluster, so the result is an ordinary cluster backup.
+// Backs up a tiered node's folder while its cluster is unavailable. Records that are no longer on disk are read from the bucket, using the
+// index in the node's Raft log, so the result is an ordinary cluster backup.
 
 import path from 'node:path'
 import {
@@ -138,7 +138,7 @@ class TieredNode implements BackupSource {
         const partition = catalog.keyOf(name, number)
         const stored = { partition, version: versionOf(storedKey(partition)), root: catalog.stored(partition).root }
         const replica = missing.has(`${name}/${number}`) ? undefined : views[number]
-        // This replica may lack the records that were copied forward before the trim.
+        // Ignore the trim if the log is copied forward, because this replica may lack the records that were copied before the trim.
         const trimmed = isCopiedForward(config, true) ? 0 : catalog.trimmed(partition)
         partitions.push(await this.#sourcesOf(`${name}/${number}`, replica, stored, trimmed))
       }
@@ -202,7 +202,7 @@ class TieredNode implements BackupSource {
     if (bucket === undefined) return []
     const root = await bucket.survivors(stored)
     if (root[0]?.first <= Math.max(trimmed, localFirst - 1)) return root
-    // The last upload may never have been committed. The replica has its records anyway.
+    // Leave out objects whose records the replica still has, because the last upload may never have been committed.
     const earlier = await bucket.survivors({ ...stored, root: stored.root.filter(({ first }) => first < localFirst) })
     return earlier.length > 0 ? earlier : root
   }
@@ -254,7 +254,7 @@ class TieredNode implements BackupSource {
     return call(leader, sources.stored.partition)
   }
 
-  /** There are no writes to hold. */
+  /** Answers every call with null, because a stopped node has no writes to hold. */
   readonly askAny: BackupSource['askAny'] = (_what, call) => call(remoteOf<NodeCalls>(async () => null))
   readonly askEach: BackupSource['askEach'] = async () => {}
 

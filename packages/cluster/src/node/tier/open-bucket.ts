@@ -27,9 +27,9 @@ export function settingsOf({ url, endpoint }: StoreNote): StoreSettings {
   return settings.endpoint === undefined ? storeSettings({ url, endpoint }) : settings
 }
 
-/** A new folder may reuse a deleted one's inode, but not its birth time. A cloned disk keeps both, but is often mounted at another path. */
+/** Identifies a folder by inode, birth time and path. A new folder may reuse an inode, and a cloned disk keeps the birth time too. */
 export function folderId(directory: string): string {
   const { ino, birthtimeNs, ctimeNs } = statSync(directory, { bigint: true })
-  // If the system has no birth time, Node reports the time of the last change.
+  // Ignore a birth time that equals the change time, because Node reports the change time if the system has no birth time.
   return `${ino} ${birthtimeNs === ctimeNs ? 0 : birthtimeNs} ${realpathSync(directory)}`
 }

@@ -35,7 +35,7 @@ interface OwnerEntry {
   nodes: Incarnations
   /** Nodes that have started since. */
   waiting: Incarnations
-  /** The next claim, which may already be in the bucket. */
+  /** The claim in progress, which may already be in the bucket. */
   next?: { token: string; nodes: Incarnations }
   wasTakenOver?: boolean
 }
@@ -122,7 +122,7 @@ export class Ownership {
     if (highest >= before && highest <= number) return claims
     const isNext = next !== undefined && highest === number + 1
     if (isNext && (await binding.use(activity, (tasks) => tasks.isOwner(highest, next.token)))) return claims
-    // This cluster may have made a newer claim and deleted the one that this node knows.
+    // Refresh before giving up, because this cluster may have made a newer claim and deleted the one that this node knows.
     await metadata.refresh()
     if (this.#entry.number !== number) return this.#check(activity)
     this.#superseded()
@@ -179,7 +179,7 @@ export class Ownership {
     const { machine, node } = this.#parts
     await this.#identify()
     const { number, nodes, waiting, next } = this.#entry
-    // Before the first claim, a copy is indistinguishable from its original.
+    // Before the first claim, assume that this node is the original, because a copy cannot be distinguished from it.
     const known = number === 0 ? (next?.nodes ?? this.#self) : nodes
     const isOriginal = known[node]?.folder === this.#folder
     if (!isOriginal) return this.#wait()
@@ -268,7 +268,7 @@ export class Ownership {
     return Object.fromEntries(Object.entries(nodes).filter(([id]) => this.#parts.catalog.nodes.has(Number(id))))
   }
 
-  /** Has no effect if the entry changes first. */
+  /** Updates the entry. Has no effect if another change to the entry commits first. */
   #change(fields: { [Field in keyof OwnerEntry]?: OwnerEntry[Field] | undefined }): Promise<boolean> {
     const { metadata } = this.#parts
     const entry = Object.entries({ ...this.#entry, ...fields }).filter(([, value]) => value !== undefined)

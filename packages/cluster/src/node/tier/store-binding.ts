@@ -66,7 +66,7 @@ export class StoreBinding {
     this.#note(await this.tasks.identify())
     await join().catch(async (error) => {
       if (error.field !== 'store' || this.#membership.identity.store !== undefined) throw error
-      // The cluster may have claimed the prefix a moment ago.
+      // The cluster may have claimed the prefix a moment ago, so read the claim again and retry the join.
       this.#note(await this.tasks.identify())
       await join()
     })
