@@ -33,7 +33,7 @@ export function figureRows(results: Results, workload: string, kind: FigureKind)
     const ratio = main.ratio === null ? '' : formatRatio(main.ratio)
     return [[peer.title, shown(first), spread, ratio, ...others.map(shown)]]
   })
-  return table(['peer', first.title, 'spread', 'over ours', ...others.map(({ title }) => title)], rows)
+  return table(['peer', first.title, 'range', 'ratio to ours', ...others.map(({ title }) => title)], rows)
 }
 
 /** A paragraph for each peer that beats us on the primary figure. */
@@ -43,7 +43,7 @@ export function figureWinners(results: Results, workload: string, kind: FigureKi
     const ratio = compareFigure(results, peer, workload, name)?.ratio ?? null
     if (ratio === null || (isMoreBetter ? ratio <= 1 : ratio >= 1)) return []
     const reason = REASONS[workload]?.[peer.name] ?? 'The reason is not known yet.'
-    return [`**${peer.title} is better here** (${formatRatio(ratio)} of our ${title}). ${reason}`]
+    return [`**${peer.title} is better here** (${formatRatio(ratio)} times our figure for "${title}"). ${reason}`]
   })
 }
 

@@ -32,11 +32,11 @@ export function pageOf(results: Results, charts: readonly Chart[], plots: string
 
 const headOf = (plots: string): string => `# Benchmarks, side by side
 
-The log beside what else could do its work, on one machine. \`npm run bench:peers -- --out docs/internals\` writes this page from
-\`benchmarks.json\`, and [all tables, settings and other plots](${plots}/${TABLES_FILE}).
+This page compares the log with its alternatives on one machine. \`npm run bench:peers -- --out docs/internals\` generates it from
+\`benchmarks.json\`, along with [all tables, settings and other plots](${plots}/${TABLES_FILE}).
 
-Read the ratios, because absolute numbers are this machine's. A ratio is the median over the rounds, each of which measures all
-within the same minutes.`
+Rely on the ratios, because absolute numbers depend on the machine. Each round measures all peers within minutes of each other, and a ratio
+is the median over the rounds.`
 
 function machineSection(results: Results): string {
   const { machine, settings } = results
@@ -44,8 +44,8 @@ function machineSection(results: Results): string {
   const { least, most } = workloads[0].payload
   return [
     machineWords(machine),
-    `Each run writes for ${seconds} s, or ${formatWhole(bytesMax / MEBIBYTE)} MiB of payload if that is sooner;`,
-    `payloads of ${least} to ${most} bytes unless said otherwise.`,
+    `Each run writes for ${seconds} s, or ${formatWhole(bytesMax / MEBIBYTE)} MiB of payload, whichever comes first.`,
+    `Payloads are ${least} to ${most} bytes unless stated otherwise.`,
     ...besideRuns(results),
   ].join('\n')
 }
@@ -61,8 +61,8 @@ function besideRuns({ peers }: Results): string[] {
     return `${median(shares).toFixed(0)} % (at most ${Math.max(...shares).toFixed(0)} %)`
   }
   return [
-    `While they wrote, other processes and the kernel's own threads took ${shareOf(({ others }) => others)} of the processors' time,`,
-    `other guests of the host ${shareOf(({ stolen }) => stolen)}.`,
+    `During the runs, other processes and kernel threads used ${shareOf(({ others }) => others)} of the CPU time,`,
+    `and other virtual machines on the host used ${shareOf(({ stolen }) => stolen)}.`,
   ]
 }
 
@@ -79,16 +79,16 @@ function verdictSection(results: Results): string {
     most === null ? '' : formatRatio(most),
     reachedWords(isReached, most !== null && most < goal.atLeast),
   ])
-  const headings = ['work', 'against', 'aim', 'ours over theirs (spread)', 'bare writes over theirs', 'reached']
+  const headings = ['workload', 'against', 'aim', 'ours / theirs (range)', 'bare writes / theirs', 'reached']
   return `## Aims\n\n${BARE}\n\n${table(headings, rows)}`
 }
 
-const BARE = `Bare writes are no log, but plain files, one a producer, that take the same bytes, made once, again and again. A log may pass them by a
-little, since it needs fewer threads for its writes; where they miss an aim by a multiple, none can reach it there.`
+const BARE = `Bare writes are a baseline: each producer repeatedly writes the same prepared bytes to its own plain file. A log can be slightly faster,
+because it needs fewer threads for its writes. But if bare writes fall several times short of an aim, no log can reach it on this machine.`
 
 function reachedWords(isReached: boolean, isBeyondAll: boolean): string {
   if (isReached) return 'yes'
-  return isBeyondAll ? 'no, nor can it be' : '**no**'
+  return isBeyondAll ? 'no, nor do bare writes' : '**no**'
 }
 
 /** Builds the section for a workload that has an aim. If the workload has several loads, only the highest is plotted. */
@@ -116,10 +116,10 @@ export function startSection({ machine, load, programs }: StartResults): string 
     overEmpty(peakBytes, empty.peakBytes),
   ])
   return joined([
-    '## From the start of a process to its first durable write',
-    `Each process loads its package, creates a log or a database, and waits until one record is on the disk. The empty process is timed to its
+    '## From process start to the first durable write',
+    `Each process loads its package, creates a log or a database, and waits until one record is on disk. The empty process is timed to its
 exit. The log starts two threads, so that the application never waits for the disk; better-sqlite3 writes on the calling thread.`,
-    table(['process', 'ms', 'over an empty process', 'peak memory, MiB', 'over an empty process'], rows),
+    table(['process', 'ms', 'ratio to an empty process', 'peak memory, MiB', 'ratio to an empty process'], rows),
     `Medians over ${empty.ms.length} rounds of \`npm run bench:peers -- start --out docs/internals\`.\n${machineWords(machine)}`,
     `The load average before the run was ${load.toFixed(1)}. The log's threads start in parallel only if cores are free.`,
   ])
@@ -130,25 +130,25 @@ function peerSection({ peers }: Results): string {
     const installed = version === null ? `not set up: ${missing}` : version
     return `- **${title}** (${installed}). ${about}`
   })
-  return `## Who is measured\n\n${lines.join('\n')}`
+  return `## What is measured\n\n${lines.join('\n')}`
 }
 
 const METHOD = `## How it is measured
 
-- **One at a time**, in interleaved rounds: A B C, then C B A. Each run has new processes, an empty directory, and memory that the host has
-  already given to this machine.
-- **The clock** runs from the first send to the last acknowledgement, after a warm-up. Without fsync, a record counts when the operating
-  system has it. Most of it is then still in memory, because runs are short.
-- **In flight**: a producer has at most 1,000 records that are not acknowledged, or that are one batch, unless its settings say something
-  else. With fsync before each ack, this decides how many records share a sync.
-- **Everything is read back** at once, out of the system's cache, and compared with what was sent, byte for byte and in order. This pass is
+- **One at a time**, in interleaved rounds: A B C, then C B A. Each run gets new processes, an empty directory, and memory that the host has
+  already allocated to this virtual machine.
+- **The clock** runs from the first send to the last acknowledgement, after a warm-up. Without fsync, a record counts once it has been
+  written to the operating system. Runs are short, so most of the data is still in memory when they end.
+- **In flight**: a producer has at most 1,000 records unacknowledged or in one batch, unless its settings say
+  otherwise. With fsync before each ack, this limit determines how many records share a sync.
+- **Everything is read back** immediately, from the page cache, and compared with what was sent, byte for byte and in order. This pass is
   the replay.
-- **Kafka, Redis and JetStream are servers** on the same processors, asked over the loopback interface. All others run in the process that
-  uses them. Each has a thread for each producer.
-- **Processor time and memory** are those of the driver and the server together. Memory is the most that was resident, mapped files included.
-- **Latencies** are those of one producer and one reader that follows it, at a share of the most that both keep up. They count from the
-  moment at which a record was due, so a pause counts for each record that it delays.
-- **After kill -9**, the time runs from starting the processes until all are ready to go on.
-- **An event loop's delay** is that of \`perf_hooks.monitorEventLoopDelay\` in the thread that sends.
+- **Kafka, Redis and JetStream are servers** that run on the same CPUs and are reached over the loopback interface. The other peers run
+  in the calling process. All peers use one thread per producer.
+- **CPU time and memory** cover both the driver and the server. Memory is the peak resident size, including mapped files.
+- **Latencies** are measured with one producer and one tailing reader, at a fraction of the highest rate that both sustain. They start at
+  a record's scheduled send time, so a stall counts against every record that it delays.
+- **After kill -9**, the time runs from starting the processes until all of them are ready.
+- **Event-loop delay** is measured with \`perf_hooks.monitorEventLoopDelay\` in the sending thread.
 
-[bench/README.md](../../bench/README.md#the-log-beside-its-peers) says more, and how to run it.`
+[bench/README.md](../../bench/README.md#comparison-with-peers) has more details, and explains how to run the benchmark.`

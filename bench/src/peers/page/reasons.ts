@@ -1,27 +1,28 @@
 import { PAYLOAD_WORKLOADS, SCALING_WORKLOADS } from '../workload.js'
 
-/** This file holds the texts with which the page explains why a peer is faster. They are keyed by workload and peer. */
 const PLAIN_FILE =
-  'It writes bytes without boundaries, checksums, offsets or an index: what it hands to the system is what it was given, and nobody reads it while it grows.'
+  'It passes its input to the operating system unchanged, without record boundaries, checksums, offsets or an index, and the file has no concurrent readers.'
 const LESS_AROUND_SYNC =
-  'Both write and sync in the thread that called. Around its sync the log also checks the batch, looks whether its file still has its name, and writes down up to where other processes may read.'
+  'Both write and sync in the calling thread. For each sync, the log also validates the batch, checks that its file has not been deleted or renamed, and records how far other processes may read.'
 
 const OWN_SYNC =
-  'Each producer writes and syncs a plain file of its own, in its own thread, which costs it about half the processor time for a record: there is no checksum, offset or index, and nobody to wake.'
+  'Each producer writes and syncs its own plain file in its own thread. This takes about half the CPU time per record, because there is no checksum, offset or index, and no other thread to wake.'
 const OWN_LOAD =
-  'Each is loaded with a share of the most that it does itself, and that is several times as many records for the log.'
+  'Each system runs at the same fraction of its own maximum rate, so the log handles several times as many records.'
 const LOOP_PEERS = ['redis', 'sonic-boom', 'write-stream', 'better-sqlite3', 'lmdb', 'classic-level', 'hypercore']
 
 const CHECKED_START =
-  'Before it takes a record, the log reads and checks all of the segment that was being written, and syncs what of it had not reached the disk.'
+  'Before it accepts a record, the log reads and verifies the entire open segment, and syncs any part of it that had not reached the disk.'
 
-const ONE_FILE = 'It has one file for all topics. Here each has files of its own, and a write of its own in each pass.'
-const PLAIN_READ = 'Its readers compare bytes of a plain file, and check no batch, checksum or offset.'
+const ONE_FILE =
+  'It writes all topics to one file. The log keeps separate files for each topic, and so needs one write per topic in each pass.'
+const PLAIN_READ =
+  'Its readers only compare the bytes of a plain file. They do not verify batches, checksums or offsets.'
 const SHARED_CORES =
-  'As far as could be seen, the event loop waits for a core: a producer, the writer’s thread and the kernel’s write-back are three on two cores. What writes in the event loop itself, or less, leaves it one.'
+  'The event loop appears to be waiting for a core: the producer, the writer thread and kernel write-back compete for two cores. A peer that writes from the event loop itself, or writes less, leaves a core free for the loop.'
 
 const LESS_COPIED =
-  'It hands a value to the system as it was given. The log first copies it to another thread, and makes a checksum of it.'
+  'It passes each value to the operating system unchanged. The log first copies the value to another thread and computes its checksum.'
 
 const LARGE_PAYLOADS = ['payload-102400', 'payload-1048576']
 const FILE_PEERS = ['sonic-boom', 'write-stream']
@@ -43,6 +44,7 @@ const OWN_SYNCS = each(FILE_PEERS, OWN_SYNC)
 const PLAIN_READS = each(FILE_PEERS, PLAIN_READ)
 const SHARED = each(LOOP_PEERS, SHARED_CORES)
 
+/** Explains why a peer is faster, by workload and peer. */
 export const REASONS: Record<string, Record<string, string>> = {
   ...Object.fromEntries([...SCALING_WORKLOADS, ...PAYLOAD_WORKLOADS].map(({ name }) => [name, PLAIN_FILES])),
   ...Object.fromEntries(

@@ -50,7 +50,7 @@ function besideLongRun(results: Results, { kind, name }: Workload): string[] {
     (share) => `${Math.round(share * 100)} %`,
   )
   return [
-    `While ${results.peers[0].title} ran, other processes and the kernel's own threads took ${others} of the processors' time, other guests of the host ${stolen}: the latencies are theirs too.`,
+    `While ${results.peers[0].title} ran, other processes and kernel threads used ${others} of the CPU time, and other virtual machines on the host used ${stolen}. This load affects the latencies.`,
   ]
 }
 
@@ -62,7 +62,7 @@ function winners(results: Results, { name }: Workload): string[] {
     const rate = compare(rounds, ours, ({ recordsPerSecond }) => recordsPerSecond)
     if (rate?.ratio == null || rate.ratio <= 1) return []
     const reason = REASONS[name]?.[peer.name] ?? 'The reason is not known yet.'
-    return [`**${peer.title} is faster here** (${times(rate.ratio)} of our rate). ${reason}`]
+    return [`**${peer.title} is faster here** (${times(rate.ratio)} times our rate). ${reason}`]
   })
 }
 

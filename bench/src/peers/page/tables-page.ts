@@ -15,7 +15,7 @@ const MILLION = 1e6
 export const TABLES_FILE = 'tables.md'
 const TABLES_HEAD = `# Benchmarks: all tables
 
-Written with [benchmarks.md](../benchmarks.md), which has the aims, the plots that decide about them, and the method.`
+This page is generated together with [benchmarks.md](../benchmarks.md), which has the aims, their plots, and the method.`
 
 export function tablesOf(results: Results, charts: readonly Chart[]): string {
   return joined([
@@ -54,14 +54,14 @@ const HEADINGS = [
   'peer',
   'records/s: median',
   'average',
-  'most',
-  'spread',
-  'over ours',
+  'maximum',
+  'range',
+  'ratio to ours',
   'MB/s',
   'replay/s',
-  'over ours',
-  'CPU s a million',
-  'MB written a million',
+  'ratio to ours',
+  'CPU s per million records',
+  'MB written per million records',
   'memory, MiB',
 ]
 
@@ -98,7 +98,7 @@ function notRun(results: Results, { name }: Workload): string[] {
     if (reason !== undefined) peersByReason.set(reason, [...(peersByReason.get(reason) ?? []), peer.title])
   }
   const lines = [...peersByReason].map(([reason, titles]) => `- ${titles.join('; ')}: ${reason}`)
-  return lines.length === 0 ? [] : [`Not run, or not each time:\n\n${lines.join('\n')}`]
+  return lines.length === 0 ? [] : [`Skipped in some or all rounds:\n\n${lines.join('\n')}`]
 }
 
 function whyNotRun(peer: PeerResults, workload: string, roundsMax: number): string | undefined {
@@ -106,7 +106,7 @@ function whyNotRun(peer: PeerResults, workload: string, roundsMax: number): stri
   const { unable, rounds = [] } = workloadOf(peer, workload) ?? {}
   if (unable !== undefined) return unable
   const count = rounds.filter((round) => round !== null).length
-  return count < roundsMax ? `${count} of ${roundsMax} rounds; the others failed, or it was not there` : undefined
+  return count < roundsMax ? `${count} of ${roundsMax} rounds; the rest failed or were not run` : undefined
 }
 
 /** The charts that span several workloads or have no section. */
@@ -119,7 +119,7 @@ function unmeasuredSection(results: Results): string {
   const left = results.settings.workloads.filter((workload) => !isMeasured(results, workload))
   if (left.length === 0) return ''
   const titles = left.map(({ name, title }) => `- ${title} (\`${name}\`)`).join('\n')
-  return `## Not measured yet\n\n\`--resume\` with the results goes on with them.\n\n${titles}`
+  return `## Not measured yet\n\nTo measure these workloads, pass the results file to \`--resume\`.\n\n${titles}`
 }
 
 function settingsSection({ peers }: Results): string {
@@ -141,10 +141,11 @@ function syncSection(results: Results): string {
     }),
   )
   if (rows.length === 0) return ''
-  const headings = ['peer', 'work', 'acknowledged records', 'calls that sync', 'records a sync']
-  return `## Whether the same is promised\n\n${SYNCS}\n\n${table(headings, rows)}`
+  const headings = ['peer', 'workload', 'acknowledged records', 'sync calls', 'records per sync']
+  return `## Syncs per acknowledgement\n\n${SYNCS}\n\n${table(headings, rows)}`
 }
 
-const SYNCS = `Counted by \`strace\` in runs of their own (\`--count-syncs\`), from the first record to the last acknowledgement, of driver and
-server together. A peer that acknowledges one record after the other needs a sync for each; one that batches needs fewer. Not among
-them are syncs that go through io_uring, and writes to files that were opened to sync with each: Walrus' \`fd\` backend has both.`
+const SYNCS = `These counts show whether the peers provide the same durability. They come from separate runs under \`strace\` (\`--count-syncs\`), and cover
+the driver and the server from the first record to the last acknowledgement. A peer that acknowledges records one at a time needs one sync
+per record; a peer that batches needs fewer. The counts exclude syncs through io_uring, and writes to files opened for synchronous I/O.
+Walrus' \`fd\` backend uses both.`

@@ -19,32 +19,32 @@ export const rocksdb: readonly Peer[] = [
     'put',
     'rocksdb',
     'RocksDB, Put',
-    'One database with its default options, a `Put` a record from a thread a producer, as the original page used it.',
+    'One database with default options, one `Put` per record and one thread per producer, as in the original Walrus benchmark.',
   ),
   rocksdbPeer(
     'batch',
     'rocksdb-log',
     'RocksDB, WriteBatch',
-    'One database as near to a log as it goes: a `WriteBatch` of all in flight, those of all producers joined for one sync, vector memtables of 256 MiB, no compression, no compaction. What is in memory is written to files before it is read back.',
+    'One database, configured to be as much like a log as possible: one `WriteBatch` for all in-flight records, one sync shared by the batches of all producers, vector memtables of 256 MiB, no compression, no compaction. The memtables are flushed before the records are read back.',
   ),
   {
     name: 'rocksdb-bench',
     title: 'RocksDB, db_bench',
     about:
-      "RocksDB's own benchmark with its own settings, `fillseq` and `readseq`, as its Debian package has it (with assertions, it says, and so slower than need be). Its threads all write the same keys; as many threads then read all of them. It counts what it reads, and compares no content.",
+      "RocksDB's own benchmark (`fillseq` and `readseq`) with default settings, from the Debian package. That build reports that assertions are enabled, which slows it down. All threads write the same keys, and the same number of threads then read them all. It counts the records that it reads, but does not verify their content.",
     async setUp(tools) {
       const folder = await prepare(tools)
       const program = join(debianRoot(folder), 'usr/bin/db_bench')
       return {
         version: debianVersion(folder, 'rocksdb-tools'),
         cannot: {
-          tail: 'its readers are not told of new records',
+          tail: 'its readers are not notified of new records',
           loop: 'it does not run in Node',
-          kill: 'it writes for itself, and cannot be asked whether it is ready again',
-          readers: 'it reads with as many threads as it writes with',
+          kill: 'it generates its own load, and cannot report when it is ready',
+          readers: 'it uses the same number of threads for reading and writing',
           topics: ONE_TOPIC,
         },
-        unable: ({ durability }) => (durability === 'second' ? 'it syncs each record, or none' : undefined),
+        unable: ({ durability }) => (durability === 'second' ? 'it syncs either every record or none' : undefined),
         settings: ({ durability }) => `--sync=${durability === 'each' ? 1 : 0}, one in flight`,
         driver: ({ payload }) => ({
           file: process.execPath,
@@ -75,7 +75,7 @@ function rocksdbPeer(call: 'put' | 'batch', name: string, title: string, about: 
       const folder = await prepare(tools)
       return {
         version: debianVersion(folder, 'librocksdb7.8'),
-        cannot: { tail: 'its readers are not told of new records', loop: 'it does not run in Node' },
+        cannot: { tail: 'its readers are not notified of new records', loop: 'it does not run in Node' },
         settings: ({ durability, depth }) =>
           `${SYNC[durability]}, ${call === 'batch' ? `batches of ${depth}` : 'one in flight'}`,
         driver: {

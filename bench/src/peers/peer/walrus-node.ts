@@ -16,7 +16,7 @@ export const walrusNode: Peer = {
   name: 'walrus-node',
   title: 'Walrus for Node',
   about:
-    'Worker threads that attach themselves, one producer each; `send` and `readySync`, `appendBatch` where records are synced, or `appendSync` where each ack is waited for. There, and where one producer is paced, its thread opens the log, and writes it. Its lanes have 1 GiB of address space where there are 10,000 topics.',
+    'Each producer is a worker thread that attaches to the log. It uses `send` and `readySync`, `appendBatch` if records are synced, or `appendSync` if it waits for each ack. In that last case, and with a single paced producer, the producing thread opens and writes the log itself. With 10,000 topics, the lanes get 1 GiB of address space.',
   async setUp() {
     const { version } = JSON.parse(readFileSync(PACKAGE, 'utf8'))
     return {
