@@ -104,14 +104,14 @@ function tieToTcp(socket: TLSSocket, tcp: Socket): void {
     if (tcp.destroyed && !isTcpClosed) tcp.once('close', () => destroy(error, callback))
     else destroy(error, callback)
   }
-  // Node's own method throws on a TLS socket. A socket that is shutting down cannot be reset.
+  // Node's `resetAndDestroy` throws on a TLS socket, so reset the TCP socket instead, unless it is already shutting down.
   socket.resetAndDestroy = () => {
     if (!tcp.destroyed && !socket.writableEnded) tcp.resetAndDestroy()
     return socket.destroy()
   }
 }
 
-/** Node encrypts all of a write before it sends any. With slices, the peer decrypts one while this side encrypts the next. */
+/** Splits large writes, because Node encrypts a whole write before sending any of it. The peer can then decrypt while this side encrypts. */
 function writeInSlices(socket: TLSSocket): void {
   const [write, writev] = [socket._write.bind(socket), socket._writev!.bind(socket)]
   const isLarge = ({ chunk }: Piece): boolean => isUint8Array(chunk) && chunk.length > SLICE_BYTES
@@ -148,7 +148,7 @@ function connect(tcp: Socket, settings: TlsClientSettings, done: OnHandshake): v
       handshake.fail('untrusted', error as Error)
     }
   }
-  // Until the socket connects, Node may swap its handle to try the host's next address.
+  // Wait for the connection, because until then Node may swap the socket's handle to try the host's next address.
   if (tcp.connecting) tcp.once('connect', begin)
   else if (!tcp.destroyed) begin()
 }
@@ -157,7 +157,7 @@ function connect(tcp: Socket, settings: TlsClientSettings, done: OnHandshake): v
 const endpointsOf = (socket: Socket): string =>
   `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress} ${socket.localPort}`
 
-/** Sockets go through a `tls.Server` that never listens, because a bare `TLSSocket` does not verify a client's certificate. */
+/** Accepts TLS connections through a `tls.Server` that never listens, because a bare `TLSSocket` does not verify client certificates. */
 class Acceptor {
   readonly #server: Server
   readonly #authorities: readonly { caKey: string; publicKey: KeyObject }[]
@@ -179,7 +179,7 @@ class Acceptor {
     const [first] = contexts.values()
     this.#server = tls.createServer({
       ...shared,
-      // Use the oldest secret, because a client's CA file does not cover a line that was just added.
+      // Use the secret's oldest line, because a client's CA file does not cover a line that was just added.
       ...(own.cert === undefined ? pairs.at(-1) : { cert: own.cert, key: own.key }),
       requestCert: true,
       // Clients with tokens have no certificate. `#peerOf` decides what a certificate proves.

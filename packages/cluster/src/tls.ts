@@ -52,7 +52,7 @@ export type TlsPeer =
   | { kind: 'node'; caKey: string }
   /** A client with a certificate of the operator's client CA. `name` is its CN. */
   | { kind: 'certificate'; name: string }
-  /** A client that has no certificate, a client for whose certificate this node has no CA, or a server that passed ordinary verification. */
+  /** A client without a certificate, any client if this node has no client CA, or a server that passed ordinary verification. */
   | { kind: 'unknown' }
   /** A client with an invalid certificate, at a node that has a client CA. `fault` is safe to print. */
   | { kind: 'rejected'; fault: string }
@@ -71,8 +71,8 @@ export interface Secured {
 export interface HandshakeFailure {
   /**
    * - `untrusted`: the peer speaks TLS, but failed verification or refused this side's settings.
-   * - `plain`: it answered with something other than TLS.
-   * - `lost`: the connection failed or ended. An accepting side reports only this.
+   * - `plain`: the peer answered with something other than TLS.
+   * - `lost`: the connection failed or ended. The accepting side always reports `lost`.
    */
   failure: 'untrusted' | 'plain' | 'lost'
   /** A few words that are safe to print. */

@@ -55,7 +55,7 @@ export class TopicOwners {
 
   #search(topic: string, from: number, judge: BatchJudge): Promise<boolean> {
     return this.#judgeBatches(this.#catalog.keyOf(topic, 0), from, judge).catch((cause) => {
-      // A corrupt record proves nothing, and a trim may be the remedy for it.
+      // Treat a corrupt record as no match. Throwing would block the trim that could remove it.
       if (isErrorOf('RangeError', cause) || systemErrorCode(cause) === 'SEGMENT_CORRUPT') return false
       throw unavailable(topic, cause)
     })
@@ -63,7 +63,7 @@ export class TopicOwners {
 
   async #judgeBatches(partition: string, start: number, judge: BatchJudge): Promise<boolean> {
     const { first, next } = await this.#reads.endsOf(partition)
-    // A leader that was trimmed manually cannot read the first records, and a trim is the way to discard them.
+    // Start at the leader's first local record. Failing on manually trimmed records would block the trim that discards them.
     const { firstHere = first } = await this.#leaderOf(partition).copyStatus(partition)
     for (let from = Math.max(first, firstHere, start), searched = 0; from < next && searched < JOURNAL_SEARCH_BYTES; ) {
       const { bytes, next: after } = await this.#read(partition, from)

@@ -195,7 +195,7 @@ export class Topics {
       const entry = this.#catalog.topics.get(topic) ?? this.#catalog.unusable.get(topic)
       if (entry?.createdMs !== createdMs) return
       const count = (this.#catalog.deleted.get(topic)?.count ?? 0) + 1
-      // An earlier version dated a topic's files by each node's own clock.
+      // Use the later of the two times, because an earlier version dated a topic's files by each node's own clock.
       const deleted: DeletedEntry = { count, untilMs: Math.max(createdMs, this.#machine.dateMs()) }
       const set: [string, unknown][] = [
         [topicKey(topic), null],
@@ -258,7 +258,7 @@ export class Topics {
     const { registers } = this.#metadata
     const expected = set.map(([key]): [string, number] => [key, registers.versionOf(key)])
     if (isCompacted) expected.push([STORE_KEY, registers.versionOf(STORE_KEY)])
-    // A node that is rolled back in the meantime rewrites its entry, which makes this change fail.
+    // Guard on every node's entry. A node that is rolled back in the meantime rewrites its entry, which makes this change fail.
     for (const key of isGrowing ? [...this.#catalog.nodes.keys()].map(nodeKey) : [])
       expected.push([key, registers.versionOf(key)])
     try {
@@ -277,8 +277,8 @@ export class Topics {
   }
 
   /**
-   * Clears the store entries of a topic that will be compacted. All its records must be on the replicas, because the store would keep those
-   * that a tombstone deletes.
+   * Clears the store entries of a topic that will be compacted. All its records must still be on the replicas, because tombstones cannot
+   * delete records from the store.
    */
   #unstored(topic: string, { partitions }: TopicEntry): [string, unknown][] {
     const catalog = this.#catalog

@@ -72,7 +72,7 @@ function trimReplicas({ fs }: Pick<NodeMachine, 'fs'>, trim: StoppedTrim): Trimm
   })
   return replicas.map(({ partition, directory, first, next, openBase }, index) => {
     if (offsets[index] > first) writeState(fs, directory, { offsetFirst: offsets[index] })
-    // Also finishes a trim that was interrupted.
+    // Run this even if the first offset is unchanged, to finish any trim that was interrupted.
     const since = trim.isHost ? undefined : loadState(fs, directory).producersSince
     if (next > 0) removeTrimmed(fs, directory, openBase, since)
     return { partition, first: Math.max(first, offsets[index]), next }

@@ -24,7 +24,7 @@ export function becomeLeader(state: PeerState): void {
   log.push({ index: firstIndex, term, data: null, members: null })
 }
 
-/** Starts a round of heartbeats. A reply to it proves that the peer still followed this leader after this call. */
+/** Starts a round of heartbeats. A reply in that round proves that the peer was still following this leader when the round began. */
 export function beginRound(leader: Leader): void {
   if (!leader.isRoundFresh) leader.round++
   leader.isRoundFresh = true

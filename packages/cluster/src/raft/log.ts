@@ -17,7 +17,7 @@ export class RaftLog {
   persisted: number
   /** The last index that was output for applying. Starts at 0, so that the snapshot is output first. */
   applied = 0
-  /** Counts truncations. A write that began before a truncation proves nothing about the current entries. */
+  /** Counts truncations, to detect a write that began before one. Such a write does not make the current entries durable. */
   cuts = 0
   /** The entry that precedes `#entries[0]`. */
   #base: { index: number; term: number }

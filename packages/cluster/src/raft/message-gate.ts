@@ -6,7 +6,7 @@ import type { Entry, Message, Snapshot } from './messages.js'
 export interface Write {
   number: number
   term: number
-  /** The id that got this peer's vote in `term`, or 0. */
+  /** The id of the peer that this peer voted for in `term`, or 0. */
   vote: number
   /** A write with a snapshot is self-contained: once it is synced, all earlier writes may be deleted. */
   snapshot: Snapshot | null
@@ -80,7 +80,7 @@ export class MessageGate {
     while (this.#writes.length > 0 && this.#writes[0].number <= number) {
       const { term, lastIndex, cuts } = this.#writes.shift()!
       this.persistedTerm = term
-      // If the log has been truncated since, the write of the replacement entries is still pending.
+      // Do not advance `persisted` if the log was truncated after this write began, because the replacement entries are not durable yet.
       if (cuts === log.cuts) log.persisted = lastIndex
     }
   }

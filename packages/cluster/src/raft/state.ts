@@ -31,7 +31,7 @@ export interface Candidate {
 
 export interface Leader {
   kind: 'leader'
-  /** Includes learners. */
+  /** The progress of every other member, including learners. */
   followers: Map<number, Progress>
   /** The first entry of this leader's term. */
   firstIndex: number

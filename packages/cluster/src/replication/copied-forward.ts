@@ -5,15 +5,15 @@ import type { TopicConfig } from '@walrus-log/core'
 import { isOwnTopic } from '../metadata/own-topics.js'
 
 /**
- * A journal is copied forward by its snapshot. With an object store, replicas also drop records that have been uploaded, which cannot be
- * undone. In that case the leader instead delays a trim until all replicas have the snapshot (`TopicAdminApi`).
+ * Whether the topic is copied forward, as a journal is by its snapshot. With an object store, replicas also drop uploaded records, which
+ * cannot be undone, so the leader instead delays a journal's trim until all replicas have the snapshot (`TopicAdminApi`).
  */
 export const isCopiedForward = ({ name, owner }: TopicConfig, hasStore: boolean): boolean =>
   isOwnTopic(name) || (owner === 'journal' && !hasStore)
 
 /**
- * Delays a follower's trims until it has the copies. They were committed before the trim was requested, so they lie below the committed
- * offset of any leader that knows of the trim.
+ * Delays a follower's trims until it has the records that were copied forward. Those records were committed before the trim was requested,
+ * so they lie below the committed offset of any leader that knows of the trim.
  */
 export class DelayedTrim {
   #safe = 0

@@ -68,7 +68,7 @@ export class FailoverTimer {
     const heard = nodes.get(holder)?.hears
     const others = copies.filter((replica) => {
       const view = replica === node || replica === holder ? undefined : nodes.get(replica)
-      // The connection must work in both directions.
+      // The replica and the leader must each be hearing from the other.
       return view?.isAlive === true && view.hears?.includes(holder) === true && heard?.includes(replica) !== false
     })
     return others.length + 1 >= majorityOf(copies)

@@ -38,7 +38,7 @@ export class Failover {
     this.#state = state
     this.#lease = lease
     cutStale(chain, log)
-    // A trim has passed the end of the only remaining replica. Skip ahead, so that no offset is reused.
+    // If the trim offset is beyond the end of the only remaining replica, skip ahead, so that no offset is reused.
     if (lease.copies.length === 1 && log.next < trimmed) {
       // Merge both tables: the store's entries are newer, but the store forgets unnamed producers sooner.
       const producers = new Map([...log.producers.states(), ...stored].map((producer) => [producer.id, producer]))

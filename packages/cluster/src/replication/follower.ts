@@ -18,7 +18,7 @@ export class Follower {
   /** Processes a message from an accepted writer. Returns `ahead`, and does nothing, if the writer is a failover with a shorter log. */
   feed(node: number, feed: Feed): 'ahead' | undefined {
     const { log, chain } = this.#state
-    // A failover whose own disk has failed may restart with a shorter log.
+    // Also check again if the writer's log is now shorter, which happens if a failover restarts after a disk failure.
     if (this.#source?.node !== node || this.#source.epoch !== feed.epoch || feed.next < log.next) {
       if (hasStale(chain, log) && !log.maintenanceLock.reclaim()) return undefined
       if (this.#begin(node, feed) === 'ahead') return 'ahead'
@@ -47,7 +47,7 @@ export class Follower {
     return undefined
   }
 
-  /** Returns the point at which this replica must restart its log, if any. Any discarded records are committed, and a majority has more. */
+  /** Returns the point at which this replica must restart its log, if any. The discarded records are safe: a majority has a longer log. */
   #restartPoint({ first, producers, purged = 0 }: Feed): Beginning | undefined {
     const { log } = this.#state
     // Records that the writer has trimmed can no longer be replicated from it.

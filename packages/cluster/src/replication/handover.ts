@@ -71,12 +71,12 @@ export class Handover {
     const counted = nodes.get(node)?.isBalanced ? copies.filter((replica) => nodes.has(replica)) : staying
     if (counted.length >= limits.copiesWanted) return []
     const fit = [...nodes].filter(([id, view]) => isFit(view) && id !== node && !copies.includes(id)).map(([id]) => id)
-    // The starting node varies between partitions, but is the same for every leader of one partition.
+    // Start the search at a node that varies between partitions, but is the same for every leader of one partition.
     const begin =
       chain[0].copies.reduce((sum, replica, index) => sum + (replica - 1) * (index + 1), 0) % Math.max(fit.length, 1)
     const free = [...fit.slice(begin), ...fit.slice(0, begin)]
     const chosen: number[] = []
-    // A former replica has most of the records already.
+    // Prefer a former replica, because it already has most of the records.
     const costOf = (id: number): number =>
       this.#former.includes(id) ? -1 : zoneMates(nodes, id, [...staying, ...chosen])
     while (free.length > 0 && counted.length + chosen.length < limits.copiesWanted)
@@ -96,7 +96,7 @@ export class Handover {
     return this.#reassignment !== known
   }
 
-  /** A move must not change the number of replicas. This replica must also have the partition's beginning, since new replicas copy it. */
+  /** Whether the move is valid. It must keep the replica count, and this replica must have the partition's beginning for new replicas to copy. */
   #isAllowed({ copies, holder }: Move): boolean {
     const { nodes, node } = this.#state
     const hasSameCount = copies.length === this.#lease.copies.length && new Set(copies).size === copies.length
@@ -211,7 +211,7 @@ export class Handover {
     const successors = this.#successors
     const successor = successors.find((id) => this.#isComplete(id))
     if (successor !== undefined) {
-      // If adding the successor exceeds the wanted replica count, the successor removes a replica later.
+      // If the successor brings the replica set above the wanted size, it removes a replica once it is the leader.
       const all = [...new Set([...known, successor])]
       if (all.filter((replica) => this.#isComplete(replica)).length >= majorityOf(all))
         return { holder: successor, generation: nodes.get(successor)!.generation, copies: all }

@@ -2,7 +2,7 @@ import type { Lease } from '../metadata/catalog.js'
 
 export type { Lease } from '../metadata/catalog.js'
 
-/** A partition's leases in order, with the first and the newest. Others may have been pruned: see `metadata/pruning.ts`. */
+/** A partition's leases in order. The first and the newest are always present; others may have been pruned (see `metadata/pruning.ts`). */
 export type Chain = readonly Lease[]
 
 /**

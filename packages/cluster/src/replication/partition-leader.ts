@@ -71,7 +71,7 @@ export class PartitionLeader {
   constructor(state: ReplicaState, lease: Lease) {
     const { log, node, limits, nowMs } = state
     assert(log.next === lease.first, 'a leader has all records before its lease')
-    // This happens if an operator rescues the partition with a replica that was still catching up.
+    // `purged` can be beyond the end if an operator rescued the partition with a replica that was still catching up.
     if (log.purged > log.next) log.setPurged(log.next)
     this.epoch = lease.number
     this.#state = state
@@ -107,7 +107,7 @@ export class PartitionLeader {
     const { log, node } = this.#state
     const { copies } = this.#lease
     const answering = copies.filter((replica) => this.#replicator.syncedBy(replica) >= 0)
-    // Include candidates that have not replied, because a reply may be in flight.
+    // Include candidates that have not replied, because their replies may be in flight.
     const candidates = [...this.#handover.guests, ...this.#proposed].filter((replica) => !copies.includes(replica))
     const others = [...new Set([...answering, ...candidates])].filter((replica) => replica !== node)
     return others.map((replica) => [replica, Math.max(log.next - Math.max(this.#replicator.syncedBy(replica), 0), 0)])

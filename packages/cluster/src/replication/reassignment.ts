@@ -24,17 +24,17 @@ const ROUNDS_MAX = 4
 const ROUND_MS_MAX = 500
 
 /**
- * The replicas that the move needs catch up in rounds, as a new member does in Raft. A round ends when they have what the log had at its
- * start. The length of the last round predicts how long appends will wait for the handover.
+ * New replicas catch up in rounds, as a new member does in Raft. A round ends when they have all records that existed when the round began.
+ * The length of the last round predicts how long appends will wait for the handover.
  */
 export class Reassignment {
   readonly move: Move
   readonly #state: Leader
-  /** Undefined until the next turn, because an idle replica's `nowMs` is stale. */
+  /** When the move was last requested. It is set at the next turn, because an idle replica's `nowMs` is stale. */
   #heardMs: number | undefined
   #round: { end: number; startedMs: number } | undefined
   #rounds = 0
-  /** Once true, it stays true. */
+  /** Whether the move can be carried out with only a short pause. Once true, it stays true. */
   isReady = false
 
   constructor(state: Leader, move: Move) {

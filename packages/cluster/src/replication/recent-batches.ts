@@ -1,6 +1,6 @@
 import { type Batches, PIECE_BYTES } from './storage/replica-reader.js'
 
-/** The limit per partition: roughly what ten producers have in flight. */
+/** The limit on retained bytes per partition: roughly what ten producers have in flight. */
 const BYTES_MAX = 16 * 1024 * 1024
 
 /**
@@ -11,7 +11,7 @@ const BYTES_MAX = 16 * 1024 * 1024
 export class RecentBatches {
   readonly #pieces: Batches[] = []
   #bytes = 0
-  /** Cached, because the followers usually need the same range. */
+  /** The last range of writes that was joined into one buffer. It is cached because the followers usually need the same range. */
   #joined: Batches | undefined
 
   add(piece: Batches): void {

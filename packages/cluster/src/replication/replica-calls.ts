@@ -73,7 +73,7 @@ export interface ReplicaStatus {
   firstHere?: number
   /** See `Replica.keptFrom`. Earlier versions omit this field, and they cannot undo a trim. */
   keptFrom?: number | null
-  /** See `ReplicaLog`. If the log is copied forward, such a replica may lack both the original records and their copies. */
+  /** See `ReplicaLog`. If the log is copied forward, a replica that has started over may lack both the original records and their copies. */
   hasStartedOver?: boolean
   /** The offset after the last record that is known to be committed. */
   committed: number

@@ -10,7 +10,7 @@ export interface NodeView {
   generation: number
   /** Whether the two nodes have heard from each other recently. This is only a hint, and safety never depends on it. */
   isAlive: boolean
-  /** The nodes that this node has recently heard from, by its own report. Undefined if it sends no such report, or is unreachable. */
+  /** The nodes that this node reports having heard from recently. Undefined if it sends no such report, or is unreachable. */
   hears?: readonly number[] | undefined
   /** The node is about to stop: it hands over its leases, and gets no new ones. */
   isLeaving: boolean

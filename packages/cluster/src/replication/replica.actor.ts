@@ -26,7 +26,7 @@ export type OnReplica = (key: string, partition: Replica) => void
 export function replicaOn(segmentBytesMax: number = SEGMENT_BYTES_MAX, onMade?: OnReplica) {
   return defineActor<ReplicaProtocol, ReplicaOptions>(
     (context) => runReplica(segmentBytesMax, onMade, context),
-    // Waiting calls must not block the messages that they wait for. The node limits them per connection.
+    // Reentrant, so that waiting calls do not block the messages that they wait for. The node limits such calls per connection.
     { reentrant: true, overlapMax: Number.MAX_SAFE_INTEGER },
   )
 }
@@ -222,14 +222,14 @@ function runReplica(
       try {
         store.follow(config)
       } catch {
-        // The settings are safe in the metadata, and the file is updated when the replica next starts.
+        // Ignore the failure. The settings are safe in the metadata, and the file is updated when the replica next starts.
       }
       turnLater()
     },
     setNodes(nodes) {
       partition.setNodes(new Map(nodes))
       turnLater()
-      // That turn may include a beat. Restart the timer, so that it fires exactly when the next beat is due.
+      // The turn scheduled above may include a beat, so restart the timer to fire exactly when the next beat is due.
       machine.soon(() => isOver || scheduleTick())
     },
     receive(from, message) {

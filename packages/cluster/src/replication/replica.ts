@@ -33,7 +33,7 @@ const ROOM_BYTES_MIN = 4096
 /** The disk was full, and the files have been repaired since. */
 interface Shortage {
   error: unknown
-  /** How much space must be free for the shortage to end. It also ends when a sync gets past `synced`. */
+  /** How much space must be free for the shortage to end. The shortage also ends once records beyond `synced` have been synced. */
   bytes: number
   synced: number
   refusesUntilMs: number
@@ -96,7 +96,7 @@ export class Replica implements ReplicaState {
     this.log = options.log
     this.limits = options.limits
     this.services = options.services
-    // Start at random, so that replies to an earlier incarnation cannot match a current session.
+    // Start with a random session number, so that replies to an earlier incarnation cannot match a current session.
     this.#session = Math.floor(options.services.random() * 2 ** 31)
     this.#resigned = options.resigned ?? 0
     this.#role = new Follower(this)
@@ -180,7 +180,7 @@ export class Replica implements ReplicaState {
       if (isFullChain || newest === 0 || lease.number === this.lease!.number + 1) this.chain.push(lease)
     if ((this.lease?.number ?? 0) === newest) return
     if (this.isCopiedForward) {
-      // A rescue may have undone a trim.
+      // Take the offset even if it is lower, because a rescue may have undone a trim.
       this.trimmed = trimmed
       this.#delayedTrim = new DelayedTrim()
     }
@@ -283,7 +283,7 @@ export class Replica implements ReplicaState {
     this.#guard(() => this.log.forget(this.#forgettable()))
   }
 
-  /** Capped at the committed offset, because later records may still have to be truncated. */
+  /** The offset below which records may be deleted. It is capped at the committed offset, because later records may yet be truncated. */
   #forgettable(): number {
     const { committed } = this
     const isDelayed = this.isCopiedForward && !this.isHolding
@@ -344,7 +344,7 @@ export class Replica implements ReplicaState {
   #receiveFed(node: number, message: Fed): void {
     if (this.#role instanceof Follower) return
     if (message.newer === undefined || message.newer <= this.#role.epoch) this.#role.answered(node, message)
-    // The replica was fenced by a failover, which may have died halfway, or its files were lost. It can take part again under a new lease.
+    // The other replica has lost its files, or was fenced by a failover that may have died. It can take part again under a new lease.
     else this.#role.refused(node, message.newer)
   }
 
@@ -364,13 +364,13 @@ export class Replica implements ReplicaState {
       return
     }
     if (!acceptsFrom(node, feed, lease, this.log)) return this.#refuse(node, feed, lease)
-    // Another replica considers this leader dead. Either its failover wins a majority, or the handover produces a new lease.
+    // Another replica considers this leader dead, so close the lease. Either that failover or the handover will produce a new lease.
     if (this.#role instanceof PartitionLeader) return this.#role.close()
     if (this.#role instanceof Failover) {
       if (!this.#role.yieldsTo(node, feed)) return
       this.#follow()
     }
-    // A failover that has fewer records than this replica would lose some of them, so this replica takes over the failover.
+    // If this replica has more records than the one running the failover, take over the failover so that no records are lost.
     if ((this.#role as Follower).feed(node, feed) === 'ahead') this.#startFailover()
   }
 

@@ -67,7 +67,7 @@ interface FollowerProgress {
 }
 
 /**
- * Uncommitted batches are sent from memory and the rest from the files, so a slow follower delays no other and uses no memory.
+ * Uncommitted batches are sent from memory and the rest from the files, so a slow follower does not delay the others or use memory.
  *
  * Invariant: a reply counts only if it carries the follower's current session, so a reply to another writer never counts.
  */
@@ -165,7 +165,7 @@ export class Replicator {
     return true
   }
 
-  /** Something else has appended to the replica's files. The replica does not count toward a majority until it has been rebuilt. */
+  /** Handles a replica whose files another writer has appended to. It does not count toward a majority until it has been rebuilt. */
   #diverged(node: number, follower: FollowerProgress, next: number): void {
     Object.assign(follower, { sent: undefined, synced: -1, first: undefined, next: -1, inFlight: [], divergedAt: next })
     this.#state.services.send(node, { type: 'diverged', epoch: this.#writer.epoch, next })
@@ -262,7 +262,7 @@ export class Replicator {
     )
   }
 
-  /** Undefined if there is nothing to read, or if the only replica's records are corrupt. The leader then continues without the new replica. */
+  /** Undefined if there is nothing to read, or if the sole replica's records are corrupt. In that case the leader continues without the follower. */
   #read<Result>(follower: FollowerProgress, read: () => Result): Result | undefined {
     const { chain } = this.#state
     try {

@@ -6,8 +6,8 @@ import type { ReplicaLog } from './storage/replica-log.js'
 type LogEnd = Pick<ReplicaLog, 'epochLast' | 'next'>
 
 /**
- * The offset up to which the replica's records are those of the partition. A replica has an epoch's records only after all earlier
- * ones, so its last epoch decides: anything past the end of that lease is stale.
+ * The offset up to which the replica's records match the partition's. A replica receives epochs in order, so only its last epoch needs
+ * checking: anything past the end of that epoch's lease is stale.
  */
 export function agreedEnd(chain: Chain, { epochLast, next }: LogEnd): number {
   return epochLast === 0 ? next : Math.min(leaseEnd(chain, epochLast), next)

@@ -43,14 +43,14 @@ export function visitRecords(
       onMalformed?.(batchBaseOffset(region, at), next)
       continue
     }
-    // Some batches have fewer records than they span.
+    // Look up each record's offset, because a batch may span more offsets than it has records.
     for (const [index, record] of decodeRecords(region, at).entries())
       visit(record, batchRecordOffset(region, at, index))
   }
   return next
 }
 
-/** Ends before the first malformed batch. Throws `SEGMENT_CORRUPT` if the batches begin with one. */
+/** Returns the values up to the first malformed batch. Throws `SEGMENT_CORRUPT` if the very first batch is malformed. */
 export function valuesOf(batches: Batches, partition = 'the log'): Values {
   const { first } = batches
   const values: Values['values'] = []

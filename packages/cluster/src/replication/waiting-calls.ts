@@ -61,7 +61,7 @@ export class WaitingCalls {
 
   /** If `isResumed` is set, the producer is already using `epochMin`, and keeps that epoch unless this replica knows a higher one. */
   async openProducer(producer: number, epochMin: number, isResumed = false): Promise<OpenedHere> {
-    // A replica whose files cannot be opened has no producers.
+    // Check this first, because a replica whose files cannot be opened has no producer table.
     if (!this.#partition.isHolding) return { refused: 'not-holder', epoch: 0, lastSequence: -1 }
     const { producers } = this.#partition.log
     const fence = fenceOf(producer)

@@ -53,7 +53,7 @@ export class Authenticator {
   readonly #watches = new Set<Watch>()
   #state: AccessState
   #hasRefreshed = false
-  /** The refresh that is scheduled but has not started. A running refresh is not shared, because it may miss a token created since it began. */
+  /** The refresh that is scheduled but has not started. Callers do not join a running refresh, because it may miss a newly created token. */
   #nextRefresh: Promise<void> | undefined
   #refreshedMs = Number.NEGATIVE_INFINITY
   #expiry: { timer: Timer; dateMs: number } | undefined

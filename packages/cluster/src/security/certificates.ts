@@ -34,7 +34,7 @@ const LOOPBACK = ['localhost', '127.0.0.1', '::1']
 const HOST_NAME = /^(\*\.)?[\w-]{1,63}(\.[\w-]{1,63})*$/
 const IPV4 = /^\d+\.\d+\.\d+\.\d+$/
 
-/** Both are PEM. */
+/** A private key and its certificate, both in PEM format. */
 export interface KeyPair {
   cert: string
   key: string
@@ -68,7 +68,7 @@ function authority(caKey: string, signer: (body: Buffer) => Buffer): string {
   return certificate({ caKey, subject: caNameOf(caKey), publicKey, serial, signer }, [
     // Path length 0: no intermediate CAs.
     extension(OID.basicConstraints, der.sequence(der.TRUE, der.integer(0)), true),
-    // keyCertSign and cRLSign
+    // Key usage: keyCertSign and cRLSign.
     extension(OID.keyUsage, der.bitString(Buffer.of(0x06), 1), true),
   ])
 }
@@ -86,7 +86,7 @@ export function makeNodeCertificate(secret: string, hosts: readonly string[]): K
     { caKey, subject: 'Walrus node', publicKey, serial: randomBytes(16), signer: signerOf(secret) },
     [
       extension(OID.basicConstraints, der.sequence(), true),
-      // digitalSignature
+      // Key usage: digitalSignature.
       extension(OID.keyUsage, der.bitString(Buffer.of(0x80), 7), true),
       extension(OID.extendedKeyUsage, der.sequence(der.objectId(OID.serverAuth), der.objectId(OID.clientAuth))),
       extension(OID.subjectAltName, der.sequence(...names)),
@@ -108,7 +108,7 @@ export function checkTlsNames(names: readonly string[], field = 'tlsName'): void
 
 function altNameOf(host: string): Buffer | undefined {
   if (/[/?#\\]/.test(host)) return undefined
-  // This also normalises IP addresses, and returns '' for invalid input.
+  // `domainToASCII` also normalises IP addresses, and returns '' for invalid input.
   const name = domainToASCII(host.includes(':') && !host.startsWith('[') ? `[${host}]` : host).replace(/\.$/, '')
   if (name.startsWith('[')) return der.implicit(7, ipv6Bytes(name.slice(1, -1)))
   if (IPV4.test(name)) return der.implicit(7, Buffer.from(name.split('.').map(Number)))

@@ -53,12 +53,12 @@ function valueOrFile(kind: Kind, given: Credentials, env: Environment, nameOf: O
   if (value !== undefined && file !== undefined) throw conflict(valueName, fileName, fileOption)
   if (value !== undefined) return { [kind]: value.trim() }
   if (file === undefined) return undefined
-  // A later error about the file would quote its path, and so leak the credential.
+  // Reject a credential that was passed as a path, because a later error about the file would quote the path and leak it.
   if (looksSecret(file)) {
     const message = `${fileName} takes the path of a file, not its contents; save the ${kind} in a file, or set ${variable}`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: fileOption })
   }
-  // The file is read again later, when the working directory may have changed.
+  // Make the path absolute, because the file is read again later, when the working directory may have changed.
   return { [fileOption]: resolve(file) }
 }
 

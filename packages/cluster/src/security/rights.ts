@@ -22,7 +22,7 @@ export const GET_GROUP = '__get'
 const ENTITIES_GROUP = 'entities'
 const ENTITY_SUFFIXES = { events: '', states: '.states', answers: '.answers', inbox: '.inbox' } as const
 
-/** A partition `trips~1/0` counts as `trips`. */
+/** The topic name in a partition key: `trips` for `trips~1/0`. */
 export const topicOfPartition = (key: string): string => partitionOf(key).topic
 
 function matches(patterns: readonly string[], name: string): boolean {
@@ -32,7 +32,7 @@ function matches(patterns: readonly string[], name: string): boolean {
   return false
 }
 
-/** No pattern covers the cluster's own topics. */
+/** Whether the rights include `right` on the topic. No pattern matches the cluster's internal topics. */
 export function hasTopicRight(rights: Rights, right: TopicRight, topic: string): boolean {
   if (isOwnTopic(topic)) return false
   if (right === 'consume' && askOnlyType(rights, topic, 'answers') !== undefined) return true
@@ -54,7 +54,7 @@ export function askOnlyType({ askOnly }: Rights, topic: string, owner: 'inbox' |
 export const deletionForbidden = (caller: TokenCaller, type: string): WalrusError =>
   forbidden(caller, `may send messages to the entities ${type}, but not delete them`, `--ask ${type}`)
 
-/** A client that messages an entity type uses only two of the type's four topics. But it opens all four, and creates any that are missing. */
+/** Whether a client may open the topic in order to message an entity type. It uses only two of the type's four topics, but opens or creates all. */
 function mayOpenForAsking(rights: Rights, topic: string, owner: TopicOwner | null | undefined): boolean {
   const kind = entityKindOf(topic, owner)
   if (kind === undefined) return false
@@ -149,7 +149,7 @@ export function entityRights(
     askOnly,
     produce: ask.map((kind) => `${kind}.inbox`),
     consume: ask.map((kind) => `${kind}.answers`),
-    // Shards trim their topics.
+    // Running entities needs `admin`, because shards trim their topics.
     admin: entities.flatMap((kind) => Object.values(ENTITY_SUFFIXES).map((suffix) => kind + suffix)),
     group: entities.length > 0 ? [ENTITIES_GROUP] : [],
   })

@@ -6,7 +6,7 @@ import { readSmallFile, shownPath } from './small-file.js'
 
 export const SECRETS_MAX = 8
 const SECRET_FILE_BYTES_MAX = 4096
-/** The CA's key is public, so a short secret could be guessed offline. */
+/** A secret needs at least 32 characters. The CA's key is public, so a shorter one could be guessed offline. */
 const SECRET = /^[!-~]{32,256}$/
 /** The order of the curve P-256. */
 const CURVE_ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n
@@ -14,7 +14,7 @@ const REMEMBERED_MAX = 64
 
 export type RandomBytes = (count: number) => Buffer
 
-/** The prefix lets people and secret scanners recognise a secret. Secrets generated elsewhere do not need it. */
+/** Generates a secret. Its prefix lets people and secret scanners recognise it, but secrets generated elsewhere do not need the prefix. */
 export const makeSecret = (random: RandomBytes = randomBytes): string => `wsk1.${random(32).toString('base64url')}`
 
 /** Returns the distinct lines, of which there must be at least one. `source` names the text's origin in errors, which never quote the text. */

@@ -50,7 +50,7 @@ export interface NewToken {
   keys: TokenKeys | null
   /** How long the token is valid, by the node's clock. Null if the token never expires. */
   lifetimeMs: number | null
-  /** Adds the token and the rights to an existing name. */
+  /** Whether to add the token and the rights to a name that already exists. */
   isAgain: boolean
 }
 
@@ -62,7 +62,7 @@ export interface TokenListing {
   tokens: { keyId: string; createdMs: number; expiresMs: number | null }[]
 }
 
-/** This takes a few milliseconds, so it runs in the command and not on a node. */
+/** Derives the token's hash and SCRAM keys. Deriving them takes a few milliseconds, so the CLI command does it instead of a node. */
 export function tokenKeysOf(token: string): TokenKeys {
   const { name, caKey } = checkToken(token)
   return {

@@ -88,13 +88,13 @@ export function isSameHash(one: string, other: string): boolean {
 }
 
 /**
- * SCRAM sends one salt before the client proves anything, so all tokens of a name share it. A nonexistent name gets a salt too, and looks
- * the same. The tokens are random, so they need no salt against guessing.
+ * The SCRAM salt of a name. SCRAM sends it before the client proves anything, so all tokens of a name share it, and a nonexistent name gets
+ * one that looks real. The tokens are random, so the salt is not needed to prevent guessing.
  */
 export const scramSaltOf = (name: string): Buffer =>
   createHash('sha256').update(`walrus scram ${name}`).digest().subarray(0, 16)
 
-/** The password is the whole token. This takes a few milliseconds, so it runs in the command and not on a node. */
+/** Derives SCRAM keys with the whole token as the password. PBKDF2 takes a few milliseconds, so the CLI command runs it instead of a node. */
 export function scramKeysOf(token: string, hash: 'sha256' | 'sha512', salt: Buffer): ScramKeys {
   const salted = pbkdf2Sync(token, salt, SCRAM_ITERATIONS, hash === 'sha256' ? 32 : 64, hash)
   const keyOf = (name: string): Buffer => createHmac(hash, salted).update(name).digest()

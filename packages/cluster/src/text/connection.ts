@@ -117,7 +117,7 @@ export class TextServerConnection {
     this.#waiting = waiting
     if (authenticator === undefined) this.#caller = PLAIN_CALLER
     else if (!acceptsWithoutToken(authenticator, incoming.peer)) this.#frames.bytesMax = GREETING_BYTES_MAX
-    // Every request in flight may add a listener.
+    // Remove the listener limit, because every request in flight may add a listener.
     setMaxListeners(0, this.#gone.signal)
     socket.on('data', (chunk: Buffer) => {
       if (!this.#isAccepting) return
@@ -133,7 +133,7 @@ export class TextServerConnection {
       this.#isBlocked = false
       this.#flush()
     })
-    // A 'close' event follows.
+    // Ignore errors, because a 'close' event always follows.
     socket.on('error', () => {})
     socket.on('close', () => this.#abandon())
   }

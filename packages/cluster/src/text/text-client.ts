@@ -83,7 +83,7 @@ export class TextClient {
     this.#name = name
     socket.setNoDelay(true).setKeepAlive(true, CONNECT_MS)
     socket.on('data', (chunk: Buffer) => this.#read(chunk))
-    // A 'close' event follows.
+    // Ignore errors, because a 'close' event always follows.
     socket.on('error', () => {})
     socket.on('close', () => this.#fail('UNKNOWN_OUTCOME', UNANSWERED))
   }
@@ -113,7 +113,7 @@ export class TextClient {
     for (;;) {
       const body = this.#frames.next()
       if (body === undefined) return
-      // The Raft port uses the same framing, but its frames are not text.
+      // A non-text frame may come from a Raft port, which uses the same framing.
       const text = body === 'refused' || !isUtf8(body) ? '' : body.toString()
       const answer = text.startsWith(REFUSED) ? text.replace(AUTH_ADVICE, '') : text
       const expected = this.#waiting[0]?.expected ?? ANY

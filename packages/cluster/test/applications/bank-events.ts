@@ -68,7 +68,7 @@ function runCommands({ world, node, topics }: Scene): void {
   if (!isRefusedAsLog(node)) world.fail(new Error(`the folder of node ${node.id} can be opened as a log`))
   for (const topic of topics) if (world.random() < 0.7) trimByHand(world, node, topic)
   const [finding] = verifyByHand(world, node)
-  // A disk that has had a fault may hold a torn write.
+  // A finding is a failure only if the disk has had no faults, because a fault may leave a torn write.
   if (finding !== undefined && node.disk.counts.size === 0) world.fail(new Error(`verify finds ${finding}`))
 }
 

@@ -12,7 +12,7 @@ const HEALED_MS = 60_000
 /** The share of stories that are long. It is small, because a story's cost grows with its virtual time. */
 const LONG_SHARE = 1 / 40
 
-/** The share of backups that a story restores from. Otherwise the story continues on a cluster that has adopted the backup. */
+/** The share of backups that are restored. Each of the others is adopted by a new cluster, on which the story continues. */
 const RESTORE_SHARE = 1 / 5
 /** The cluster sizes to choose from. A single node costs a third as much to simulate as three, and is enough for most application faults. */
 const SIZES = [1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 4]
@@ -88,7 +88,7 @@ export class BankStory {
     })
   }
 
-  /** The backup must be a consistent snapshot, from which the bank continues without skipping or repeating anything. */
+  /** Continues on a cluster that has adopted the backup. The bank must not skip or repeat anything, so the backup must be consistent. */
   async #continueOnBackup(): Promise<void> {
     this.world.say('THE BACKUP IS ADOPTED')
     const world = this.world.successor()

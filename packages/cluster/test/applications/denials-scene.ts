@@ -23,7 +23,7 @@ export class Scene {
     return this.world.at(this.world.serving[0])
   }
 
-  /** Also writes the token to `/<file>`. */
+  /** Creates a token, and also writes it to `/<file>`. */
   async createToken(name: string, rights: Partial<Rights>, file = name): Promise<string> {
     const random = (count: number) => randomBytes(this.world.random, count)
     const token = makeToken(name, caKeyOf(this.#secret), random)

@@ -64,7 +64,7 @@ test(
   'if one leader refuses a client, calls to its partitions fail but the client stays connected to the other nodes',
   story(3, async (scene) => {
     const { world } = scene
-    // Once the nodes are connected to each other, each gets one partition.
+    // Wait until the nodes are connected to each other, so that each gets one partition.
     await world.pass(2000)
     const run = await scene.application('app', { produce: ['t'] })
     const topic = await run((walrus) => walrus.topic<number>('t', { codec: 'json', partitions: 3, copies: 1 }))
@@ -80,7 +80,7 @@ test(
 )
 
 test(
-  'a leader that has dropped the old secret refuses every call at once, while the other nodes still accept the client',
+  "a leader that has dropped the old secret refuses every call at once, while the other nodes still accept the client's old token",
   story(3, async (scene) => {
     const { world } = scene
     const run = await scene.application('app', { admin: ['t'] })
@@ -113,7 +113,7 @@ test(
 )
 
 test(
-  'if a client may not run or message entities, the first error names the one grant that it needs',
+  'if a client lacks the rights to run entities or send to them, the first error names the single grant that it needs',
   story(1, async (scene) => {
     const run = await scene.application('app', {})
     const start = (walrus: Walrus) => walrus.entities(counter(), { topic: 'k', partitions: 1 })
@@ -151,7 +151,7 @@ test(
 )
 
 test(
-  'a forbidden append fails at once without affecting a permitted one, and its producer continues after a grant',
+  'a forbidden append fails at once without affecting a permitted append, and its producer works once the right is granted',
   story(3, async (scene) => {
     await scene.client()((walrus) => open(walrus, 'theirs'))
     const run = await scene.application('app', { produce: ['own'], consume: ['theirs'] })
@@ -206,14 +206,14 @@ test(
     await scene.revoke('app')
     const inDoubt = { code: 'UNKNOWN_OUTCOME', cause: UNAUTHENTICATED }
     expect(await scene.atOnce(run(() => Promise.all(sent)))).toMatchObject([inDoubt, inDoubt])
-    // The producer's next record would reuse the sequence of a record that may be stored.
+    // Even with a new token the producer fails, because its next record would reuse the sequence of a record that may be stored.
     await scene.createToken('renewed', { admin: ['t'] }, 'app')
     expect(await run(() => endOf(producer.append(2)))).toMatchObject(inDoubt)
   }),
 )
 
 test(
-  'an append whose connection is lost has an unknown outcome if the leader lookup is denied',
+  'an append has an unknown outcome if its connection is lost and the client is then denied access when it looks up the leader',
   story(1, async (scene) => {
     const { world } = scene
     const run = await scene.application('app', { produce: ['t'] })
@@ -229,7 +229,7 @@ test(
 )
 
 test(
-  'a grant does not disturb waiting readers, consumers and subscriptions, and a revocation ends them all',
+  'granting a right does not disturb waiting readers, consumers and subscriptions, but revoking the token ends them all',
   story(3, async (scene) => {
     const { world } = scene
     const rights = { produce: ['t'], consume: ['t'], group: ['g*'] }
@@ -320,7 +320,7 @@ test(
 )
 
 test(
-  'a record is not skipped if writing its dead letter or redriving it is forbidden',
+  'a record is not skipped if the client lacks the right to write its dead letter or to redrive it',
   story(1, async (scene) => {
     await scene.client()(async (walrus) => {
       await open(walrus, 'dead')
@@ -358,7 +358,7 @@ test(
 )
 
 test(
-  'a journaled actor stops at once when access is denied, but only warns if it may not trim',
+  'a journaled actor stops at once when access is denied, but only logs a warning if it lacks the right to trim',
   story(1, async (scene) => {
     const run = await scene.application('app', { produce: ['journal.a'], consume: ['journal.a'] })
     const warnings: unknown[] = []

@@ -82,7 +82,7 @@ test('a record does not overtake earlier messages from the same thread to the sa
     expect(await values()).toEqual(numbers(0, 40))
   }))
 
-test('each record is handled once and in order while the partition moves away and back', () =>
+test('each record is handled once and in order while its partition moves to another process and back', () =>
   withProcesses(async () => {
     const { here, there, done, running, append, untilHandled, endOf, values } = await scene()
     await append(numbers(0, 600))

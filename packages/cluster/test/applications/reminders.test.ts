@@ -21,7 +21,7 @@ const alarm = defineJournaledActor<Alarm, number[], number>({
   }),
 })
 
-test.each(['is killed', 'closes'])('reminders and deletions follow their shard when its process %s', (end) =>
+test.each(['is killed', 'closes'])('reminders and deletions move with their shard when the owning process %s', (end) =>
   withProcesses(async () => {
     const world = new World(1)
     await world.grow(3)

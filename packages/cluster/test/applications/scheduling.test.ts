@@ -83,7 +83,7 @@ test.each([1])('records are scheduled, cancelled and appended exactly once acros
   }),
 )
 
-test('each scheduled record in a backup is either appended or pending, and the adopting cluster appends the pending ones', () =>
+test('each scheduled record in a backup is either appended or pending, and a cluster that adopts the backup appends the pending ones', () =>
   withProcesses(async () => {
     const world = await clusterOf(1)
     await withMails(world, (mails) => Promise.all(numbers(0, 100).map((n) => mails.schedule(n, { afterMs: 20 * n }))))

@@ -21,7 +21,7 @@ export async function takeOver(parts: TierParts, ownership: Ownership, acceptsLo
   const expected = acceptsLoss ? [] : await auditAll(parts, () => false)
   if (expected.length > 0) return { url, isDone: false, lost: expected }
   let lost: Loss[] = []
-  // The former owner may delete more objects until it is fenced.
+  // Audit again after the takeover, because the former owner may delete more objects until it is fenced.
   await ownership.takeOver(async () => {
     lost = await auditAll(parts, (loss) => acceptsLoss || loss === undefined)
     if (acceptsLoss || lost.length === 0) return
@@ -47,7 +47,7 @@ async function auditAll(parts: TierParts, mayRepair: (loss: Loss | undefined) =>
         const found = await audit(parts, partition)
         if (found === undefined) break
         const { change, loss } = found
-        // If the entry has changed since, the objects may have been deleted legitimately.
+        // The loss counts only if the entry is unchanged. Otherwise the objects may have been deleted legitimately.
         await (mayRepair(loss) ? metadata.change(change) : metadata.refresh())
         const isCurrent = change.expected!.every(([key, version]) => metadata.registers.versionOf(key) === version)
         const isRepaired = change.set.every(([key, value]) => isDeepEqual(metadata.registers.get(key)?.value, value))

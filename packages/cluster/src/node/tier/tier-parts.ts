@@ -13,13 +13,13 @@ export interface TierParts extends Needs<'catalog' | 'metadata' | 'topics' | 're
 /** Reported instead of a partition's name if a failure affects all partitions. */
 export const THE_STORE = 'the store'
 
-/** Whether no node of this cluster can have uploaded the object. Exact only if the metadata was refreshed after the object was listed. */
+/** Whether the object cannot have been uploaded by this cluster. Exact only if the metadata was refreshed after the object was listed. */
 export function isForeign({ catalog, metadata }: TierParts, { partition, version }: ObjectName): boolean {
   if (catalog.isDeleted(partition)) return false
   return !catalog.chains.has(partition) || version > metadata.registers.versionOf(storedKey(partition))
 }
 
-/** A deleted topic uses no objects, whichever version they were uploaded for. */
+/** Returns the partition's index of objects. For a deleted topic the index is empty, and objects of every version count as unused. */
 export function storedPartition({ catalog, metadata }: TierParts, partition: string): StoredPartition {
   if (catalog.isDeleted(partition)) return { partition, version: Number.POSITIVE_INFINITY, root: [] }
   const version = metadata.registers.versionOf(storedKey(partition))

@@ -234,7 +234,7 @@ export class Tier implements Part {
     })
   }
 
-  /** A missing object may have been collected legitimately, after a trim that this node has not seen yet. */
+  /** Reports a missing or corrupt object, unless it was collected legitimately after a trim that this node had not seen yet. */
   async #explain({ partition, root }: StoredPartition, error: Error): Promise<never> {
     const { topics, onFailed } = this.#parts
     if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error

@@ -143,7 +143,7 @@ export class Uploader {
     if (survey === undefined) return NEVER
     const expiry = await this.#planExpiry(step, survey, tail.open)
     if (expiry.before > trimmed) return (await topics.trim(partition, step.lease, expiry.before)) ? 0 : RETRY_MS_MIN
-    // A leader that was trimmed manually lacks the next records, and will hand over its lease.
+    // Skip the upload if a manual trim removed the next records from this leader's files. The leader will hand over its lease.
     if (survey.lag !== undefined && step.firstHere <= tail.from) {
       await this.#inTurn(() => this.#upload(step))
       return 0
@@ -166,7 +166,7 @@ export class Uploader {
       await this.#commit(step, { ...entry, local: next })
       return true
     }
-    // If the entry has changed since, the object may have been deleted legitimately.
+    // Check that the entry is unchanged. Otherwise the object may have been deleted legitimately.
     await metadata.refresh()
     if (!this.#isCurrent(step)) return true
     const lost = `the object ${missing.key} is missing from the cluster's store`

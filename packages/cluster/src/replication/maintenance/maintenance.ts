@@ -107,7 +107,7 @@ export class ReplicaMaintenance {
       this.#cleanupAtMs = 0
     if (seen.openBase === before.openBase) return
     this.#openSinceMs = nowMs
-    // The replica's log was reset.
+    // A lower base offset means that the replica's log was reset, so compression starts over.
     if (seen.openBase < before.openBase) this.#compressedTo = 0
     if (retention !== undefined || seen.first > 0 || effectiveSegmentMs(this.#config) !== undefined)
       this.#cleanupAtMs = 0
@@ -167,7 +167,7 @@ export class ReplicaMaintenance {
     this.#wasCleanupLast = false
     this.#rewriteAtMs = Number.POSITIVE_INFINITY
     if (compaction === undefined && compression === undefined) return
-    // A failed task may have sealed some of `rolled`. They will be sealed again, so they must not be rewritten before that.
+    // Do not rewrite segments in `rolled`. A failed task may have sealed some of them, but they will be sealed again.
     const openBase = Math.min(this.#seen.openBase, log.rolled[0]?.baseOffset ?? Number.POSITIVE_INFINITY)
     log.lend()
     this.#services.rewrite({ openBase, times, compaction, compression }, (step, error) => {
@@ -179,7 +179,7 @@ export class ReplicaMaintenance {
       const { done, isMore, dueMs, heldBelow = 0 } = step
       this.#compressedTo = done
       this.#rewriteAtMs = isMore ? 0 : nowMs + dueMs - times.nowMs
-      // Raising `purged` would force a follower that is catching up below that offset to start over.
+      // Do not raise `purged` while a follower is catching up below that offset, because the follower would have to start over.
       if (heldBelow > log.purged && !partition.isRefilling) partition.withFiles(() => log.setPurged(heldBelow))
       this.#failed(step.error && decodeError(step.error))
     })

@@ -28,7 +28,7 @@ export interface RemovalRequest {
 export function removeReplica(fs: FileSystem, directory: string, request: RemovalRequest): void {
   const { log, partition, markFile, watermark, keptFrom } = request
   if (!fs.exists(directory) || (keptFrom !== null && endOf(fs, directory, partition) > keptFrom)) return
-  // A backup of the node's folder must not mistake the remains for an empty partition.
+  // Mark the replica as moved, so that a backup of the node's folder does not mistake it for an empty partition.
   markMoved(fs, directory)
   const mark = new SyncedOffset(fs, markFile)
   try {

@@ -21,7 +21,7 @@ const ROLLED_OF_A_LENGTH = 64
 /** The maximum number of uncommitted writes whose end positions are remembered. */
 const POINTS_MAX = 1000
 
-/** The size limit of a small write. After several, blocks are preallocated to speed up syncs. That does not pay off for larger writes. */
+/** The maximum size of a small write. After several small writes, blocks are preallocated to speed up syncs. Larger writes do not benefit. */
 const SMALL_BYTES_MAX = 8 * 1024
 const SMALL_WRITES_MIN = 4
 

@@ -131,7 +131,7 @@ export class ReplicaLog {
     const state = loadState(fs, directory)
     this.#epochFenced = state.epochFenced
     this.#first = Math.max(this.#log.offsetFirst, state.offsetFirst)
-    // `beginPartition` writes this file. A trim leaves a file with the same name only if the last removed segment had a single record.
+    // This file shows that `beginPartition` ran. A trim leaves one with the same name only if the last removed segment had a single record.
     const hasStartedOver = this.#first > 0 && fs.exists(path.join(directory, producersFileName(this.#first - 1)))
     this.#startedOverAt = hasStartedOver ? this.#first : undefined
     this.#purged = state.offsetPurged ?? 0
@@ -252,8 +252,8 @@ export class ReplicaLog {
   }
 
   /**
-   * Call as soon as anything here throws or a sync fails. A sync in flight then proves nothing: the kernel reports lost pages
-   * once, and treats the file as clean afterwards.
+   * Call as soon as any method throws or a sync fails. The result of a sync in flight can then no longer be trusted: the kernel reports
+   * lost pages only once, and treats the file as clean afterwards.
    */
   fail(): void {
     this.#syncer.invalidate()
@@ -298,7 +298,7 @@ export class ReplicaLog {
     if (offset >= this.next) return
     const { fs, directory, now } = this.#options
     const point = offset < this.first ? undefined : batchEndBelow(fs, directory, this.#baseOf(offset), offset)
-    // The log cannot be truncated at this offset if it has already trimmed or compacted the records that an operator discarded.
+    // After a rescue, the records to discard may already be trimmed or compacted here, which makes the truncation impossible.
     if (point?.offset !== offset || offset < this.#purged) {
       const message = `${directory} cannot be truncated at offset ${offset}, where the other replicas end; keep the files`
       throw new WalrusError('SEGMENT_CORRUPT', message, { offset })
@@ -343,7 +343,7 @@ export class ReplicaLog {
     const { fs, directory, hasMaintenance = false } = this.#options
     writeState(fs, directory, { offsetFirst: offset })
     this.#first = offset
-    // A deleted file keeps its disk space while it is open.
+    // Close the reader's file, because a deleted file keeps its disk space while it is open.
     this.#reader.closeFile()
     if (!hasMaintenance) removeTrimmed(fs, directory, this.#log.openBaseOffset)
   }
@@ -401,7 +401,7 @@ export class ReplicaLog {
     this.maintenanceLock.begin()
   }
 
-  /** Reads whole batches, starting with the one that contains `offset` and stopping at `end` or `bytesMax`. Returns at least one, if any. */
+  /** Reads whole batches, from the one that contains `offset` up to `end` or `bytesMax`. The first batch is returned even if it is larger. */
   read(offset: number, end = this.next, bytesMax = PIECE_BYTES): Batches | undefined {
     const batches = this.readView(offset, end, bytesMax)
     return batches && { ...batches, bytes: batches.bytes.slice() }
@@ -411,7 +411,7 @@ export class ReplicaLog {
   readView(offset: number, end: number, bytesMax: number): Batches | undefined {
     const written = { baseOffset: this.#log.openBaseOffset, position: this.#log.positionWritten }
     const batches = this.#reader.read(offset, end, bytesMax, written)
-    // Maintenance may replace a full segment at any time, and a bounded file system reopens files by name.
+    // Close the file, because maintenance may replace a full segment at any time and `BoundedFileSystem` reopens files by name.
     if (this.maintenanceLock.isHeld) this.#reader.closeFile()
     return batches
   }
@@ -423,7 +423,7 @@ export class ReplicaLog {
       this.#syncer.leaveWal()
       if (!this.#hasSyncFailed) this.#log?.close()
     } catch {
-      // After a disk error, the WAL ticket and the preallocated space remain until the next open.
+      // Ignore disk errors. The WAL ticket and the preallocated space then remain until the next open.
     }
     this.#syncer.invalidate()
     this.#mark?.close()

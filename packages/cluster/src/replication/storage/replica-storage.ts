@@ -19,9 +19,9 @@ import { ReplicaWatermark, WatermarkFile } from './replica-watermark.js'
 /** After this much time in blocking syncs, the thread yields to its event loop. */
 const BLOCKING_MS_MAX = 5
 
-/** A replica enters the WAL once this many of its syncs have overlapped with other replicas' syncs. Entering and leaving cost about as many. */
+/** A replica enters the WAL once this many of its syncs have overlapped with other replicas'. Entering and leaving cost about that many syncs. */
 const SCORE_TO_ENTER = 4
-/** A nominal value that a simulation lowers through `Machine.sooner`. */
+/** An arbitrary value that is used only to detect a simulation, which lowers it through `Machine.sooner`. */
 const WAL_PACE = 1000
 
 /** After this many consecutive turns with one write each, the thread stops waiting for more writes, since that only delays the writer. */
@@ -68,7 +68,7 @@ export class ReplicaStorage {
   constructor(machine: Machine, options: ReplicaStorageOptions) {
     this.#machine = machine
     const fs = new BoundedFileSystem(machine.fs, options.filesMax)
-    // A checkpoint must see a segment's write errors, which the kernel may forget once the file is closed.
+    // Keep a WAL member's segments open. A checkpoint must see their write errors, which the kernel may forget once a file is closed.
     fs.isPinned = (file) => file.endsWith('.log') && this.members.get(path.dirname(file))?.hasTicket === true
     this.fs = fs
     this.#ticketsMax = Math.floor(options.filesMax / 2)
@@ -206,7 +206,7 @@ export class ReplicaStorage {
     try {
       this.wal.close()
     } catch {
-      // After a disk error, the files remain for the next replay.
+      // Ignore disk errors. The files then remain for the next replay.
     }
   }
 }

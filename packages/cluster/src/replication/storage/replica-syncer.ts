@@ -1,5 +1,5 @@
-// Makes a replica's records durable without blocking its thread, through the thread's write-ahead log (WAL) or by syncing the segments.
-// A sync that began before the files failed or were reopened proves nothing, and is ignored.
+// Makes a replica's records durable without blocking its thread, through the thread's write-ahead log (WAL) or by syncing the segments. The
+// result of a sync that began before the files failed or were reopened is ignored.
 
 import path from 'node:path'
 import {
@@ -135,7 +135,7 @@ export class ReplicaSyncer implements WalOwner {
     try {
       log.startSync(synced)
     } catch (error) {
-      // A bounded file system could not reopen the segment.
+      // This happens if `BoundedFileSystem` cannot reopen the segment.
       synced(error)
     }
   }
@@ -178,7 +178,7 @@ export class ReplicaSyncer implements WalOwner {
     const { counted } = this.#parts
     this.#request = undefined
     counted.syncs++
-    // The clock may be set back meanwhile.
+    // Clamp to 0, because the clock may have been set back during the sync.
     counted.syncMs += Math.max(this.#options.now() - request.begunMs, 0)
     return request
   }

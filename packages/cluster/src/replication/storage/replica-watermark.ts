@@ -137,7 +137,7 @@ export class WatermarkFile {
       }
       this.#changed.clear()
     } catch {
-      // A stale watermark is safe, because it is lower than the true one.
+      // Ignore the failure. A stale watermark is safe, because it is lower than the true one.
     }
   }
 

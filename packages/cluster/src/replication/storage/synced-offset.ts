@@ -74,13 +74,13 @@ export class SyncedOffset {
       for (const directory of this.#directories) this.#fs.syncDirectory(directory)
       this.#isDurable = true
     } catch {
-      // The file keeps the older, lower mark, which is safe. The next `raise` tries again.
+      // Ignore the failure. The file keeps the older, lower mark, which is safe, and the next `raise` tries again.
     }
   }
 
   /**
-   * The first `raise`, without blocking: the file is synced in the background, and its directories together with those of other marks.
-   * If that fails, the mark stays new.
+   * Like the first `raise`, but does not block: the file is synced in the background, and its directories are synced together with those of
+   * other marks. If that fails, `isNew` stays true.
    */
   startFirstRaise(offset: number, shared: SharedDirectorySync, done: () => void): void {
     const version = this.#version
@@ -95,7 +95,7 @@ export class SyncedOffset {
       const file = this.#write(offset)
       if (file.startSync !== undefined) return file.startSync(synced)
     } catch {
-      // The next `raise` tries again.
+      // Ignore the failure. The next `raise` tries again.
     }
     done()
   }
