@@ -4,7 +4,7 @@ import { isError } from './is-error.js'
 import { printableLines } from './shown.js'
 
 const WINDOW_MS = 60_000
-/** The limit for each kind of warning in one time window. A full disk fails every partition, and a few warnings are enough. */
+/** The maximum number of warnings of each kind per time window. A full disk makes every partition fail, but a few warnings are enough. */
 const WARNINGS_MAX = 5
 /** The maximum number of causes in a warning. A limit is needed because the chain may be cyclic. */
 const CAUSES_MAX = 5

@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import { isUint8Array } from './realms.js'
 
-/** The minimum size to free. It equals the size of a socket read, because shorter values may share their buffer with others. */
+/** The minimum size to free, which is the size of a socket read. Shorter values may share their buffer with other values. */
 const BYTES_MIN = 64 * 1024
 /** The minimum size to free if the buffer is known to be unshared. Smaller buffers are cheaper to leave to the garbage collector. */
 const OWN_BYTES_MIN = 8 * 1024
@@ -26,8 +26,8 @@ export function holdBytes({ buffer }: Uint8Array): () => void {
 
 /**
  * Immediately frees the buffer of a large byte array, provided that the array extends to the buffer's end. This empties all views of the
- * buffer, so only the last user of the bytes may call it. Other values are ignored. Without it, a thread with a small heap would need a
- * full garbage collection and fresh pages for every 10 MiB that pass through it.
+ * buffer, so only the last user of the bytes may call it. Other values are ignored. If buffers were not freed, a thread with a small heap
+ * would need a full garbage collection and fresh pages for every 10 MiB that it handles.
  */
 export function freeBytes(bytes: unknown): void {
   if (!isUint8Array(bytes) || bytes.length < BYTES_MIN) return

@@ -13,7 +13,7 @@ export const SEGMENT_BYTES_MIN = 4 * 1024
 /** Keeps positions within a segment below 2^32, so that they fit in 32-bit tables. */
 export const SEGMENT_BYTES_MAX = 4 * 1024 * 1024 * 1024 - 8
 
-/** The default of the original Walrus (`WALRUS_MAX_SEGMENT_ENTRIES`). */
+/** Matches the default of `WALRUS_MAX_SEGMENT_ENTRIES` in the original Walrus. */
 export const SEGMENT_ENTRIES_DEFAULT = 1_000_000
 
 /** The maximum batch size, which equals the default segment size. It bounds the memory that a reader needs to verify a batch. */
@@ -60,7 +60,7 @@ export const READ_CHUNK_BYTES = 1024 * 1024
  */
 export const BLOCK_BYTES_MAX = 128 * 1024
 
-/** The limit applies per topic. Each partition keeps its producer table in memory, and writes the entire table at every seal. */
+/** The maximum number of named producers per topic. Each partition keeps its producer table in memory, and writes all of it at every seal. */
 export const NAMED_PRODUCERS_MAX = 10_000
 export const PRODUCER_NAME_BYTES_MAX = 1000
 

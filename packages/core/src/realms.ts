@@ -49,7 +49,7 @@ export function isDeepEqual(one: unknown, other: unknown): boolean {
   return isDeepStrictEqual(one, other)
 }
 
-/** Ignores order. Takes linear time if the order is the same. */
+/** Compares the members regardless of their order. Takes linear time if both lists are in the same order. */
 function haveSameMembers(members: unknown[], unmatched: unknown[]): boolean {
   if (members.length !== unmatched.length) return false
   return members.reverse().every((member) => {

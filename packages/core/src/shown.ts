@@ -2,10 +2,10 @@ import { types } from 'node:util'
 
 const SHOWN_MAX = 80
 
-/** Whether the text contains a token, a cluster's secret or PEM, which no message may quote. */
+/** Whether the text contains a token, a cluster secret or PEM data. No message may quote such text. */
 export const looksSecret = (text: string): boolean => /wtk1\.|wsk1\.|-----BEGIN /.test(text)
 
-/** A terminal executes control characters, and bidirectional controls reorder what it shows. */
+/** Characters that are unsafe to print: a terminal executes control characters, and bidirectional controls reorder the text. */
 const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu
 
 /** Makes untrusted text a single line that is safe for a terminal. It uses JSON escapes, so JSON text stays valid. */

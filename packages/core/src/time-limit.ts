@@ -1,4 +1,4 @@
-/** The limit is checked in this many steps, so that a late step reveals that the process was frozen. */
+/** The timeout is divided into this many checks, so that a late check reveals that the process was frozen. */
 const STEPS = 8
 const STEP_MS_MIN = 20
 const STEP_MS_MAX = 1000

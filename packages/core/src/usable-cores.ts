@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
 import { posix } from 'node:path'
 
-/** The memory needed per core. A core may get five threads of at least 10 to 15 MiB: a writer, a reader, two for syncs and one for actors. */
+/** The memory needed per core. A core may run five threads of at least 10 to 15 MiB each: a writer, a reader, two for syncs and one for actors. */
 const BYTES_PER_CORE = 128 * 2 ** 20
 const CGROUPS = '/sys/fs/cgroup'
 

@@ -3,7 +3,7 @@ import { freeBytes, freeOwnBytes, holdBytes } from '#core/free-bytes.js'
 
 const many = (): Uint8Array => new Uint8Array(100_000)
 
-test('freeing held bytes is deferred until the last hold on their buffer is released', () => {
+test('bytes that are on hold are not freed until the last hold on their buffer is released', () => {
   const bytes = many()
   const releases = [holdBytes(bytes), holdBytes(bytes.subarray(50_000))]
   freeBytes(bytes)

@@ -22,7 +22,7 @@ const VALUES = [
   'new Set([{}, [], []])',
 ]
 
-test('a value deep-equals the same value from another realm, and differs from all others', () => {
+test('a value is deeply equal to the same value from another realm, and to no other value', () => {
   for (const one of VALUES)
     for (const other of VALUES)
       expect(isDeepEqual(runInNewContext(one), runInNewContext(other)), `${one}, ${other}`).toBe(one === other)

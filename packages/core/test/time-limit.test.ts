@@ -11,19 +11,22 @@ function expiryMs(during: (limit: TimeLimit, nowMs: number) => number): number {
   }
 }
 
-test('a limit expires on time when nothing happens', () => {
+test('a time limit expires on schedule if there is no progress', () => {
   expect(expiryMs(() => 0)).toBe(8000)
 })
 
-test.each([0, 3000, 7000])('a one-minute suspension starting at %i ms does not count towards a limit', (fromMs) => {
-  expect(expiryMs((_, nowMs) => (nowMs === fromMs ? 60_000 : 0))).toBe(69_000)
-})
+test.each([0, 3000, 7000])(
+  'a one-minute suspension starting at %i ms does not count towards a time limit',
+  (fromMs) => {
+    expect(expiryMs((_, nowMs) => (nowMs === fromMs ? 60_000 : 0))).toBe(69_000)
+  },
+)
 
-test('slightly late timers do not extend a limit', () => {
+test('slightly late timers do not extend a time limit', () => {
   expect(expiryMs(() => 100)).toBe(8100)
 })
 
-test('a limit is measured from the most recent progress', () => {
+test('a time limit is measured from the most recent progress', () => {
   const during = (limit: TimeLimit, nowMs: number): number => {
     if (nowMs <= 50_000) limit.progressed(nowMs)
     return 0
@@ -31,7 +34,7 @@ test('a limit is measured from the most recent progress', () => {
   expect(expiryMs(during)).toBe(58_000)
 })
 
-test('attempts that make progress and then fail do not extend a limit indefinitely', () => {
+test('attempts that make progress and then fail do not extend a time limit indefinitely', () => {
   const during = (limit: TimeLimit, nowMs: number): number => {
     limit.progressed(nowMs)
     limit.attemptFailed()

@@ -17,7 +17,7 @@ export function recordHash(value: Uint8Array, key: string | Uint8Array | null | 
   return crc32(value, Math.imul(crc32(key, KEYED), CHAIN_FACTOR) >>> 0)
 }
 
-/** Adds an exported record's other fields to its hash. Headers are hashed by content, since the producer encodes them again. */
+/** Adds an exported record's other fields to its hash. Headers are hashed by content, since the producer re-encodes them. */
 export function exportedHash(
   hash: number,
   timestamp: number,

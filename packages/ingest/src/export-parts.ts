@@ -92,7 +92,7 @@ export function headerEntries(packed: Uint8Array): HeaderEntry[] {
   return Array.from({ length: count }, (_, at) => [flat[at * 2], flat[at * 2 + 1]])
 }
 
-/** The new name of a `walrus-redriven` header that would otherwise hide an ingested record from all consumer groups but one. */
+/** A `walrus-redriven` header is renamed to this if it would otherwise hide an ingested record from all consumer groups but one. */
 const WAS_REDRIVEN_HEADER = 'walrus-was-redriven'
 
 /** The headers that an exported record gets in `topic`. */

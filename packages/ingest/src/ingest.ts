@@ -35,7 +35,7 @@ import { verify } from './verify/verify.js'
 /** With 0 producers, all work is done on this thread. */
 type RunOptions = FilledIngestOptions & { producers: number; isCluster: boolean }
 
-/** The directories of the topics that files are being ingested into. The log's lock does not prevent a second run on the same open log. */
+/** The directories of topics with an ingest in progress. The log's lock alone would not prevent a second run on the same open log. */
 const topicsInUse = new Set<string>()
 
 const isExport = ({ layout }: OpenInput): boolean => layout.format === 'export'
@@ -94,7 +94,7 @@ async function ingestInputs(
   if (options.resume && !isOfFiles) {
     throw invalid('resume', 'option resume: only regular files can be resumed; name files')
   }
-  // A resumed file keeps its earlier format, whatever is detected now.
+  // Skip the codec check when resuming, because a resumed file keeps its earlier format, whatever is detected now.
   if (!options.resume) codecOfAll(inputs, options)
   checkRecords(inputs, options)
   const { dir, store, durability, namespace, cluster, timeoutMs, token, tokenFile, secret, secretFile, tls } = options
@@ -115,7 +115,7 @@ async function ingestInputs(
   let inUse: string | undefined
   try {
     const name = await nameOfTopic(walrus, topicName, options)
-    // For a cluster, `directory` holds its addresses.
+    // For a cluster, `directory` holds the nodes' addresses instead of a path.
     const isCluster = !isAbsolute(walrus.directory)
     if (isOfFiles && isCluster) notes = await notesInCluster(walrus, name)
     else if (isOfFiles) {
@@ -182,7 +182,7 @@ async function nameOfTopic(
   return !names.has(name) && names.has(topicOf(log)) ? topicOf(log) : name
 }
 
-/** How much of an input detection reads. It reads more if the header is longer. */
+/** How many bytes of an input are read to detect its layout. More are read if the header is longer. */
 const HEAD_BYTES = 256 * 1024
 const HEAD_BYTES_MAX = 64 * 1024 * 1024
 
@@ -262,7 +262,7 @@ async function openTarget(
   return { topic, nextBefore: stats.partitions.map(({ next }) => next), appendedTo: stats.records }
 }
 
-/** One run into an open topic. */
+/** A single ingest run, which writes to a topic that is already open. */
 class IngestRun {
   readonly #walrus: Walrus
   readonly #target: Target
@@ -429,7 +429,7 @@ class IngestRun {
       return { problems, seconds: (nowMs() - startMs) / 1000, records: recordsTotal }
     } catch (error) {
       if (signal?.aborted) return null
-      // The records are stored. Rejecting with `FORBIDDEN` would suggest that they are not, and the user might ingest them again.
+      // Report `FORBIDDEN` as a verification problem. Throwing would suggest that the records were not stored, inviting a second ingest.
       if (!isWalrusError(error) || error.code !== 'FORBIDDEN') throw error
       const problem = `the records are stored, so do not ingest them again, but they cannot be read back: ${error.message}`
       return { problems: [problem], seconds: 0, records: 0 }

@@ -76,14 +76,14 @@ export interface KafkaGroupCalls {
    * that finds a group unchanged.
    */
   idle(dateMs: number, retentionMs: number): Promise<string[]>
-  /** Deletes a group that `idle` returned, unless it has been used since. Keeps native consumers' cursors. Resolves to whether it did. */
+  /** Deletes a group that `idle` returned, unless it has been used since. Keeps native consumers' cursors. Resolves to true if deleted. */
   expire(group: string): Promise<boolean>
   /**
-   * Resolves once the cursors are durable, with null or a refusal for each. An offset of -1 deletes the cursor. Set `isChecked` after
-   * claiming the topics and finding no redriven dead letters after the cursors from `beforeRedriven`.
+   * Resolves once the cursors are durable, with null or a refusal for each. An offset of -1 deletes the cursor. Set `isChecked` once you
+   * have claimed the topics and verified that no redriven dead letters follow the cursors that `beforeRedriven` returns.
    */
   commit(group: string, cursors: readonly KafkaCursor[], isChecked?: boolean): Promise<(CommitRefusal | null)[]>
-  /** The native consumers' cursors in these topics, from which to search for redriven dead letters. Empty if no letter was ever redriven. */
+  /** The native consumers' cursors in these topics, where the search for redriven dead letters starts. Empty if none were ever redriven. */
   beforeRedriven(group: string, topics: readonly string[]): Promise<KafkaCursor[]>
   /** The cursors in these partitions, or in all if null. Reflects every commit that was acknowledged before the call. */
   fetch(group: string, partitions: readonly PartitionKey[] | null): Promise<KafkaCursor[]>

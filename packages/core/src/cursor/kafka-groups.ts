@@ -66,7 +66,7 @@ export class KafkaGroups implements KafkaGroupCalls {
   readonly #usage: KafkaUsage
   readonly #earlierRunsEnd: number
   readonly #claims = new Map<string, Claim>()
-  /** The native joins and changes in progress. */
+  /** One entry for each `enter` call in progress: a native consumer's join, a reset or a deletion. */
   readonly #entering = new Set<GroupName>()
 
   /** The table of `options.log` must contain all writes of earlier coordinators. */
@@ -115,7 +115,7 @@ export class KafkaGroups implements KafkaGroupCalls {
   isKafka(name: GroupName): boolean {
     if (this.#isClaimed(name)) return true
     if (this.#hasNativeMembers(name)) return false
-    // If the Kafka clients never committed, or did so only under an earlier release, the group's record is the only evidence.
+    // Fall back on the group's record, the only evidence if the Kafka clients never committed or did so only under an earlier release.
     return this.#usage.topicsOf(name.group)?.has(name.topic) ?? this.#hasFormerMembers(name.group)
   }
 
@@ -393,7 +393,7 @@ const claimText = (claim: Claim | undefined): string | undefined =>
 
 const encodeClaim = (claim: Claim): Uint8Array => Buffer.from(claimText(claim)!)
 
-/** Returns undefined for an invalid claim. Without tokens, any client can append to the cursor log, and that must not stop all groups. */
+/** Returns undefined for an invalid claim. Without tokens, any client can append to the cursor log, so a bad entry must not stop all groups. */
 function decodeClaim(data: Uint8Array): Claim | undefined {
   try {
     const { topics, sessionMs } = JSON.parse(Buffer.from(data).toString()) as { topics: string[]; sessionMs: number }

@@ -22,9 +22,9 @@ export interface CursorMarks {
   isWatched?: boolean | undefined
 }
 
-/** An attempt to handle this record is running, and no other call is. */
+/** Flag: the handler is running for this record, and for no other record. */
 export const RUNS_ALONE = 1
-/** The record's last attempt crashed the process while no other call was running. */
+/** Flag: the last attempt to handle this record crashed the process while no other handler call was running. */
 export const HAS_CRASHED = 2
 
 /** A group's position in a partition. */

@@ -18,7 +18,7 @@ export class Delivery<Item> {
   follower: Delivery<Item> | undefined = undefined
   /** The record's position in read order, across all partitions. */
   arrival = 0
-  /** The sequence number of its latest attempt. A consumer numbers all its attempts in the order in which they start. */
+  /** The sequence number of the record's latest attempt. A consumer numbers all its attempts in the order in which they start. */
   number = 0
   /** How often it has failed, and when its next attempt is due. */
   tries = 0
@@ -65,13 +65,13 @@ export class OpenRecords<Item> {
   /** Set once the partition is being revoked. */
   drain: Drain<Delivery<Item>> | undefined = undefined
   isGone = false
-  /** Counts changes to the cursor. The next two fields hold its value as of the last started commit and the last durable commit. */
+  /** Counts changes to the cursor. The next two fields hold this count as of the last started commit and the last durable commit. */
   changes = 0
   changesBegun = 0
   changesDurable = 0
   /** See `CursorMarks`. */
   isWatched = false
-  /** No call starts until a durable commit covers this many `changes`. */
+  /** No handler call starts until a durable commit covers this many `changes`. */
   #changesAwaited = 0
   #first: Delivery<Item> | undefined
   #last: Delivery<Item> | undefined

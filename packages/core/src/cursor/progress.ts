@@ -48,7 +48,7 @@ export class ConsumerProgress {
   #durable = 0
   /** Whether a partition moved to another member while some of its records were handled but not committed. */
   #hasLost = false
-  /** Whether a partition was revoked with records in flight. If they are then handled rather than put back, `#hasLost` is set. */
+  /** Whether a partition was revoked with records in flight. If those records are later handled rather than put back, `#hasLost` is set. */
   #hasLostInFlight = false
   /**
    * Set if records pass through streams. Streams buffer, so a request for more does not imply that earlier records are handled.
@@ -160,7 +160,7 @@ export class ConsumerProgress {
     if (typeof this.#checkpoint === 'string') return Number.POSITIVE_INFINITY
     const open = this.#handedOut - this.#durable
     if (open < this.#checkpoint.every) return this.#checkpoint.every - open
-    // A commit in flight makes room only for as many records as it covers. A new commit would cover them all.
+    // A commit in flight makes room only for as many records as it covers. A new commit would cover every record handed out.
     return this.#checkpoint.every - (this.#begun > this.#durable ? this.#handedOut - this.#begun : 0)
   }
 

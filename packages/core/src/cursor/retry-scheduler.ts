@@ -19,9 +19,9 @@ export interface DeliveryRules {
   checkpoint: Checkpoint
   /** Limit on calls started per second. If it is set, call `wake` before each `start`. */
   ratePerSecond?: number | undefined
-  /** Whether to detect records that crash the process. This needs commits, so it has no effect with `'manual'`. */
+  /** Whether to detect records that crash the process. Detection relies on commits, so this option has no effect with `'manual'`. */
   countsCrashes?: boolean | undefined
-  /** Returns the latest possible due time of a retry. A stored time beyond it must have been set by a clock that was ahead. */
+  /** Returns the latest possible due time of a retry. Any later stored time must have come from a clock that was running ahead. */
   dueMsMax?: (() => number) | undefined
   /** Limits on the number and total size of a partition's records that are read but not yet handled. */
   openMax?: number
@@ -50,7 +50,7 @@ export interface DeliveryCounts {
 export const OPEN_BYTES_MAX = 16 * 1024 * 1024
 /** Records are prefetched in groups of this size, to spread the latency and promise overhead of a read over many records. */
 const READ_AHEAD = 1024
-/** The delay between background commits, per unhandled record in the last commit. Limits cursor writes to about 1 MB/s. */
+/** The delay between background commits, per unhandled record in the last commit. This limits cursor writes to about 1 MB/s. */
 const COMMIT_PAUSE_MS_PER_RECORD = 0.01
 
 /**
@@ -115,7 +115,7 @@ export class RetryScheduler<Item> {
 
   set isPaused(isPaused: boolean) {
     this.#isPaused = isPaused
-    // If the process is killed during the pause, the record that was about to start must not be blamed.
+    // Requeue the record that was about to start, so that it is not blamed if the process is killed during the pause.
     const next = isPaused ? this.#guard?.takeBack() : undefined
     if (next !== undefined) this.#queue(next)
   }
@@ -280,7 +280,7 @@ export class RetryScheduler<Item> {
     else this.#queue(follower)
   }
 
-  /** Advances the time, which may make retries due and end halts. */
+  /** Advances the clock. Retries may become due, and draining partitions may resume. */
   wake(nowMs: number): void {
     this.#nowMs = nowMs
     for (const { drain, running } of this.#draining) {
@@ -329,7 +329,7 @@ export class RetryScheduler<Item> {
     return this.#queues.size + (this.#guard?.hasNext ? 1 : 0)
   }
 
-  /** This and `#isHeldByCommit` are methods because they run for each record, and V8 calls private getters through its slower runtime. */
+  /** A method, like `#isHeldByCommit`, rather than a getter: it runs for each record, and private getters take a slow path in V8. */
   #isHeldByRate(): boolean {
     return this.#rate !== undefined && this.#nowMs < this.#rate.nextMs
   }

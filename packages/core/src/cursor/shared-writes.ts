@@ -6,7 +6,7 @@ import type { CursorEntry } from './cursor.js'
 
 export type NewEntry = Omit<CursorEntry, 'version'>
 
-/** Returns the entries to write, and the result to resolve with once they are durable. The table contains the writes of all earlier rounds. */
+/** Returns the entries to write, and the result to resolve with once they are durable. When it runs, the table reflects all earlier rounds. */
 type Decide<Result> = () => [NewEntry[], Result] | Promise<[NewEntry[], Result]>
 
 interface Waiting {

@@ -99,7 +99,7 @@ export const batchSegmentId = (region: Region, at: number): number => region.u32
 /** The number of offsets that the batch spans. After compaction, fewer records may remain: see `batchKeptCount`. */
 export const batchRecordCount = (region: Region, at: number): number => region.u32[(at + BATCH_RECORD_COUNT_AT) >>> 2]
 export const batchProducerId = (region: Region, at: number): number => readU64(region, at + BATCH_PRODUCER_ID_AT)
-/** Whether the batch comes from a named producer. Needs only the high word of the id. */
+/** Whether the batch comes from a named producer. Only the high word of the producer id has to be read. */
 export const isBatchOfNamed = (region: Region, at: number): boolean =>
   region.u32[(at + BATCH_PRODUCER_ID_AT + 4) >>> 2] >= NAMED_HIGH_MIN
 export const batchProducerEpoch = (region: Region, at: number): number =>

@@ -11,7 +11,7 @@ export const COMPACTION_STATE_FILE = 'compaction.state'
 export interface CompactionState {
   /** A segment boundary below which each key has at most one record. */
   cleanedTo: number
-  /** The digest in the index of the segment that ends at `cleanedTo`. If it differs, this state does not apply. */
+  /** The digest from the index of the segment that ends at `cleanedTo`. If that segment's digest has changed, this state does not apply. */
   digest: number
   /** The earliest time at which a retained tombstone may be removed. Infinity if there are none. */
   tombstonesDueMs: number

@@ -8,7 +8,7 @@ export function checksum(region: Region, from: number, to: number): number {
   return crc32(region.u8.subarray(from, to))
 }
 
-/** Four lookup tables of 256 entries each, for a byte that is followed by zero, one, two or three more bytes. */
+/** Four lookup tables of 256 entries each. Table n holds the CRC contribution of a byte that is followed by n more bytes. */
 const TABLES = new Int32Array(4 * 256)
 for (let byte = 0; byte < 256; byte++) {
   let remainder = byte

@@ -126,7 +126,7 @@ export const INDEX_CHECK_AT = 92
 export const INDEX_PART_HEADER_BYTES = 16
 export const INDEX_PART_SEGMENT_ID_AT = 0
 export const INDEX_PART_ENTRY_COUNT_AT = 4
-/** Preceded by 4 reserved bytes. */
+/** The position of the part's checksum, which follows 4 reserved bytes. */
 export const INDEX_PART_CHECK_AT = 12
 
 // Gaps file, which lists the lost ranges of a segment.

@@ -70,7 +70,7 @@ export function decodeProducers(bytes: Uint8Array, name: string): ProducersFile 
   const region = Region.allocate(bytes.length)
   region.u8.set(bytes)
   const { u32 } = region
-  // An invalid length is caught by the checksum or the counts.
+  // The file's length needs no check here, because a wrong length is caught by the checksum or the counts.
   if (u32[PRODUCERS_MAGIC_AT >>> 2] !== PRODUCERS_MAGIC) throw corrupt(name, 'is not a producers file')
   const expected = u32[PRODUCERS_CHECK_AT >>> 2]
   u32[PRODUCERS_CHECK_AT >>> 2] = 0

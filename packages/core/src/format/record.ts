@@ -114,7 +114,7 @@ export function readRecord(region: Region, at: number, end: number, parts: Recor
   parts.keyAt = at + RECORD_HEADER_BYTES
   parts.headersAt = parts.keyAt + Math.max(parts.keyLength, 0)
   parts.valueAt = parts.headersAt + Math.max(parts.headersLength, 0)
-  // Lengths are below 2^32, so these sums are exact. `align8` would overflow.
+  // Lengths are below 2^32, so these sums are exact. Round up by hand, because `align8` would overflow.
   const bytes = parts.valueAt + Math.max(parts.valueLength, 0) - at
   parts.next = at + Math.ceil(bytes / 8) * 8
   return parts.next <= end
@@ -122,7 +122,7 @@ export function readRecord(region: Region, at: number, end: number, parts: Recor
 
 /**
  * Whether the records fill the batch exactly and, in a thinned batch, have ascending offsets within its range. The batch header must be
- * valid. Checksums do not prove this, because a faulty producer computes them over its own mistake. Reads only the record headers.
+ * valid. Checksums cannot prove this, because a faulty producer checksums the malformed bytes. Reads only the record headers.
  */
 export function areRecordsWellFormed(region: Region, at: number): boolean {
   const { u32 } = region

@@ -105,9 +105,9 @@ const WORDS_BYTES_MAX = 4096
 const MAPPED_BYTES_MIN = 33 * 1024 * 1024
 
 /**
- * Allocates at least `bytes` of mapped shared memory. Its pages cost nothing until they are touched, and return to the OS when it
- * is collected. Heap memory would be zeroed immediately and never returned, so a process that opens logs repeatedly
- * would grow by several megabytes each time.
+ * Allocates at least `bytes` of mapped shared memory. Its pages cost nothing until they are touched, and are returned to the OS when the
+ * buffer is garbage-collected. Heap memory would be zeroed immediately and never returned, so a process that opens logs repeatedly would
+ * grow by several megabytes each time.
  */
 export function allocateMapped(bytes: number): SharedArrayBuffer {
   return new SharedArrayBuffer(Math.max(bytes, MAPPED_BYTES_MIN))

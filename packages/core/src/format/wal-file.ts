@@ -35,7 +35,7 @@ export const WAL_ENTRY_HEADER_BYTES = 40
 /** Identifies the file that a write went to. */
 export type WalSegment = Pick<SegmentHeader, 'baseOffset' | 'segmentId' | 'generation'>
 
-/** A write to a segment. An entry without bytes only records that its ticket is in use. */
+/** A write to a segment. An empty entry merely shows that its ticket is in use. */
 export interface WalEntry extends Required<WalSegment> {
   ticket: number
   position: number

@@ -28,7 +28,7 @@ export function cutPartition(
   nowMs: number,
   hasSyncFailed = false,
 ): void {
-  // The WAL may hold the only good copy of the retained records, and must not restore the truncated ones later.
+  // Replay the WAL now: it may hold the only good copy of the retained records, and a later replay would restore the truncated ones.
   settleTicket(fs, directory, 'strict')
   const later = segmentBases(fs.list(directory)).filter((base) => base > durable.baseOffset)
   removeSegments(fs, directory, later)
@@ -66,7 +66,7 @@ export function removeSegments(fs: FileSystem, directory: string, bases: readonl
   for (const base of [...bases].reverse()) {
     removeIndex(fs, directory, base)
     fs.remove(path.join(directory, segmentFileName(base)))
-    // Remove these last: without them, a segment that is still present would look corrupt.
+    // Remove these files last. A segment that outlived them would look corrupt.
     for (const name of [gapsFileName(base), nextIndexFileName(base)]) {
       if (fs.exists(path.join(directory, name))) fs.remove(path.join(directory, name))
     }

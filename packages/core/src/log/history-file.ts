@@ -95,7 +95,7 @@ export function withOpening(
   const { createdMs, ends, leaderEpoch, nowMs } = opening
   const before = ends.map((_, partition) => historyOf(known, createdMs, partition))
   const id = before.reduce((ms, history) => nextEpochId(history, ms), nowMs)
-  // If the file was damaged, it may have listed any epoch up to now. If it was missing, there were none.
+  // A damaged history file may have listed any epoch up to now, whereas a missing file means that there were no epochs.
   const isUnknown = known.epochId === 0 && known.loss === 'damage'
   const partitions = before.map((history, partition) =>
     withEpoch(isUnknown ? [{ ...history[0], idLast: id - 1 }] : history, {

@@ -25,11 +25,11 @@ export type History = readonly Epoch[]
 /** An epoch that follows a loss. */
 export type Divergence = Epoch & { readonly leaderEpoch: number }
 
-/** The maximum number of epochs without a known loss. Beyond it, the oldest is merged into its predecessor. */
+/** The maximum number of epochs that do not follow a known loss. Above this limit, the oldest is merged into its predecessor. */
 const ORDINARY_EPOCHS_MAX = 16
-/** The maximum number of epochs in total. Beyond it, the oldest is merged even if it is a divergence. */
+/** The maximum number of epochs in total. Above this limit, the oldest is merged even if it is a divergence. */
 const EPOCHS_MAX = 100
-/** Leader epochs count seconds from here, so they fit Kafka's 31 bits until 2094. */
+/** Leader epochs count the seconds since this date, so they fit in Kafka's 31 bits until 2094. */
 const LEADER_EPOCH_ORIGIN_MS = Date.UTC(2026, 0, 1)
 /** Clock readings after this date are ignored. A leader epoch never decreases, so one wrong clock could permanently exhaust the 31 bits. */
 const LEADER_EPOCH_CLOCK_MS_MAX = Date.UTC(2093, 0, 1)

@@ -6,7 +6,7 @@ import type { FileSystem } from '../storage/file-system.js'
 
 /** Written when a node first starts. */
 const IDENTITY_FILE = 'node.json'
-/** Marks an adopted log until its node has started. It is written before the folder gets the node's name. */
+/** Marks a log that a cluster has adopted, until its node has started. It is written before the folder is renamed after the node. */
 const ADOPTED_FILE = '.adopted'
 
 /** Whether a namespace's directory belongs to a cluster node. False for a backup of a node, whatever the backup is named. */

@@ -85,7 +85,7 @@ export class PartitionLog {
   #offsetNext: number
   #isEntryDurable = true
   readonly #member: Member | undefined
-  /** Counts syncs that are in flight or have failed. While it is non-zero, another sync proves nothing: the OS reports a lost page once. */
+  /** Counts syncs in flight or failed. While it is non-zero, a successful sync proves nothing: the OS reports a write error only once. */
   #syncsInDoubt = 0
 
   private constructor(options: PartitionLogOptions) {
@@ -135,7 +135,7 @@ export class PartitionLog {
       if (options.isExclusive ?? true) {
         const { fs, directory } = options
         const sinceNow = settleProducersSince(fs, directory, recovered, since, isIncomplete)
-        // This comes last, because trimmed segments may have been the only source of the producers' state.
+        // Finish the trim last, because trimmed segments may have been the only source of the producers' state.
         finishTrim(fs, directory, recovered, sinceNow)
       }
       this.offsetFirst = recovered.offsetFirst
@@ -283,7 +283,8 @@ export class PartitionLog {
     this.#open = undefined
     if (this.#options.onRolled) this.#options.onRolled(rolled)
     else sealIfRoom(this.#options.fs, this.directory, rolled, this.#options.now())
-    // If the last segment was over half full, preallocate the new one in a single step. Each further step would wait for syncs.
+    // If the last segment was over half full, preallocate the new one in a single step, since every extra step would have to wait for
+    // syncs.
     this.#openSegment(2 * rolled.dataBytes > this.#options.segmentBytes ? this.#options.segmentBytes : 0)
   }
 

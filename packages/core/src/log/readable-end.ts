@@ -68,7 +68,7 @@ function findOnce(options: ReadableOptions): ReadablePlace {
   if (watermark !== undefined && isLive) return watermark
   walCheck.require(directory, skip)
   const bases = segmentBases(fs.list(directory))
-  // Read this after the listing, because a trim records the new first offset before it removes segments.
+  // Read the first offset after listing the files, because a trim records the new offset before it removes segments.
   const trimmedTo = loadState(fs, directory).offsetFirst
   if (!skip) requireFirst({ fs, directory, mode: 'strict' }, bases[0], trimmedTo)
   const offsetFirst = Math.max(trimmedTo, bases[0] ?? 0)

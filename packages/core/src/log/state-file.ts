@@ -19,7 +19,7 @@ import { publishFile, readWholeFile } from '../storage/publish-file.js'
 
 export const STATE_FILE = 'partition.state'
 
-// The state file gets its full length when the partition is first opened. A trim therefore works even on a full disk.
+// The state file is allocated at full length when the partition is first opened, so that a trim works even on a full disk.
 
 /** Reads a partition's state, or returns the defaults if there is no file. Throws `SEGMENT_CORRUPT` or `FORMAT_VERSION`. */
 export function loadState(fs: FileSystem, directory: string): PartitionState {
@@ -45,7 +45,7 @@ function placedState(
   return { ...decodePartitionState(bytes, name), isWhole: isStateIntact(bytes, name), isEven: areSlotsEqual(bytes) }
 }
 
-/** Creates or repairs the state file. A new file starts at `offsetFirst`. If the disk is full, the next open tries again. */
+/** Creates or repairs the state file. In a new file, the first offset is `offsetFirst`. If the disk is full, the next open tries again. */
 export function ensureState(fs: FileSystem, directory: string, offsetFirst = 0): void {
   const placed = placedState(fs, directory)
   if (placed !== undefined && placed.sequence > 0 && placed.isWhole) {

@@ -57,7 +57,7 @@ export function compressSegment(
   return 'compressed'
 }
 
-/** Renames the temporary file, or removes it if the rename fails. On Windows, it fails while a reader has the segment open. */
+/** Renames the temporary file, or removes it if the rename fails. On Windows, the rename fails while a reader has the segment open. */
 function renameOver(fs: FileSystem, temporary: string, name: string): void {
   try {
     fs.rename(temporary, name)

@@ -107,7 +107,7 @@ export function findOffset(entries: IndexEntries, offset: number): IndexedBatch 
   return low === 0 ? undefined : entryAt(entries, low - 1)
 }
 
-/** The last indexed batch before which every record is earlier than `timestampMs`. */
+/** The last indexed batch that is preceded only by records earlier than `timestampMs`. */
 export function findTimestamp(entries: IndexEntries, timestampMs: number): IndexedBatch | undefined {
   let low = 0
   let high = entries.length / INDEX_ENTRY_NUMBERS

@@ -233,7 +233,7 @@ export class OpenSegment {
   /** Closes a full segment, whose seal may be delayed. Releases the preallocated space now if it is more than half of the file. */
   end(): void {
     try {
-      // If the process exited before the seal, the next open would have to read all the preallocated space.
+      // Otherwise, if the process exited before the seal, the next open would have to read all the preallocated space.
       if (this.#sizeBytes > 2 * this.positionWritten) this.#file.truncate(this.positionWritten)
     } catch {
       // Safe to ignore, because the seal truncates the file anyway.

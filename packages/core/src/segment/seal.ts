@@ -71,7 +71,7 @@ function withFile<Result>(
 function end(fs: FileSystem, directory: string, rolled: RolledSegment, file: OpenFile): void {
   const size = file.size()
   if (size < rolled.dataBytes) throw shorter(directory, rolled, size)
-  // Truncate even if the length looks right, because an earlier failed sync means that it may not be durable.
+  // Truncate even if the length looks right, because after a failed sync the length may not be durable.
   if (size > rolled.dataBytes || !isImmutable(file)) file.truncate(rolled.dataBytes)
   file.sync()
   // Without this sync, a file system that reorders directory updates could keep the index and lose the segment.
@@ -85,7 +85,7 @@ function publishSeal(
   file: OpenFile,
   nowMs: number,
 ): SegmentIndex {
-  // Written before the index, whose existence marks the seal as complete.
+  // Write the producers file before the index, whose existence marks the seal as complete.
   if (rolled.producers !== undefined) {
     publishFile(fs, directory, producersFileName(rolled.baseOffset), rolled.producers)
   }

@@ -114,7 +114,7 @@ export class SegmentReader {
     return readPosition(baseOffset, found, index.generation)
   }
 
-  /** Finds a position below `highWatermark` before which every record is earlier than `timestampMs`. */
+  /** Finds a position below `highWatermark` that is preceded only by records earlier than `timestampMs`. */
   locateTimestamp(timestampMs: number, highWatermark: number): ReadPosition {
     const bases = segmentBases(this.#fs.list(this.#directory))
     for (const baseOffset of bases) {
@@ -143,7 +143,7 @@ export class SegmentReader {
   #growingIndex(baseOffset: number): Pick<SegmentIndex, 'entries' | 'generation'> {
     const parts = loadIndexParts(this.#fs, this.#directory, baseOffset)
     if (parts.length === 0) return { entries: new Float64Array(0) }
-    // The segment file may have been replaced since it was opened.
+    // Reopen the segment file, which may have been replaced since it was opened.
     this.close()
     this.#open(baseOffset)
     // If the segment was sealed meanwhile, it may also have been compacted, which moves its batches.
@@ -245,7 +245,7 @@ export class SegmentReader {
         if (needed > region.byteLength) {
           return { bytes: 0, next: { baseOffset, position, offset, generation }, bytesNeeded: needed }
         }
-        // The file ends below the watermark, so it was rolled. The next segment is named after this offset.
+        // The file ends below the watermark, so the segment must have been rolled. The next segment has this offset as its name.
         if (this.#isNext(offset, baseOffset)) {
           ;({ baseOffset, position, generation } = readPosition(offset, undefined))
           continue
@@ -386,7 +386,7 @@ export class SegmentReader {
       found.position,
     )
     if (reached > offset) return found
-    // There is damage before the batch, so search for the batch.
+    // Damage precedes the wanted batch, so find the batch by searching.
     return { offset, position: findNextBatch(file, this.#segmentId, found.position, offset)?.position ?? file.size() }
   }
 

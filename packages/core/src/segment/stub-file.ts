@@ -11,7 +11,7 @@ export const COLD_READ = 'ECOLD'
 /** The code of the error that an open stub throws once its file has been replaced. Reopen the file. */
 export const STUB_REPLACED = 'ESTUBREPLACED'
 
-/** How many leading bytes of a file its stub keeps, so that opening it, measuring it and applying retention need no request. */
+/** How many leading bytes of a file are kept in its stub, so that opening, measuring and retention need no request to the object store. */
 export function stubHeadBytes(name: string): number {
   if (name.endsWith(SEGMENT_SUFFIX)) return COMPRESSED_HEAD_BYTES
   return name.endsWith(INDEX_SUFFIX) ? INDEX_HEADER_BYTES : 0

@@ -193,7 +193,7 @@ function readProcessFilesMax(): number {
 function reportedFilesMax(): number | string | undefined {
   const report = process.report as typeof process.report & { excludeNetwork: boolean }
   const { excludeNetwork } = report
-  // Otherwise the report does a reverse DNS lookup for each socket.
+  // Exclude network data, or the report would do a reverse DNS lookup for each socket.
   report.excludeNetwork = true
   try {
     const { userLimits } = report.getReport() as { userLimits?: { open_files?: { soft: number | string } } }

@@ -12,7 +12,7 @@ interface NativeLocks {
  * including at process exit.
  */
 export function tryLockFile(descriptor: number): boolean {
-  // The library calls libuv functions that Bun lacks, which would crash the process.
+  // Avoid the library under Bun: it calls libuv functions that Bun lacks, and would crash the process.
   if ('bun' in process.versions) return tryLockInBun(descriptor)
   try {
     loadLocks().tryLock(descriptor, 0, 0, true)

@@ -82,15 +82,15 @@ class NodeFile implements OpenFile {
       } catch (removed) {
         error = removed as Error
       }
-      // Close only now. Otherwise another file could have reused the descriptor before the sync began.
+      // Finish a deferred close. Had the descriptor been closed earlier, another file could have reused it before the sync began.
       if (--this.#syncs === 0 && this.#isClosed) fs.closeSync(this.#descriptor)
       done(error)
     })
   }
 
   #requireName(): void {
-    // Syncing a removed file succeeds, although its data is unreachable. The link count distinguishes that from a moved directory. Check
-    // the path first, because on Linux 6.13 and later `fstat` makes the next sync slower.
+    // Detect a removed file, whose sync succeeds although its data is unreachable. The link count tells a removal from a moved directory.
+    // Check the path first, because on Linux 6.13 and later `fstat` makes the next sync slower.
     if (!fs.existsSync(this.#path) && fs.fstatSync(this.#descriptor).nlink === 0) throw removed(this.#path)
   }
 
@@ -157,7 +157,7 @@ export class NodeFileSystem implements FileSystem {
     }
   }
 
-  /** Syncs a directory unless it is unreadable. This process cannot have created the entries of such a directory. */
+  /** Syncs a directory, but skips an unreadable one, since this process cannot have created its entries. */
   #syncIfReadable(directory: string): void {
     try {
       this.syncDirectory(directory)

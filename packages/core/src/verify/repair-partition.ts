@@ -47,7 +47,7 @@ export function repairPartition(
     // Files that the next open can rebuild or do without are simply moved aside.
     if (finding.kind === 'state') replaceState(fs, directory, aside)
     else if (isReplaceable(finding)) {
-      // Do this before moving the file. If a crash followed the move, the next repair would find nothing to do.
+      // Discard the state before moving the file. After a crash in the reverse order, the next repair would find nothing to do.
       discardProducerState(fs, directory)
       aside.move(path.basename(finding.file))
     } else if (finding.kind === 'compression') {

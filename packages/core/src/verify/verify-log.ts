@@ -55,7 +55,7 @@ export function* verifyLog(given: VerifyOptions): Generator<TopicReport, void, u
     throw new WalrusError('UNKNOWN_TOPIC', `there is no topic ${JSON.stringify(topic)} in ${directory}; ${known}`)
   }
   try {
-    // Otherwise a repair could write to an empty mount point, and a check could overlook the missing disk.
+    // Without this check, a repair could write to an empty mount point, and verification could overlook the missing disk.
     requireKnownPartitions(fs, directory)
     // Replay the WAL for all topics, as an open would. A partition whose replay fails keeps its ticket, and is reported below.
     if (options.repair !== undefined) replayWal(fs, directory, options.nowMs)

@@ -121,7 +121,7 @@ class PartitionCheck {
     return this.#report
   }
 
-  /** A trim stores the new first offset before it deletes anything, so records that are missing above that offset were lost. */
+  /** Reports records missing at the start of the log. A trim cannot explain them, as it stores the new first offset before deleting anything. */
   #checkBeginning(): void {
     const { directory, acknowledged = 0 } = this.#place
     const hasState = this.#fs.exists(path.join(directory, STATE_FILE))
@@ -176,7 +176,7 @@ class PartitionCheck {
     }
   }
 
-  /** Only stubs throw `SEGMENT_CORRUPT` when opened or read. An outage of the store is thrown, not reported as a finding. */
+  /** Reports an unreadable segment. `SEGMENT_CORRUPT` here always comes from a stub. A store outage is rethrown, not reported as a finding. */
   #findUnreadable(base: number, error: unknown): void {
     const code = systemErrorCode(error)
     if (code !== 'FORMAT_VERSION' && code !== 'SEGMENT_CORRUPT') throw error

@@ -118,7 +118,7 @@ test('a backup that was killed at any call is durable once a rerun completes', (
   }
 })
 
-/** Runs `action`, and yields what power failures can leave of it. Most is at risk just before a directory is synced, and at the end. */
+/** Runs `action`, and yields the disks that a power failure could leave at the riskiest moments: before each directory sync, and at the end. */
 function* powerFailures(disk: SimulatedDisk, action: () => void, seeds = 32): Generator<[SimulatedDisk, string]> {
   const moments: [SimulatedDisk, string][] = []
   disk.trace = (call) => {
@@ -148,7 +148,7 @@ describe('an incomplete backup, which is written in place,', () => {
     }
   })
 
-  test('keeps the records that the log has lost, whenever the power fails', () => {
+  test('keeps the records that the log has lost, no matter when the power fails', () => {
     const disk = new SimulatedDisk()
     for (const directory of [LOG, COPY]) disk.makeDirectory(directory)
     new TopicStore(disk, LOG).open('t', SMALL, { durability: 'disk' }, 1)
@@ -172,7 +172,7 @@ describe('an incomplete backup, which is written in place,', () => {
   })
 })
 
-describe('a stage', () => {
+describe('the staging area of a backup', () => {
   const FOLDER = `${COPY}/t`
   const OLD = { a: 'old', b: 'old', c: 'old' }
   const NEW = { a: 'new', b: 'new', c: 'old' }
@@ -191,7 +191,7 @@ describe('a stage', () => {
   const filesOf = (disk: SimulatedDisk) =>
     Object.fromEntries(disk.list(FOLDER).map((name) => [name, textOf(disk, `${FOLDER}/${name}`)]))
 
-  /** Each step, and the files that the next run may end with if it stages nothing more. */
+  /** Test cases: a title, an action, and the sets of files that the next run may end up with if it stages nothing more. */
   const steps: [string, (staged: StagedBackup, disk: SimulatedDisk) => void, Record<string, string>[]][] = [
     ['keeps the files that it has synced', () => {}, [NEW]],
     [
@@ -208,7 +208,7 @@ describe('a stage', () => {
     ['is dropped entirely or not at all', (_, disk) => dropStage(disk, COPY), [OLD, NEW]],
   ]
 
-  test.each(steps)('%s, whenever the power fails', (_, step, outcomes) => {
+  test.each(steps)('%s, no matter when the power fails', (_, step, outcomes) => {
     const [disk, staged] = stagedChanges()
     for (const [failed, what] of powerFailures(disk, () => step(staged, disk), 64)) {
       finishStagedBackup(failed, COPY)
@@ -219,7 +219,7 @@ describe('a stage', () => {
     }
   })
 
-  test('that is dropped after an interrupted commit leaves nothing that a power failure brings back', () => {
+  test('does not reappear after a power failure if it was dropped after an interrupted commit', () => {
     const [disk, staged] = stagedChanges()
     disk.trace = () => {
       if (disk.exists(`${FOLDER}/.next-b`)) disk.callsLeft = 0

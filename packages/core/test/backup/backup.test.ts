@@ -90,7 +90,7 @@ describe('a backup', () => {
     }
   })
 
-  test('of a compacted topic has no value that was already superseded when the backup started', () => {
+  test('of a compacted topic never restores a value that was already superseded when the backup started', () => {
     for (let step = 1, isOver = false; !isOver; step += STEPS) {
       const { directory, target, partition, copy } = setUp()
       new TopicStore(disk, directory).open('t', { cleanup: 'compact' }, { durability: 'os' }, 1)
@@ -164,7 +164,7 @@ describe('a backup', () => {
     }
   })
 
-  test('is a log with the same records, and the next run copies only new data', () => {
+  test('can be opened as a log with the same records, and the next run copies only new data', () => {
     const { directory, target, partition, copy } = setUp()
     fill(partition, numbered(0, 10))
     expect(backup(directory, target)).toMatchObject({ topics: 1, partitions: 1, records: 10, kept: 0 })

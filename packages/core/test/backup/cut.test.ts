@@ -73,24 +73,27 @@ function backUp(options: Pick<BackupOptions, 'fs' | 'directory' | 'target' | 'fi
   for (const _ of backupLog({ ...options, verify: true, nowMs: 1 }));
 }
 
-test.each([256, 0])('a backup is consistent even if the log changes at any call (%i files held open)', (filesMax) => {
-  for (let call = 0, isOver = false; !isOver; call += 1 + Math.floor(call / 6)) {
-    const { directory, target, work, close } = service()
-    work(5)
-    let calls = 0
-    const busy: FileSystem = Object.assign(new UnsyncedFileSystem(), {
-      open(...args: Parameters<FileSystem['open']>) {
-        if (calls++ === call) work(7)
-        return disk.open(...args)
-      },
-    })
-    backUp({ fs: busy, directory, target, filesMax })
-    close()
-    requireCut(target, `at call ${call}`)
-    requireWholeBackup(disk, target)
-    isOver = calls <= call
-  }
-})
+test.each([256, 0])(
+  'a backup is consistent even if the log changes just before any file is opened (up to %i files held open)',
+  (filesMax) => {
+    for (let call = 0, isOver = false; !isOver; call += 1 + Math.floor(call / 6)) {
+      const { directory, target, work, close } = service()
+      work(5)
+      let calls = 0
+      const busy: FileSystem = Object.assign(new UnsyncedFileSystem(), {
+        open(...args: Parameters<FileSystem['open']>) {
+          if (calls++ === call) work(7)
+          return disk.open(...args)
+        },
+      })
+      backUp({ fs: busy, directory, target, filesMax })
+      close()
+      requireCut(target, `at call ${call}`)
+      requireWholeBackup(disk, target)
+      isOver = calls <= call
+    }
+  },
+)
 
 test('a backup completes even if the log is trimmed and compacted after every step', () => {
   const { directory, target, work, close } = service()

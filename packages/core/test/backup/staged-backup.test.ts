@@ -110,7 +110,7 @@ test('staged files are dropped if the backup has changed since they were staged'
   expect(restored(disk)).toEqual(AFTER)
 })
 
-test("files that the log's topic does not have are removed from the backup", () => {
+test('a file in the backup is removed if the source topic has no such file', () => {
   const disk = changedLog()
   publishFile(disk, path.join(COPY, 'grown'), 'trial.json', Buffer.from('{}'))
   backUp(disk)

@@ -161,7 +161,7 @@ describe('compaction', () => {
       compressAll(copy)
       while (reader.fill(highWatermark));
       reader.close()
-      // The reader sees every record that it read before compaction, and then the surviving ones.
+      // The reader keeps the records that it read before compaction, followed by those that survived it.
       expect(reader.records.slice(0, before).map(({ offset }) => offset)).toEqual(
         Array.from({ length: before }, (_, n) => n),
       )
@@ -303,7 +303,7 @@ describe('compaction', () => {
   })
 })
 
-describe('compaction against a model', () => {
+describe('compaction, checked against a model,', () => {
   it('keeps the latest record of each key in order, and never resurrects a deleted key', () => {
     const key = fc.constantFrom('a', 'b', 'c', 'd', null)
     const record = fc.record({ key, value: fc.option(fc.constantFrom('', 'v', 'w'.repeat(90)), { freq: 4 }) })
@@ -371,7 +371,7 @@ function resumeFrom(directory: string, position: { offset: number }, highWaterma
   return reader.records.map(({ offset }) => offset)
 }
 
-describe('a crash or a failure during compaction', () => {
+describe('after a crash or a failure during compaction', () => {
   const DIRECTORY = '/disk/topic/0'
   const FAULTS = ['read error', 'write error', 'short write', 'metadata error', 'sync error', 'disk full'] as const
   const records = Array.from({ length: 24 }, (_, n) => put(`k${n % 3}`, n === 10 ? null : `${n}`))
@@ -412,24 +412,27 @@ describe('a crash or a failure during compaction', () => {
   run(clean)
   const end = check(clean)
 
-  it.each([false, true])('at any call keeps every key’s latest record (power lost: %s)', (isPowerLost) => {
-    let calls = 0
-    for (let call = 1; ; call++) {
-      const disk = diskOf(call)
-      disk.dieAt = call
-      try {
-        run(disk)
-        break
-      } catch {}
-      calls++
-      if (isPowerLost) disk.losePower(randomOf(call))
-      else disk.restart()
-      expect(check(disk)).toEqual(end)
-    }
-    expect(calls).toBeGreaterThan(40)
-  })
+  it.each([false, true])(
+    'the log keeps every key’s latest record, no matter at which call the process died (power lost: %s)',
+    (isPowerLost) => {
+      let calls = 0
+      for (let call = 1; ; call++) {
+        const disk = diskOf(call)
+        disk.dieAt = call
+        try {
+          run(disk)
+          break
+        } catch {}
+        calls++
+        if (isPowerLost) disk.losePower(randomOf(call))
+        else disk.restart()
+        expect(check(disk)).toEqual(end)
+      }
+      expect(calls).toBeGreaterThan(40)
+    },
+  )
 
-  it('keeps the log equal to the model under random faults', () => {
+  it('the log matches the model in runs with random faults', () => {
     const seeds = Number(process.env['WALRUS_TORTURE_SEEDS'] ?? 6)
     const from = Number(process.env['WALRUS_TORTURE_FROM'] ?? 1)
     const counts = { passes: 0, deaths: 0, failures: 0 }
@@ -498,7 +501,7 @@ describe('a crash or a failure during compaction', () => {
   }
 
   it.each(['error', 'short write', 'disk full'] as const)(
-    'keeps every key’s latest record after one %s at any call',
+    'the log keeps every key’s latest record, no matter which call failed (%s)',
     (fault) => {
       let placed = 0
       for (let call = 1; ; call++) {

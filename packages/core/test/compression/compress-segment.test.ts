@@ -234,7 +234,7 @@ describe('a crash or a failure during compression', () => {
   )
 
   it.each(['error', 'short write', 'disk full'] as const)(
-    'leaves the segment intact after one %s at any call',
+    'leaves the segment intact, no matter which call fails (%s)',
     (fault) => {
       let placed = 0
       for (let call = 1; call < 80; call++) {

@@ -76,7 +76,7 @@ class Owners {
     return result
   }
 
-  /** Kills two owners, so that the third runs record 0 alone for the deciding attempt. */
+  /** Kills two owners, so that the third runs record 0 alone, in the attempt that decides whether that record is to blame. */
   suspect(): Delivery<number> {
     for (const running of [4, 1]) {
       expect(this.start()).toHaveLength(running)
@@ -93,17 +93,17 @@ describe('a record that crashes its process', () => {
     [1, 4],
     [2, 5],
     [5, 8],
-  ])('is the only record that is dead-lettered, with a limit of %i tries and after %i crashes', (tries, crashes) => {
+  ])('is the only record that is dead-lettered (tries allowed: %i, crashes: %i)', (tries, crashes) => {
     expect(new Owners(100).run([50], tries)).toEqual({ crashes, buried: [50] })
   })
 
-  it.each([1, 4, 64])('is isolated among other crashing records, with %i parallel calls', (parallel) => {
+  it.each([1, 4, 64])('is identified even if other records also crash the process (parallel: %i)', (parallel) => {
     const bad = [0, 1, 70, 199]
     const { buried } = new Owners(200, { parallel, checkpoint: { every: 100 } }).run(bad, 3)
     expect(buried.sort((one, other) => one - other)).toEqual(bad)
   })
 
-  it('is isolated even if later calls complete while it runs', () => {
+  it('is identified even if later calls complete while it runs', () => {
     const owners = new Owners(100)
     const [slow, ...others] = owners.start()
     for (let calls = others; calls.length > 0; calls = owners.start()) {
@@ -125,7 +125,7 @@ describe('a record that crashes its process', () => {
     expect(owners.start()).toMatchObject([{ offset: 2 }])
   })
 
-  it('does not start its deciding attempt until it is admitted', () => {
+  it('is not retried as the prime suspect until the caller admits it', () => {
     const owners = new Owners(10)
     owners.suspect()
     owners.deliveries.stop()
@@ -141,14 +141,14 @@ describe('a record that crashes its process', () => {
 })
 
 describe('healthy records', () => {
-  it('cost one extra commit per assignment, and leave a cursor without marks', () => {
+  it('cost one extra commit per assignment, and leave no marks in the cursor', () => {
     const [guarded, plain] = [true, false].map((countsCrashes) => new Owners(1000, { countsCrashes }))
     for (const owners of [guarded, plain]) owners.run([], 1)
     expect(guarded.commits).toBe(plain.commits + 1)
     expect(guarded.cursor.marks).toBeUndefined()
   })
 
-  it('run at full speed after a single kill under steady load', () => {
+  it('run at full speed after the process is killed once under steady load', () => {
     const owners = new Owners(100)
     for (let round = 0; round < 2; round++) for (const call of owners.start()) owners.deliveries.handled(call)
     owners.start()
@@ -156,7 +156,7 @@ describe('healthy records', () => {
     expect(owners.start()).toHaveLength(4)
   })
 
-  it('run at full speed after any number of stops', () => {
+  it('run at full speed no matter how often the consumer is stopped', () => {
     const owners = new Owners(100)
     for (let stops = 0; stops < 5; stops++) {
       expect(owners.start().map(({ tries }) => tries)).toEqual([0, 0, 0, 0])
@@ -166,7 +166,7 @@ describe('healthy records', () => {
     }
   })
 
-  it('are not dead-lettered after two kills in a row, even with only one try', () => {
+  it('are not dead-lettered if the process is killed twice in a row, even if only one try is allowed', () => {
     const owners = new Owners(100)
     const call = owners.suspect()
     owners.deliveries.handled(call)

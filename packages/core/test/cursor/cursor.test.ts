@@ -43,7 +43,7 @@ describe('a cursor record', () => {
     }
   })
 
-  it('of form 0 has an unknown format, but is corrupt if it is too short to hold a key', () => {
+  it('whose form byte is 0 is refused as an unknown format, or as corrupt if it is too short to hold a key', () => {
     const value = encodeCursor({ ...KEY, offset: 1, generation: 1 }).with(0, 0)
     refusal('FORMAT_VERSION', () => decodeCursor(value, 5))
     refusal('SEGMENT_CORRUPT', () => decodeCursor(value.subarray(0, 32), 5))

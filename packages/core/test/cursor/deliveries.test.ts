@@ -60,7 +60,7 @@ describe('the retry scheduler', () => {
     expect(calls).toEqual([])
   })
 
-  it('halts a partition only briefly per long call while it is being reassigned', () => {
+  it('halts a partition only briefly for each long-running call while the partition is being reassigned', () => {
     const deliveries = deliveriesOf(2000, { parallel: 3 })
     let long = deliveries.start()!
     let nowMs = 0

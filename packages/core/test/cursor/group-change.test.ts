@@ -66,7 +66,7 @@ describe.each([
   })
 
   test.each(['joins', 'claims its former partitions'])(
-    'takes effect first if a member %s while it is being written',
+    'takes effect first if, during its write, a member %s',
     async (how) => {
       const { group, disk } = await idleGroup()
       let sync = (): void => {}
@@ -84,7 +84,7 @@ describe.each([
     },
   )
 
-  test('is idempotent, but is refused once the group has advanced', async () => {
+  test('is idempotent, but a repeat is refused once the group has committed again', async () => {
     const { group, commit, offsets } = await idleGroup()
     await group.change(changeTo(offset))
     await group.change(changeTo(offset))
@@ -113,7 +113,7 @@ test('a reset of one partition does not create a group that has no cursors', asy
   expect(offsets()).toEqual([null, null])
 })
 
-describe('a pause', () => {
+describe('pausing a group', () => {
   const pause = (isPaused: boolean, generation: number): GroupChange => ({
     ...KEY,
     cursors: [],
@@ -155,14 +155,14 @@ describe('a pause', () => {
     )
   })
 
-  test('ends with the deletion of its group', async () => {
+  test('is undone when the group is deleted', async () => {
     const { group, table } = await idleGroup()
     await group.change(pause(true, 0))
     await group.change(changeTo(null))
     expect(isPaused(table, KEY)).toBe(false)
   })
 
-  test('is removed when its own topic is deleted, but not when another topic is', async () => {
+  test("is undone when the group's topic is deleted, but not when another topic is", async () => {
     const { group, table } = await idleGroup()
     await group.change(pause(true, 0))
     table.forget(({ topic, createdMs }) => topic !== KEY.topic || createdMs !== KEY.createdMs)

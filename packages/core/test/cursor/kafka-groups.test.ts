@@ -286,10 +286,10 @@ test('removing a group deletes its record and every cursor, including one commit
   expect([removed, await offsets(), await kafka.load('g'), await kafka.list(null)]).toEqual([null, [], null, []])
 })
 
-describe('expiry', () => {
+describe('the expiry of a Kafka group', () => {
   const DAY_MS = 86_400_000
 
-  test('is measured from the last commit, even across a failover', async () => {
+  test('counts the idle time from the last commit, even across a failover', async () => {
     const { kafka, successor } = coordinator()
     await kafka.commit('g', [at(3)])
     expect(await kafka.idle(0, DAY_MS)).toEqual([])

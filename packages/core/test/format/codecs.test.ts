@@ -103,7 +103,7 @@ describe('records', () => {
     expect(readRecord(region, length - 8, length, emptyRecordParts())).toBe(false)
   })
 
-  it('are refused by the decoder if their number differs from the record count', () => {
+  it("are refused by the decoder if their batch's header declares a different number of them", () => {
     const { region } = encodeBatch([{ value: new Uint8Array(4) }, { value: new Uint8Array(4) }], {
       producerId: 0,
       producerEpoch: 0,
@@ -291,7 +291,7 @@ describe('segment headers', () => {
 })
 
 describe('numbers and checksums', () => {
-  it('round-trip for every offset without loss of precision', () => {
+  it('every offset round-trips without loss of precision', () => {
     const region = Region.allocate(8)
     check(offset, (value) => {
       writeU64(region, 0, value)
@@ -300,7 +300,7 @@ describe('numbers and checksums', () => {
     })
   })
 
-  it('agree on the CRC-32, whether it is computed by zlib, by table or word by word', () => {
+  it('the CRC-32 is the same whether it is computed by zlib, by table or word by word', () => {
     check(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       const region = Region.allocate(bytes.length)
       region.u8.set(bytes)

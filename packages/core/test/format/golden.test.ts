@@ -219,7 +219,7 @@ describe('the specification', () => {
     expect(shown.map(([, line]) => line.replaceAll(' ', '')).join('')).toBe(segment.toString('hex'))
   })
 
-  it('has golden files that the current code reproduces byte for byte', () => {
+  it('describes golden files that the current code reproduces byte for byte', () => {
     const directory = temporaryDirectory()
     makeGolden(directory)
     expect(fs.readdirSync(directory).sort()).toEqual([...NAMES].sort())

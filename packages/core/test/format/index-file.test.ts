@@ -74,7 +74,7 @@ describe('index files', () => {
     }
   })
 
-  it('that are shorter or longer by any number of bytes are refused', () => {
+  it('are refused if they are too short or too long by any number of bytes', () => {
     const bytes = encodeIndex(sample())
     for (let length = 0; length < bytes.length; length++) {
       refusal('SEGMENT_CORRUPT', () => decodeIndex(bytes.subarray(0, length), 'f'))

@@ -41,7 +41,7 @@ describe('the records of a batch', () => {
     [[1, 1], false],
     [[2, 1], false],
     [[0, 5], false],
-  ])('are checked after compaction to offsets %j out of five (well formed: %s)', (deltas, isWellFormed) => {
+  ])('are validated if compaction kept offsets %j of five (well formed: %s)', (deltas, isWellFormed) => {
     const { region: whole, length } = encodeBatch(RECORDS, ORIGIN)
     const region = Region.allocate(length + 8)
     region.u8.set(whole.u8.subarray(0, length))

@@ -113,7 +113,7 @@ describe('a process that dies at any file system call', () => {
     },
   )
 
-  it('while recovering leaves a log that recovers to the same result', () => {
+  it('leaves a log that recovers to the same result, even if the process died during recovery', () => {
     const root = temporaryDirectory()
     const make = (): string => {
       const directory = freshPlace(root)
@@ -141,7 +141,7 @@ describe('a process that dies at any file system call', () => {
   })
 })
 
-describe('the order of file system calls', () => {
+describe('to order its writes safely, a partition', () => {
   it('syncs a segment before its index, the index before it is renamed, and the directory before the next segment is created', () => {
     const { fs: recording, calls } = recordingFileSystem()
     const directory = path.join(temporaryDirectory(), '0')

@@ -120,7 +120,7 @@ describe('recovered data', () => {
   })
 })
 
-describe('refused data that was cut', () => {
+describe('unacknowledged data that was truncated', () => {
   it('does not reappear after a power failure, even if the directory sync failed and was retried', () => {
     const disk = new SimulatedDisk()
     const durable = segments(disk, ['refused'])
@@ -136,7 +136,7 @@ describe('refused data that was cut', () => {
   it.each([
     ['the log is reopened', (disk: SimulatedDisk) => openPartition(DIRECTORY, { fs: disk }).abandon()],
     ['the seal is retried', (disk: SimulatedDisk, point: RolledSegment) => sealSegment(disk, DIRECTORY, point, 0)],
-  ])('does not reappear after a power failure if the sync of the cut failed and %s', (_, proceed) => {
+  ])('does not reappear after a power failure if the sync after the truncation failed and then %s', (_, proceed) => {
     const disk = new SimulatedDisk(() => 0.9)
     const log = openPartition(DIRECTORY, { fs: disk })
     appendSynced(log, 'kept')

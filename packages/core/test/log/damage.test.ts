@@ -163,7 +163,7 @@ describe('intact batches after corruption', () => {
 })
 
 describe('two corrupt indexes at the end of a log whose last segment is sealed', () => {
-  it("no longer block a strict open after recovery: 'tail'", () => {
+  it("no longer block a strict open once the log has been opened with recovery: 'tail'", () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 1 })
     for (const value of ['a', 'b', 'c', 'lost']) appendSynced(log, value)
@@ -215,7 +215,7 @@ describe('damage in a segment that is neither sealed nor the last', () => {
     }
   })
 
-  it('counts as corruption only if the data was acknowledged, when the end of the segment is missing', () => {
+  it('counts as corruption only if the data was acknowledged (end of the segment missing)', () => {
     for (const isAcknowledged of [true, false]) {
       for (const damage of ['cut', 'zeros']) {
         const { directory, files } = threeSegments(isAcknowledged)
@@ -233,7 +233,7 @@ describe('damage in a segment that is neither sealed nor the last', () => {
     }
   })
 
-  it('counts as corruption only if the data was acknowledged, when the segment header is missing', () => {
+  it('counts as corruption only if the data was acknowledged (segment header missing)', () => {
     for (const isAcknowledged of [true, false]) {
       const { directory, files } = threeSegments(isAcknowledged)
       files[1].zeroFrom(0)

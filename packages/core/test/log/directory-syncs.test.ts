@@ -60,7 +60,7 @@ function openLog(disk: SimulatedDisk, opening: number): void {
 }
 
 describe('a power failure in a partition', () => {
-  it("leaves the producers' state for any segment that comes back from a trim", () => {
+  it("never brings back a trimmed segment without its producers' state", () => {
     const disk = written()
     writeState(disk, PARTITION, { offsetFirst: 4 })
     checkPowerFailures(
@@ -82,7 +82,7 @@ describe('a power failure in a partition', () => {
     )
   })
 
-  it('leaves no hole in a log that a repair is cutting', () => {
+  it('leaves no hole in a log that is being truncated by a repair', () => {
     const disk = written()
     flip(disk, path.join(PARTITION, segmentFileName(0)), 64 + 100)
     checkPowerFailures(
@@ -92,7 +92,7 @@ describe('a power failure in a partition', () => {
     )
   })
 
-  it('brings back no file of a partition that was restarted', () => {
+  it('does not bring back any old file after the partition was reset to empty', () => {
     const disk = written()
     writeState(disk, PARTITION, { offsetFirst: 4 })
     removeTrimmed(disk, PARTITION, 6, 0)
@@ -101,13 +101,13 @@ describe('a power failure in a partition', () => {
     expect(disk.list(PARTITION)).toEqual([STATE_FILE])
   })
 
-  it('leaves a segment that is being compacted with its own index', () => {
+  it('during compaction leaves the segment with a matching index', () => {
     const disk = written()
     checkPowerFailures(
       disk,
       () => compact(PARTITION, { openBaseOffset: 4 }, { fs: disk }),
       (after, isDone) => {
-        // The next open does this.
+        // Finish the replacement, as the next open would.
         finishReplacement(after, PARTITION, 0)
         const { generation } = loadSegmentHeader(after, PARTITION, 0)!
         expect(loadIndex(after, PARTITION, 0)!.generation).toBe(generation)
@@ -147,7 +147,7 @@ describe('after a power failure, the markers of known partitions', () => {
     )
   })
 
-  it('do not report a topic that an earlier release deleted, even if its opening number is drawn again', () => {
+  it('do not report a topic deleted by an earlier release, even if the next open picks the same random id as that release did', () => {
     const disk = written()
     openLog(disk, 1)
     // The earlier release leaves the markers alone.
@@ -163,10 +163,10 @@ describe('after a power failure, the markers of known partitions', () => {
   })
 })
 
-describe('a power failure with a WAL', () => {
+describe('a power failure in a log that uses a WAL', () => {
   const filled = (options: Partial<WalOptions> = {}) => new WalFixture(new SimulatedDisk(), LOG, 2, options).fill()
 
-  /** Renames the topic's folder, but fails to sync that. */
+  /** Renames the topic's folder for deletion, but makes the directory sync fail. */
   function halfDelete(disk: SimulatedDisk): void {
     disk.coming.set('directory sync error', 0)
     expect(() => new TopicStore(disk, LOG).delete('t0', START_MS)).toThrow('EIO')
@@ -175,7 +175,7 @@ describe('a power failure with a WAL', () => {
   it.each<[string, (fixture: WalFixture<SimulatedDisk>) => unknown]>([
     ['a replay', ({ fs }) => replayWal(fs, LOG, START_MS)],
     ['a checkpoint', (fixture) => fixture.wait(60_000).wait(60_000)],
-  ])('brings back a deleted topic only with its records, although %s removes the WAL', (_, removeWal) => {
+  ])('never brings back a deleted topic without its records, even if %s removes the WAL', (_, removeWal) => {
     const fixture = filled()
     const [partition] = fixture.partitions
     // The ticket stays, because it cannot be cleared.
@@ -193,7 +193,7 @@ describe('a power failure with a WAL', () => {
     expect(fixture.files).toEqual([])
   })
 
-  it('does not hide a damaged file from the next replay, and keeps it under the reported name', () => {
+  it('during a replay does not hide a damaged WAL file from the next replay, and the file is kept under the reported name', () => {
     // The checkpoint never ends, so there are two files.
     const fixture = filled({ checkpointMs: 1, checkpointSyncs: 0 }).wait(1).round()
     const { fs, files } = fixture
@@ -213,7 +213,7 @@ describe('a power failure with a WAL', () => {
     )
   })
 
-  it('leaves a partition that is being put aside either refused or empty', () => {
+  it('while a partition is being put aside leaves it either empty or refused as corrupt', () => {
     const { fs, files } = filled()
     fs.losePower(() => 0.1)
     fs.remove(files[0])

@@ -246,7 +246,7 @@ describe('a trim', () => {
     )
   })
 
-  it('beyond the end of a log that lost its tail is durably reset to that end, so that new appends are visible', () => {
+  it('whose offset is past the end after the log lost its tail is durably moved back to the end, so that new appends are visible', () => {
     const directory = temporaryDirectory()
     filled(directory).close()
     writeState(new NodeFileSystem(), directory, { offsetFirst: 100 })

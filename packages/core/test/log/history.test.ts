@@ -126,7 +126,7 @@ test('any corruption of the history file counts as a loss, and leaves earlier re
   expect([15, 20].map((offset) => isSameRecord(after, offset, 50))).toEqual([true, false])
 })
 
-test("when a single host opens a cluster's backup, the leader epochs end at a rescue or at the end of the backup", () => {
+test("when a single host opens a cluster's backup, each leader epoch ends either at a rescue or at the end of the backup", () => {
   const day = (number: number): number => Date.UTC(2026, 0, number)
   const [failover, rescue] = [
     { id: day(3), offset: 10 },

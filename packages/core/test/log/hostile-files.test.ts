@@ -51,7 +51,7 @@ function rewriteHeader(file: string, change: Partial<SegmentHeader>): void {
 }
 
 describe('an index', () => {
-  it('that is corrupt is refused if it belongs to the last sealed segment, and a removed index is rebuilt', () => {
+  it('that is corrupt is refused if it belongs to the last sealed segment, and is rebuilt once it has been removed', () => {
     for (const base of [0, 2, 4]) {
       const { directory, index } = partitionOfFour()
       const before = fs.readFileSync(index(base))
@@ -88,7 +88,7 @@ describe('an index', () => {
     }
   })
 
-  it('that declares more or fewer bytes than its segment has is refused', () => {
+  it("is refused if it declares a size larger or smaller than its segment's", () => {
     for (const dataBytes of [64 + 240 + 8, 64 + 120]) {
       const { directory, index, log } = partitionOfFour()
       rewriteIndex(index(4), { dataBytes, entries: new Float64Array() })
@@ -105,7 +105,7 @@ describe('an index', () => {
     expect(fs.readFileSync(log(4))).toEqual(before)
   })
 
-  it('that declares fewer bytes than its compressed segment has is refused, even if the rest is zeros', () => {
+  it("is refused if it declares a size smaller than its compressed segment's, even if the extra bytes are zeros", () => {
     const { directory, index } = partitionOfFour()
     expect(compressAll(directory)).toBe(3)
     rewriteIndex(index(4), { dataBytes: 64 + 240 - 4 })
@@ -124,7 +124,7 @@ describe('an index', () => {
     expect(reopenedValues(directory)).toEqual(VALUES)
   })
 
-  it("whose record count does not match the next segment's base offset is refused", () => {
+  it("is refused if its record count does not match the next segment's base offset", () => {
     for (const recordCount of [1, 3, 500]) {
       const { directory, index, log } = partitionOfFour()
       rewriteIndex(index(4), { recordCount, entries: new Float64Array() })
@@ -200,7 +200,7 @@ describe('a segment', () => {
     opened.close()
   })
 
-  it('that has lost its index and its tail is detected even if sealed segments follow', () => {
+  it('is found to be damaged if it has lost its index and its tail, even if sealed segments follow', () => {
     const { directory, log, index } = partitionOfFour()
     fs.rmSync(index(2))
     fs.truncateSync(log(2), 64 + 120)

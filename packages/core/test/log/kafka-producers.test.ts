@@ -75,7 +75,7 @@ describe('a Kafka producer', () => {
     expect(table.check(ID, SECOND, LAST_SEQUENCE, 1)).toBe(OUT_OF_SEQUENCE)
   })
 
-  test.each([1, 3])('wraps its sequence around in a batch of %i, even across a reload', (count) => {
+  test.each([1, 3])('can wrap its sequence around in a batch of size %i, even across a reload', (count) => {
     const table = new ProducerTable()
     table.add(ID, FIRST, LAST_SEQUENCE, count, 100, 0)
     const restored = throughFile(table)
@@ -107,7 +107,7 @@ describe('a Kafka producer', () => {
     expect(table.states().map(({ id }) => id)).toEqual([ID + 1, ID + 2])
   })
 
-  test('is evicted in least recently used order when the table is full, but never with an unacknowledged batch', () => {
+  test('is evicted from a full table if it is the least recently used, but never while it has an unacknowledged batch', () => {
     let table = new ProducerTable()
     for (let offset = 0; offset < 3 * KAFKA_PRODUCERS_MAX; offset += 2) {
       if (offset === KAFKA_PRODUCERS_MAX) table = throughFile(table)

@@ -56,7 +56,7 @@ test("mode 'tail' truncates nothing if a write error prevents it from preserving
 })
 
 test.each(damages)(
-  "mode 'tail' preserves the acknowledged data that it truncates, whenever the power fails: $where",
+  "mode 'tail' preserves the acknowledged data that it truncates, no matter when the power fails: $where",
   (damage) => {
     const disk = damagedLog(damage)
     const before = segmentsIn(disk)

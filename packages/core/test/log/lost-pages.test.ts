@@ -66,7 +66,7 @@ test.each([
   ['damage that is not zeros', Uint8Array.of(1, 2, 3), false, 0],
   ['zeros in a log that was closed', new Uint8Array(512), true, 0],
   ['zeros in synced data', new Uint8Array(512), false, 5],
-])('strict mode still refuses %s', (_, bytes, isClosed, acknowledged) => {
+])('strict mode still refuses an unsynced topic that has %s', (_, bytes, isClosed, acknowledged) => {
   const { fs, log } = unsyncedLog()
   if (isClosed) log.close()
   overwrite(fs, DIRECTORY, 1024, bytes)

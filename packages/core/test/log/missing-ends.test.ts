@@ -65,7 +65,7 @@ describe('an otherwise intact log that has lost its end', () => {
     openPartition(directory, ACKNOWLEDGED).close()
   })
 
-  it('is refused if it has no segment left', () => {
+  it('is refused if all of its segments are gone', () => {
     const { directory } = partitionOfFive()
     for (const name of segmentsAndIndexes(directory)) fs.rmSync(path.join(directory, name))
     refusal('SEGMENT_CORRUPT', () => openPartition(directory, ACKNOWLEDGED))

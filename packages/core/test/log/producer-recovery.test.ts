@@ -65,7 +65,7 @@ function writtenAndTrimmed(directory: string): void {
   log.abandon()
 }
 
-/** Opens the log in a process that dies before its `fatal`th call. Returns whether it died. */
+/** Opens the log in a process that dies just before file system call number `fatal`. Returns whether it died. */
 function dies(directory: string, fatal: number): boolean {
   const { fs: dying, hasDied } = dyingFileSystem(fatal)
   try {
@@ -166,7 +166,7 @@ describe('the sequence state of named producers', () => {
     }
   })
 
-  test('is rolled back by a cut, and no stale file describes the records written afterwards', () => {
+  test('is rolled back when the log is truncated, and no stale file is applied to the records written afterwards', () => {
     const directory = temporaryDirectory()
     const log = open(directory)
     for (let round = 0; round < 8; round++) send(log, A, 2)
@@ -235,7 +235,7 @@ describe('the sequence state of named producers', () => {
     again.abandon()
   })
 
-  test('is not taken from a stale file when a truncated segment refills to the same end offset', () => {
+  test('is not taken from a stale file when a truncated segment grows back to the same end offset', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { segmentEntries: 4 })
     send(log, A, 2)
@@ -249,7 +249,7 @@ describe('the sequence state of named producers', () => {
     expect([again.offsetNext, again.producers.lastSequence(A), again.producers.lastSequence(B)]).toEqual([2, 1, -1])
     send(again, A, 2)
     send(again, A)
-    // Killed before the full segment is sealed.
+    // Simulate a kill before the full segment is sealed.
     again.abandon()
     const last = open(directory, { segmentEntries: 4 })
     expect([last.offsetNext, last.producers.lastSequence(A), last.producers.lastSequence(B)]).toEqual([5, 4, -1])
@@ -280,7 +280,7 @@ describe('the sequence state of named producers', () => {
     )
   })
 
-  test("survives kills at every call of recovery after all of a producer's records are trimmed", () => {
+  test("survives a kill at any point during recovery, even if all of a producer's records have been trimmed", () => {
     for (let first = 1, isKilled = true; isKilled; first++) {
       const directory = path.join(temporaryDirectory(), '0')
       writtenAndTrimmed(directory)
@@ -315,7 +315,7 @@ describe('the sequence state of named producers', () => {
     expect(segmentBases(fs.readdirSync(directory)).length).toBe(2)
   })
 
-  test('includes the batches after an accepted gap, and is then rebuilt by a strict open', () => {
+  test('includes the batches after an accepted gap when a strict open rebuilds it', () => {
     const disk = new NodeFileSystem()
     for (const isRepaired of [false, true]) {
       const directory = path.join(temporaryDirectory(), '0')

@@ -104,7 +104,7 @@ describe('without a live writer', () => {
     expect(openPartition(directory).offsetNext).toBe(2)
   })
 
-  test('sealed segments are measured by their indexes, but are still limited by the watermark', () => {
+  test('the end of a sealed segment is taken from its index, but reads are still limited by the watermark', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, SMALL)
     let early: Watermark | undefined

@@ -50,7 +50,7 @@ const chooser = (numbers: readonly number[]) => {
 }
 
 describe('an update of the state file', () => {
-  it('that was interrupted has a durable outcome once the next process has opened the file', () => {
+  it('that was interrupted cannot change its outcome in a power failure once the next process has opened the file', () => {
     for (let dieAt = 1; dieAt < 12; dieAt++) {
       const disk = diskWith(3, () => 0.9)
       disk.callsLeft = dieAt
@@ -96,7 +96,7 @@ describe('an update of the state file', () => {
     )
   })
 
-  it('that failed does not appear after a power failure once another process has read the old state', () => {
+  it('that failed does not take effect after a power failure if another process has already read the old state', () => {
     for (const updates of [0, 1, 2]) {
       // The sync fails, but the write reaches the disk anyway.
       const disk = diskWith(updates, () => 0.1)
@@ -132,7 +132,7 @@ describe('an update of the state file', () => {
         } catch (error) {
           expect(['EIO', 'ENOSPC']).toContain((error as { code?: string }).code)
         }
-        // Otherwise this process could remove files based on a state that is not durable.
+        // The old state must stay visible, or this process could remove files based on a state that is not durable.
         expect(stateOf(disk)).toBe(updates)
         disk.calmly(() => writeState(disk, DIRECTORY, { offsetFirst: 200 }))
         disk.losePower(random)

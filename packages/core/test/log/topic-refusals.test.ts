@@ -22,25 +22,28 @@ describe("a topic's settings", () => {
     ['copies', COPIES_MAX + 1],
     ['kafka', null],
     ['kafka', { 'retention.ms': 1 }],
-  ])('cannot have %s %j', (field, value) => {
+  ])('are refused if %s is %j', (field, value) => {
     const { store, open, config } = namespace()
     expect(refusal('INVALID_ARGUMENT', () => open({ [field]: value })).field).toBe(field)
     expect(store.get('trips')).toEqual(config)
   })
 
-  it.each([0, 4])('are corrupt if three partitions are said to have grown from %i', (initialPartitions) => {
-    const { store, config } = namespace()
-    store.replace({ ...config, initialPartitions })
-    refusal('SEGMENT_CORRUPT', () => store.get('trips'))
-  })
+  it.each([0, 4])(
+    'are reported as corrupt if the topic has 3 partitions and initialPartitions is %i',
+    (initialPartitions) => {
+      const { store, config } = namespace()
+      store.replace({ ...config, initialPartitions })
+      refusal('SEGMENT_CORRUPT', () => store.get('trips'))
+    },
+  )
 
-  it.each(['{}', '7'])('are corrupt, and not of a later format, if the file holds only %s', (text) => {
+  it.each(['{}', '7'])('are reported as corrupt, not as a newer format, if the file contains only %s', (text) => {
     const { disk, store } = namespace()
     publishFile(disk, `${DIRECTORY}/trips`, CONFIG_FILE, new TextEncoder().encode(text))
     refusal('SEGMENT_CORRUPT', () => store.get('trips'))
   })
 
-  it('cannot change to compaction once partitions were added', () => {
+  it('cannot enable compaction once partitions have been added', () => {
     const { config } = namespace()
     const compact = { cleanup: 'compact' } as const
     expect(changedTopicConfig(config, compact)).toMatchObject(compact)
@@ -50,7 +53,7 @@ describe("a topic's settings", () => {
 })
 
 describe('deleting a topic that has an object store', () => {
-  it('fails if a disk error prevents the deletion mark, but works on a full disk', () => {
+  it('fails if a disk error prevents writing the deletion marker, but succeeds on a full disk', () => {
     const { disk, store } = namespace()
     disk.open(`${DIRECTORY}/${STORE_NOTE}`, 'create').close()
     disk.coming.set('metadata error', 0)

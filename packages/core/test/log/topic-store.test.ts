@@ -303,7 +303,7 @@ describe('topic deletion', () => {
     }
   })
 
-  it('survives a power failure after a second process has finished it', () => {
+  it('is not undone by a power failure after a second process has finished it', () => {
     const disk = new SimulatedDisk()
     const directory = '/data/default'
     const store = new TopicStore(disk, directory)

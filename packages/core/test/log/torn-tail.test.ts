@@ -89,7 +89,7 @@ describe('a torn tail', () => {
     }
   })
 
-  it('has its length reported in cutBytes', () => {
+  it('is measured, and its length is reported in cutBytes', () => {
     const { directory, file, ends } = segmentOfBatches(true)
     file.cutAt(ends[4] + 50)
     const log = openPartition(directory)
@@ -98,7 +98,7 @@ describe('a torn tail', () => {
   })
 })
 
-describe('a torn segment creation', () => {
+describe('a segment whose header is invalid', () => {
   const FIRST = 3
 
   /** A sealed segment of three records, and a second one whose creation the test tears. */
@@ -111,7 +111,7 @@ describe('a torn segment creation', () => {
     return { directory, second: path.join(directory, segmentFileName(FIRST)) }
   }
 
-  it('is undone if the header is truncated or zeroed at any byte', () => {
+  it('is removed as a torn creation if the header is truncated or zeroed at any byte', () => {
     for (const zeros of [false, true]) {
       for (let at = 0; at < SEGMENT_HEADER_BYTES; at += STRIDE) {
         const { directory, second } = twoSegments()
@@ -128,7 +128,7 @@ describe('a torn segment creation', () => {
     }
   })
 
-  it('of the very first segment leaves an empty log', () => {
+  it('leaves an empty log if it is the very first segment and its creation was torn', () => {
     const directory = temporaryDirectory()
     fs.writeFileSync(path.join(directory, segmentFileName(0)), '')
     const log = openPartition(directory)
@@ -138,7 +138,7 @@ describe('a torn segment creation', () => {
     expect(reopenedValues(directory)).toEqual(['a'])
   })
 
-  it('is ruled out if a batch follows the corrupt header, even a batch that starts with zeros', () => {
+  it('is refused as corrupt if a batch follows the header, even a batch that starts with zeros', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, 'a')
@@ -151,7 +151,7 @@ describe('a torn segment creation', () => {
     }
   })
 
-  it('is ruled out if a later batch proves that a record of the segment was acknowledged', () => {
+  it('is refused as corrupt if a later batch proves that one of its records was acknowledged', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (let batch = 0; batch < 10; batch++) appendSynced(log, 'x'.repeat(100))
@@ -165,7 +165,7 @@ describe('a torn segment creation', () => {
     tail.close()
   })
 
-  it('is assumed if the later intact batches were never acknowledged', () => {
+  it('is removed as a torn creation if its intact batches were never acknowledged', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (let batch = 0; batch < 10; batch++) append(log, 'x'.repeat(100))

@@ -59,7 +59,7 @@ function lastOf(directory: string): number {
 }
 
 describe("a named producer's last sequence survives a trim", () => {
-  test('followed by a cut at any remaining batch', () => {
+  test('followed by a truncation at any remaining batch', () => {
     for (let offset = 5; offset < 9; offset++) {
       const { directory, places } = trimmed()
       cutPartition(disk, directory, places[offset - 1], START_MS)
@@ -67,7 +67,7 @@ describe("a named producer's last sequence survives a trim", () => {
     }
   })
 
-  test('followed by a cut of all remaining batches', () => {
+  test('followed by a truncation of all remaining batches', () => {
     const { directory } = trimmed()
     cutPartition(disk, directory, { baseOffset: 4, position: SEGMENT_HEADER_BYTES, offset: 4 }, START_MS)
     expect(lastOf(directory)).toBe(3)

@@ -30,7 +30,7 @@ type Fixture = WalFixture<SimulatedDisk>
 const start = (count = 3, options: Partial<WalOptions> = {}): Fixture =>
   new WalFixture(new SimulatedDisk(), LOG, count, options)
 
-/** Loses every unsynced sector, but keeps the removal of WAL files. */
+/** Simulates a power failure that loses every unsynced sector, but does not bring back removed WAL files. */
 function losePower(fixture: Fixture): Fixture {
   fixture.abandon()
   fixture.fs.syncDirectory(path.join(LOG, WAL_FOLDER))
@@ -110,7 +110,7 @@ describe('a write-ahead log', () => {
     expect(fixture.partitions.filter(({ directory }) => loadTicket(fixture.fs, directory))).toHaveLength(60)
   })
 
-  it('leaves a large write for the segment to sync, along with any writes that follow before that sync', () => {
+  it('is bypassed by a large write, which is made durable by syncing its segment', () => {
     const fixture = start().fill()
     const [partition] = fixture.partitions
     partition.append('large'.padEnd(70_000, '.'))
@@ -128,13 +128,13 @@ describe('a write-ahead log', () => {
     expectRecovered(losePower(fixture.wait()))
   })
 
-  it("leaves a new segment's first write to a segment sync", () => {
+  it("is bypassed by a new segment's first write, which is made durable by syncing the segment", () => {
     const fixture = start().fill()
     fixture.partitions[0].roll()
     expectRecovered(losePower(fixture.round()))
   })
 
-  it('shares the state file with a trim and a fence, and neither overwrites the other', () => {
+  it('keeps its ticket in the state file when a trim or a fence updates that file, and does not undo their changes', () => {
     const { fs, partitions } = start().fill()
     const [{ directory, log }] = partitions
     const held = loadTicket(fs, directory)
@@ -380,7 +380,7 @@ describe('a write-ahead log that is lost or damaged', () => {
   ]
 
   for (const [what, damage, left] of cases) {
-    it(`counts as corruption of acknowledged data if it ${what}`, () => {
+    it(`is reported as corruption of acknowledged data if it ${what}`, () => {
       const fixture = losePower(start().fill())
       const { fs, partitions } = fixture
       damage(fixture)
@@ -408,7 +408,7 @@ describe('a write-ahead log that is lost or damaged', () => {
     })
   }
 
-  it('is a torn write if only its last frame is damaged', () => {
+  it('is treated as a torn write if only its last frame is damaged', () => {
     const { fs, files, partitions } = losePower(start().fill())
     flipBit(fs, files[0], fileBytes(fs, files[0]) - 1)
     expect(replayWal(fs, LOG, START_MS)).toEqual({ partitions: 3, kept: [], failures: [] })

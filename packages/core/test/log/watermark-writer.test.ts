@@ -57,7 +57,7 @@ describe('the watermark writer', () => {
     [200, 200, 1],
     [600, 600, 3],
     [260, 1, 1 + 5],
-  ])('writes %i entries from a memory image sized for %i entries in %i calls', (partitions, imaged, calls) => {
+  ])('writes %i entries (memory image capacity: %i, write calls: %i)', (partitions, imaged, calls) => {
     const { slots, writes, offsets, writerOf } = setUp(partitions)
     const writer = writerOf(imageOf(imaged))
     for (const [index, slot] of slots.entries()) {

@@ -154,7 +154,7 @@ class Step implements fc.Command<Model, LogInUse> {
   }
 }
 
-/** One seek in three becomes a reset or a deletion of the whole group. */
+/** Turns one seek in three into a reset or a deletion of the whole group. */
 function maybeAsOperator(seek: Extract<Action, { type: 'seek' }>): Action {
   const { topic, group, part, isStale } = seek
   return part % 3 === 0 ? { type: 'change group', topic, group, part: isStale ? null : part } : seek

@@ -8,7 +8,7 @@ export function isCorrupt(error: unknown): boolean {
   return isWalrusError(error) && error.code === 'SEGMENT_CORRUPT'
 }
 
-/** Whether the error means a full disk and did not come from a sync. As in the real writer, a retry then need not rewrite acknowledged data. */
+/** Whether this is a disk-full error from a call other than a sync. As in the real writer, a retry then need not rewrite acknowledged data. */
 export function isForLackOfRoom(error: unknown): boolean {
   return isDiskFull(error) && (error as { syscall?: unknown }).syscall !== 'fdatasync'
 }

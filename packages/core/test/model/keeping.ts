@@ -49,7 +49,7 @@ function forget({ model, options, point }: PartitionInUse, before: number): void
   removeTrimmed(disk, directory, point.baseOffset)
 }
 
-/** Compacts for at most `steps` steps. `besideWriter` explains the `beside` parameter. */
+/** Compacts for at most `steps` steps. For the `beside` parameter, see `besideWriter`. */
 export function compact(partition: PartitionInUse, graceMs: number, steps: number, beside?: number): void {
   partition.makeSure()
   const { model, options, point } = partition

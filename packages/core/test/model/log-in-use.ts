@@ -70,7 +70,7 @@ export class LogInUse {
 
   #isOpen = false
 
-  /** Whether dropped pages explain a corruption error. They can do so only for data that never had to be synced. */
+  /** Whether dropped pages explain a corruption error. That is possible only for data that never had to be synced. */
   #isCausedByDroppedPages(error: unknown): boolean {
     return isCorrupt(error) && [...this.#allPartitions()].some(({ mayBeDamaged }) => mayBeDamaged)
   }
@@ -295,8 +295,8 @@ export class LogInUse {
         ...report.findings,
         ...report.partitions.flatMap((partition) => partition.findings),
       ])
-      // If writing the second state slot, or creating or removing a segment, has failed, verify reports a problem that the next open
-      // repairs.
+      // Unless the log is fresh, ignore the findings that the next open repairs. They result from a failure to write the second state slot,
+      // or to create or remove a segment.
       const counted = findings.filter(({ kind }) => isFresh || (kind !== 'state' && kind !== 'header'))
       requireEqual(counted.map(({ file, what }) => `${file} ${what}`).join(), '', 'findings in an intact log')
     })

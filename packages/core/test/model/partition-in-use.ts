@@ -146,7 +146,7 @@ export class PartitionInUse {
     const all = disk.list(directory).sort()
     // Ignore trimmed segments, which this open or a later one may remove.
     const baseFirst = segmentBases(all).findLast((base) => base <= offsetFirst) ?? 0
-    // If the disk was full, a later open may add an index.
+    // Leave out the indexes if the disk was full, because a later open may add one.
     const kept = wasFull ? /\.(log|gaps)$/ : /\.(log|index|gaps)$/
     const names = all.filter((name) => kept.test(name) && Number.parseInt(name, 10) >= baseFirst)
     const { records } = readPartition(disk, directory, { from: offsetFirst, to: offsetNext })
@@ -177,7 +177,7 @@ export class PartitionInUse {
     this.acknowledge()
   }
 
-  /** Whether corruption is permitted. It is if the OS dropped pages that were acknowledged without a sync. */
+  /** Whether corruption is permitted, which is the case if the OS dropped pages that were acknowledged without a sync. */
   get mayBeDamaged(): boolean {
     const { disk, directory, isPowerSafe } = this.options
     return !isPowerSafe && (this.#hasHoles || disk.droppedIn.has(directory))

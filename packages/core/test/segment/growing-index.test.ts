@@ -150,7 +150,7 @@ describe('the index of an open segment', () => {
     log.close()
   })
 
-  it('does not make any record unreachable if it is corrupt', () => {
+  it('can be corrupt without making any record unreachable', () => {
     const directory = temporaryDirectory()
     const log = open(directory)
     write(log, 100)

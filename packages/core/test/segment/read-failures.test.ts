@@ -16,7 +16,7 @@ const DIRECTORY = '/trips/0'
 const OBJECT_KEY = 'trips/object'
 const SEGMENT = `${DIRECTORY}/${segmentFileName(0)}`
 
-/** While `isCold` is set, its files open as stubs of one object. */
+/** A simulated disk whose files, while `isCold` is set, open as stubs that all refer to the same object in the store. */
 class TieredDisk extends SimulatedDisk {
   isCold = false
 
@@ -38,7 +38,7 @@ function written(): { fs: TieredDisk; second: number } {
 }
 
 describe('a segment reader', () => {
-  it('passes over a segment that it has read to the end if the file is gone, but reports a disk error', () => {
+  it('moves on to the next segment if a fully read one was removed, but reports a disk error', () => {
     const { fs } = written()
     const region = Region.allocate(4096)
     const reader = new SegmentReader(fs, DIRECTORY)
@@ -51,19 +51,19 @@ describe('a segment reader', () => {
     expect(reader.fill(next, region, 5, true).next).toMatchObject({ baseOffset: 2, offset: 4 })
   })
 
-  it.each([0, 1])('fails if its segment is removed before it has read offset %i', (offset) => {
+  it.each([0, 1])('fails if the segment that holds offset %i is removed before that offset is read', (offset) => {
     const { fs } = written()
     const region = Region.allocate(4096)
     const reader = new SegmentReader(fs, DIRECTORY)
     const { next } = reader.fill(reader.locate(0), region, offset, true)
     reader.close()
     fs.remove(SEGMENT)
-    // Stops a reader that would retry forever.
+    // Kill the process after 100 more calls, in case the reader retries forever.
     fs.dieAt = fs.calls + 100
     expect(() => reader.fill(next, region, 5, true)).toThrow('ENOENT')
   })
 
-  it('names the object that holds a corrupt batch of a stub', () => {
+  it('names the object in the store when a batch read through a stub is corrupt', () => {
     const { fs, second } = written()
     fs.open(SEGMENT, 'write').write(Uint8Array.of(0xff), 0, 1, second)
     fs.isCold = true
@@ -72,7 +72,7 @@ describe('a segment reader', () => {
   })
 })
 
-describe('the index of a stub', () => {
+describe('loading an index that is a stub', () => {
   /** Loads the header of the first index, changes the file, and returns a function that fetches the entries. */
   function changedAfterLoad(change: (bytes: Uint8Array) => Uint8Array) {
     const { fs } = written()
@@ -83,21 +83,21 @@ describe('the index of a stub', () => {
     return { fs, entries: () => index.entries }
   }
 
-  it('blames the object for corrupt entries, unless a local file has replaced the stub', () => {
+  it("reports corrupt entries with the object's key, unless a local file has replaced the stub", () => {
     const { fs, entries } = changedAfterLoad((bytes) => bytes.subarray(0, -1))
     expect(refusal('SEGMENT_CORRUPT', entries).message).toContain(OBJECT_KEY)
     fs.isCold = false
     expect(refusal('SEGMENT_CORRUPT', entries).message).toContain('is not a valid index file')
   })
 
-  it('is not called corrupt if it was rewritten in a later format', () => {
+  it('fails with FORMAT_VERSION, not as corruption, if the index was rewritten in a newer format', () => {
     const { entries } = changedAfterLoad((bytes) =>
       withRightCheck(bytes, INDEX_CHECK_AT, (copy) => copy.writeUInt32LE(FORMAT_VERSION + 1, INDEX_VERSION_AT)),
     )
     refusal('FORMAT_VERSION', entries)
   })
 
-  it('asks for the store if it is opened without one', () => {
+  it('fails with INVALID_ARGUMENT if no object store is configured', () => {
     const { fs } = written()
     const stub = encodeStub({ head: new Uint8Array(0), extents: [{ key: OBJECT_KEY, position: 0, length: 200 }] })
     publishFile(fs, DIRECTORY, indexFileName(0), stub)

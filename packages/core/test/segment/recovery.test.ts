@@ -23,7 +23,7 @@ const TABLE: [RecoveryMode, AfterDamage, ReturnType<typeof decideRecovery>][] = 
 const found = (batchCount: number, acknowledgedOffset: number): Witness => ({ batchCount, acknowledgedOffset })
 
 describe('the recovery decision', () => {
-  it.each(TABLE)('in mode %s with %s after the damage is to %s', (mode, behind, action) => {
+  it.each(TABLE)("for mode '%s' and later batches '%s' is '%s'", (mode, behind, action) => {
     expect(decideRecovery(mode, behind)).toBe(action)
   })
 

@@ -54,7 +54,7 @@ function scan(parts: readonly Uint8Array[]): ScanResult & { positions: number[];
 
 describe('a scan', () => {
   it('reads a batch that crosses the end of its window at any alignment', () => {
-    // Move the start of the second batch across the end of the window, which is 64 bytes into the file's second MiB.
+    // Slide the start of the second batch past the end of the window in small steps. The window ends 64 bytes into the file's second MiB.
     for (let shift = -3 * 8; shift <= 16 * 8; shift += 8) {
       const first = READ_CHUNK_BYTES - BATCH_HEADER_BYTES - 24 + shift
       const result = scan([batchOf(first, 0), batchOf(4096, 1), batchOf(128, 2)])
@@ -112,7 +112,7 @@ describe('a scan', () => {
     expect(reason(Buffer.alloc(READ_CHUNK_BYTES), Buffer.of(1))).toBe('after-zeros')
   })
 
-  it('counts a batch that skips an offset as a batch after the damage', () => {
+  it('reports a skipped offset as damage, and counts the batch after the gap as intact', () => {
     const result = scan([batchOf(128, 0), batchOf(128, 2, 2)])
     expect(result.damage?.reason).toBe('wrong-offset')
     expect(result.later).toMatchObject({ batchCount: 1, offsetFirst: 2, acknowledgedOffset: 2 })

@@ -12,7 +12,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 interface Written {
   directory: string
   file: DamagedFile
-  /** The position of the second of its two batches. */
+  /** The position of the segment's second (and last) batch. */
   second: number
   rolled: RolledSegment
 }

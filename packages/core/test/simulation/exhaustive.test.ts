@@ -109,7 +109,7 @@ const WORKLOADS: Record<string, Workload> = {
   'a whole log': (seed, place) => runActions(LOG_WORKLOAD, seed, place).disk,
 }
 
-/** Every nth call is tried. The strides are prime, so that they do not keep hitting the same step of a repeated sequence. */
+/** A fault is injected at every nth call. The strides are prime, so that they do not keep hitting the same step of a repeated sequence. */
 const STRIDES = { 'a partition': strideOf(13), 'a whole log': EXHAUSTIVE || 61 }
 /** Writes are rare, so the stride for write faults is divided by this factor. */
 const WRITES_MORE_OFTEN = 5
@@ -155,20 +155,23 @@ describe.each(['a partition', 'a whole log'] as const)('the fixed workload of %s
   const stride = STRIDES[name]
   const callsMin = CALLS_MIN[name]
 
-  it.each(['error', 'short write', 'disk full'] as const)('keeps every guarantee with one %s at any call', (fault) => {
-    const strideHere = fault === 'error' ? stride : Math.ceil(stride / WRITES_MORE_OFTEN)
-    const placed = everywhere({
-      run,
-      stride: strideHere,
-      place: (disk, call) => {
-        disk.planned = { call, fault }
-      },
-      isPlaced: (disk) => disk.wasPlaced,
-      isEligible: (call) => fault === 'error' || call === 'write',
-    })
-    console.log(`${name}, ${fault}: placed at ${placed} calls`)
-    expect(placed * strideHere).toBeGreaterThan(fault === 'error' ? callsMin.all : callsMin.writes)
-  })
+  it.each(['error', 'short write', 'disk full'] as const)(
+    'keeps every guarantee no matter which call fails (%s)',
+    (fault) => {
+      const strideHere = fault === 'error' ? stride : Math.ceil(stride / WRITES_MORE_OFTEN)
+      const placed = everywhere({
+        run,
+        stride: strideHere,
+        place: (disk, call) => {
+          disk.planned = { call, fault }
+        },
+        isPlaced: (disk) => disk.wasPlaced,
+        isEligible: (call) => fault === 'error' || call === 'write',
+      })
+      console.log(`${name}, ${fault}: placed at ${placed} calls`)
+      expect(placed * strideHere).toBeGreaterThan(fault === 'error' ? callsMin.all : callsMin.writes)
+    },
+  )
 
   it('keeps every guarantee if any one existence check fails', () => {
     let placed = 0

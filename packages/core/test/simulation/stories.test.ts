@@ -21,8 +21,8 @@ function everyTime(end: number, story: (calls: number) => Action[], seeds = SEED
   }
 }
 
-describe('after faults that once caused bugs, a log', () => {
-  it('does not bring back records that an interrupted cut removed, once it has reopened without them', () => {
+describe('in scenarios that once exposed bugs, a log', () => {
+  it('never brings back records removed by an interrupted truncation, once it has reopened without them', () => {
     everyTime(8, (calls) => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: true, segmentEntries: 2 },
       { type: 'append', topic: 0, records: 1, bytes: 0, time: 0 },
@@ -129,7 +129,7 @@ describe('after faults that once caused bugs, a log', () => {
     }
   })
 
-  it('opens in strict mode after a repair that lost the header of a trimmed segment, with a named producer', () => {
+  it('that has a named producer opens in strict mode after a repair of a trimmed segment whose header was lost', () => {
     everyTime(1, () => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 3 },
       { type: 'open name', topic: 0, name: 0 },
@@ -180,7 +180,7 @@ describe('after faults that once caused bugs, a log', () => {
     ])
   })
 
-  it('opens in strict mode after a repair dies just after accepting a gap, with a named producer', () => {
+  it('that has a named producer opens in strict mode if a repair dies just after accepting a gap', () => {
     for (let dieAfter = 0; dieAfter < 16; dieAfter++) {
       const story: Action[] = [
         { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },

@@ -20,18 +20,21 @@ function someViews(count: number): { views: Uint8Array[]; all: Buffer } {
   return { views, all: Buffer.concat(views) }
 }
 
-describe('writing many views', () => {
-  it.each([0, 1, 2, 1023, 1024, 1025, 2048, 5000])('writes %d views consecutively, at most 1024 per call', (count) => {
-    const writev = vi.spyOn(fs, 'writevSync')
-    const { name, file } = created()
-    const { views, all } = someViews(count)
-    file.write(Buffer.from('head'), 0, 4, 0)
-    file.writeMany(views, 4)
-    file.close()
-    expect(fs.readFileSync(name)).toEqual(Buffer.concat([Buffer.from('head'), all]))
-    expect(writev.mock.calls.every(([, group]) => group.length <= 1024)).toBe(true)
-    expect(writev).toHaveBeenCalledTimes(Math.ceil(count / 1024))
-  })
+describe('writeMany', () => {
+  it.each([0, 1, 2, 1023, 1024, 1025, 2048, 5000])(
+    'writes the views consecutively, at most 1024 per call (views: %d)',
+    (count) => {
+      const writev = vi.spyOn(fs, 'writevSync')
+      const { name, file } = created()
+      const { views, all } = someViews(count)
+      file.write(Buffer.from('head'), 0, 4, 0)
+      file.writeMany(views, 4)
+      file.close()
+      expect(fs.readFileSync(name)).toEqual(Buffer.concat([Buffer.from('head'), all]))
+      expect(writev.mock.calls.every(([, group]) => group.length <= 1024)).toBe(true)
+      expect(writev).toHaveBeenCalledTimes(Math.ceil(count / 1024))
+    },
+  )
 
   it('continues after a short write of any length', () => {
     const writev = fs.writevSync

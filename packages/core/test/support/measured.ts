@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 
-/** True under `npm run bench:resources`, which runs the test files that import this one. */
+/** True under `npm run bench:resources`, which runs the test files that import this module. */
 export const IS_MEASURING = process.env['WALRUS_TEST_TIER'] === 'resources'
 
 /**

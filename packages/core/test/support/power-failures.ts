@@ -1,12 +1,12 @@
 import { randomOf } from './random.js'
 import type { SimulatedDisk } from './simulated-disk.js'
 
-/** Enough to find an outcome that needs one directory change to survive and an earlier one to be lost. */
+/** The number of outcomes to try: enough to hit one in which a directory change survives while an earlier one is lost. */
 const OUTCOMES = 24
 
 /**
- * Runs `action`, and checks the disks that a power failure could leave during it and after it. The power fails just before each sync,
- * when the most is at stake. `isDone` is set if the action had returned.
+ * Runs `action`, and checks each disk state that a power failure during or after it could leave. The power fails just before each sync,
+ * when the most data is at risk. `isDone` is set if the action had already returned.
  */
 export function checkPowerFailures(
   disk: SimulatedDisk,

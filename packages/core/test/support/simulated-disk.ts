@@ -19,7 +19,7 @@ export type Fault =
   | 'directory sync error'
   /** A background write-back fails and drops the dirty pages. The file's next sync reports it. */
   | 'write-back error'
-  /** An existence check fails. */
+  /** A call to `exists` fails. */
   | 'look error'
   /** The disk is full: a write stops at some byte with ENOSPC, and no file can be created. */
   | 'disk full'

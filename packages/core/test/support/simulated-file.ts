@@ -39,7 +39,7 @@ export class SimulatedFile {
   }
 
   resize(length: number): void {
-    // If the file was once longer, a power failure may expose its old bytes.
+    // When the file grows again after a truncation, a power failure may expose its old bytes.
     if (length > this.cache.length) this.#markDirty(this.cache.length, Math.min(length, this.platter.length))
     if (length <= this.cache.length) this.#isShortened = true
     this.cache = resized(this.cache, length)

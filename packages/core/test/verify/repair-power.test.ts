@@ -70,7 +70,7 @@ function filesOf(disk: SimulatedDisk): Map<string, Buffer> {
   return files
 }
 
-describe('a repair with a power failure during or after it', () => {
+describe('a repair, even if the power fails during or after it,', () => {
   const damages: [string, (disk: SimulatedDisk) => void][] = [
     ['a batch', (disk) => flip(disk, segmentFileName(2), 64 + 100)],
     ['an index', (disk) => flip(disk, indexFileName(2), 20)],

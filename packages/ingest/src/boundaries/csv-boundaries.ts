@@ -28,10 +28,10 @@ export class CsvBoundaries implements Boundaries {
   /** Whether blanks may follow a closing quote. */
   readonly #hasBlanks: boolean
   #state = AT_FIELD_START
-  /** The position after this row's first quoted newline. */
+  /** The position after the first newline inside a quoted field of this row. */
   #lineEnd = NONE
 
-  /** The byte to skip before an opening quote. It is a space if `isSpaced` is set. Otherwise it is a carriage return, which is always skipped. */
+  /** The byte to skip before an opening quote: a space with `isSpaced`, or else a carriage return, which is skipped in any case. */
   readonly #space: number
 
   /**

@@ -101,7 +101,7 @@ async function lettersOf(source: Source): Promise<Letters | undefined> {
   return letters
 }
 
-/** Detects UTF-16 by its byte order mark, or by the zero bytes in Latin letters. */
+/** Detects UTF-16 by its byte order mark, or by the zero byte that each Latin letter has in that encoding. */
 function utf16Of(bytes: Buffer): 'utf-16le' | 'utf-16be' | undefined {
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'utf-16le'
   if (bytes[0] === 0xfe && bytes[1] === 0xff) return 'utf-16be'

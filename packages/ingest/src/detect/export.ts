@@ -8,7 +8,7 @@ import { invalid } from '../options.js'
 import type { Head, Hints } from './hints.js'
 import { ROWS_MAX, rowsOf } from './rows.js'
 
-/** Matches the start of an exported line, unless a tool has sorted its fields. Finds the codec even if the line is longer than the head. */
+/** Captures the codec from the start of an exported line, even if the line is longer than the head. Fails if a tool has sorted the fields. */
 const LINE_START = new RegExp(`^\\s*\\{\\s*"${EXPORT_FIELD}"\\s*:\\s*"(\\w+)"`)
 
 /** The required columns. If one were missing, part of each record would be silently lost. */
@@ -67,10 +67,10 @@ function tableOf({ bytes, isLast }: Head, text: string, hints: Hints): Found | n
     if (!columns.includes(EXPORT_FIELD) || !columns.includes('timestamp')) continue
     if (!line.includes(EXPORT_FIELD) && !columns.includes('valueBase64')) continue
     const isSpaced = line.includes(`${separator} `)
-    // A row that lacks a cell was truncated, and must not become a tombstone.
+    // Use exact rules, because a row that lacks a cell was truncated and must not be read as a tombstone.
     const rules = RULES.exact
     const table: Table = { separator, quote: 'around', columns, columnsNamed: columns.length, isSpaced, rules }
-    // The first row may be longer than the head.
+    // Also extract the first cell directly, because the first row may be longer than the head and so cannot be parsed.
     const first = /^[\s,;|]*"?(\w*)/.exec(text.slice(headBytes))![1]
     const at = columns.indexOf(EXPORT_FIELD)
     const cells = rowsOf(bytes, headBytes, bytes.length, table).map((row) => row.cells[at])

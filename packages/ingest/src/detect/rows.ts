@@ -12,7 +12,7 @@ const QUOTE = 0x22
 
 /** A row from the beginning of the input. */
 export interface Row {
-  /** The row's cells, without trailing empty ones. `width` counts those too. */
+  /** The row's cells, without trailing empty ones. `width` is the number of cells including the empty ones. */
   cells: string[]
   width: number
   /** The line number, counted from 0. */

@@ -114,7 +114,7 @@ class InputFeed {
     const arrived = arrival.finally(() => {
       hasArrived = true
     })
-    // The await below reports the error. This prevents an unhandled rejection if the loop returns first.
+    // Prevent an unhandled rejection if the loop returns first. Otherwise the await below reports the error.
     arrived.catch(() => {})
     for (;;) {
       await this.#cutAll()
@@ -139,7 +139,7 @@ class InputFeed {
 
   async #cutAll(): Promise<void> {
     for (;;) {
-      // Cut a file by its bytes alone, even if a producer is idle, so that every run produces the same chunks.
+      // A file's chunk boundaries depend only on its bytes, not on idle producers, so that every run produces the same chunks.
       const cut = this.cutter.cut(this.#input.sizeBytes === null && this.#sink.isStarved)
       if (!cut) return
       await this.#submit(cut)

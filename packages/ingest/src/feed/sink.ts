@@ -7,7 +7,7 @@ import type { Cut } from './chunk-cutter.js'
  */
 export const CHUNK_BYTES = 256 * 1024
 
-/** A cut with the details of its file. */
+/** A `Cut`, together with details of the file that it came from. */
 export interface FileCut {
   cut: Cut
   file: string

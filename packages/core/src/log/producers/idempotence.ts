@@ -24,13 +24,13 @@ const RECENT_NUMBERS = 3
 const MERGED_RECORDS_MAX = 2 ** 30
 
 /**
- * The results of `check`. A non-negative result marks a duplicate, and an integer is its original offset. A result of
- * `offset + 0.5` means that the records are not contiguous, and that the last of them are in the batch at `offset`.
+ * The results of `check`. A non-negative result marks a duplicate; if it is an integer, it is the original's offset. A result of `offset +
+ * 0.5` means that the records are not contiguous, and that the last of them are in the batch at `offset`.
  */
 export const ADMIT = -1
 /** The batch is an acknowledged duplicate whose offset is no longer known. */
 export const DUPLICATE = 0.5
-/** The producer has a newer epoch. */
+/** The batch's epoch is older than the producer's current one. */
 export const FENCED = -3
 /** The batch does not start at the producer's next sequence. */
 export const OUT_OF_SEQUENCE = -4
@@ -77,7 +77,7 @@ export class ProducerTable {
     const entry = this.#entries.get(id)
     if (isKafkaProducer(id, epoch)) {
       if (entry !== undefined) return checkKafka(entry, epoch, sequenceFirst, recordCount)
-      // For a recent producer, this batch must have overtaken the first one. An older producer may have expired, so admit its batch.
+      // An unknown producer must start at sequence 0, unless its id is old enough that its state may have expired.
       const mayHaveExpired = dateMs !== undefined && !isRecentKafkaProducer(id, dateMs)
       return sequenceFirst === 0 || mayHaveExpired ? ADMIT : UNKNOWN_PRODUCER
     }
@@ -89,8 +89,8 @@ export class ProducerTable {
   }
 
   /**
-   * Records a staged or recovered batch. Only the latest batches below `acknowledgedOffset` are retained. All unacknowledged batches are
-   * retained, so that a duplicate is never acknowledged before its original.
+   * Records a staged or recovered batch. Of the batches below `acknowledgedOffset`, only the latest are retained. All unacknowledged
+   * batches are retained, so that a duplicate is never acknowledged before its original.
    */
   add(
     id: number,
@@ -139,7 +139,7 @@ export class ProducerTable {
     }
   }
 
-  /** Counts a new Kafka producer. At the limit, first evicts the quarter that has been idle longest. */
+  /** Counts a new Kafka producer. At the limit, first evicts the 25% of Kafka producers that have been idle longest. */
   #makeRoomForKafka(acknowledgedOffset: number): void {
     if (this.#kafkaCount >= KAFKA_PRODUCERS_MAX) {
       const kafka = [...this.#entries].filter(([id, { epoch }]) => isKafkaProducer(id, epoch))

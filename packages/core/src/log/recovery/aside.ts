@@ -24,7 +24,7 @@ export class Aside {
     try {
       copyFile(this.#fs, from, to)
     } catch (error) {
-      // A partial copy is useless, and may have used the last free space.
+      // Remove the partial copy, which is useless and may have taken up the last free space.
       removeQuietly(this.#fs, to)
       throw error
     }

@@ -117,7 +117,7 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
   const isSegment = new Set([...trimmed, ...bases])
   // Remove the files that an interrupted removal left without a segment.
   for (const base of basesWithSuffix(names, GAPS_SUFFIX)) {
-    // Another thread may be removing the files below the first segment right now.
+    // If the partition is in use, leave the files below the first segment alone, since another thread may be removing them.
     const mayRemove = options.isExclusive || base >= (bases[0] ?? 0)
     if (!isSegment.has(base) && mayRemove) removeIfExists(fs, path.join(directory, gapsFileName(base)))
   }
@@ -169,7 +169,7 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
       if (result.open === undefined) segment.file.close()
     }
   }
-  // The orphans' offsets are now recorded as gaps, provided that a segment exists to hold them.
+  // Drop the orphaned indexes, whose offsets are now recorded as gaps. Keep them if there is no segment to hold the gaps.
   if (options.mode === 'skip' && bases.length > 0) dropOrphans(options, bases, orphans)
   // With no segment to hold a gap, move the first offset up to the next offset.
   if (bases.length === 0 && result.offsetNext > result.offsetFirst) beginAt(options, result)
@@ -401,7 +401,7 @@ function gapAtEnd(segment: RecoveringSegment, { position, offsetNext, damage }: 
   return { positionFrom: position, positionTo, offsetFrom: offsetNext, offsetTo: Math.max(offsetTo, offsetNext) }
 }
 
-/** Saves the segment's gaps. This runs before the seal, so that a reader that finds the segment sealed also finds its gaps. */
+/** Saves the segment's gaps. This runs before the seal, so that any reader of the sealed segment also sees its gaps. */
 function saveGaps({ options: { fs, directory }, base }: RecoveringSegment, gaps: SegmentGaps): void {
   const exists = fs.exists(path.join(directory, gapsFileName(base)))
   if (gaps.gaps.length > 0) {
@@ -435,7 +435,7 @@ function resume(
   const { fs, directory } = options
   const index = path.join(directory, indexFileName(base))
   if (fs.exists(index)) fs.remove(index)
-  // After a truncation, new writes could reach the same end offset, and the stale snapshot would then look valid.
+  // Remove the stale snapshot. After a truncation, new writes could reach the same end offset, and it would then look valid.
   const producers = path.join(directory, producersFileName(base))
   if (fs.exists(producers)) fs.remove(producers)
   fs.syncDirectory(directory)

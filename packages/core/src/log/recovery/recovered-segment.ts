@@ -42,7 +42,7 @@ export interface RecoveryOptions {
   mayBeUnsynced?: boolean
   /** The source of `acknowledged`, for error messages. Defaults to the namespace's watermarks file. */
   acknowledgedFile?: string
-  /** Whether the data that mode `tail` will truncate has already been preserved. */
+  /** Whether a copy has already been saved of the data that mode `tail` will truncate. */
   isKept?: boolean
   /** The base offsets of sealed segments to rescan and reindex, even though they have an index. */
   suspects?: ReadonlySet<number>

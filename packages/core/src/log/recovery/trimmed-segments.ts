@@ -33,15 +33,15 @@ export function excludeTrimmed(
   const suspect = bases.findIndex((base) => context.suspects?.has(base))
   const count = countTrimmed(bases, suspect === -1 ? forgettable : Math.min(forgettable, suspect), offsetFirst)
   const trimmed = bases.splice(0, count)
-  // An index below the first segment is being removed, perhaps by another thread right now.
+  // Also ignore any index below the first segment, since another thread may be removing it right now.
   for (const base of sealed)
     if (trimmed.includes(base) || (!context.isExclusive && base < (bases[0] ?? 0))) sealed.delete(base)
   return { offsetFirst, producersSince, trimmed }
 }
 
 /**
- * A trim records the new first offset before it removes segments, so a log that begins later has lost segments. Mode `strict` throws.
- * The other modes make the actual start the first offset.
+ * Checks that the first segment does not start after the recorded first offset. If it does, segments were lost, because a trim records the
+ * offset before it removes any. Mode `strict` then throws, and the other modes advance the first offset to that segment.
  */
 export function requireFirst({ fs, directory, mode }: Context, base: number | undefined, offsetFirst: number): void {
   if (base === undefined || base <= offsetFirst || !fs.exists(path.join(directory, STATE_FILE))) return

@@ -47,7 +47,7 @@ export function removeOldest(fs: FileSystem, directory: string, bases: readonly 
     removeIfExists(fs, path.join(directory, nextIndexFileName(base)))
   }
   fs.syncDirectory(directory)
-  // This must follow the sync. Until then, a power failure may bring back segments that need an earlier `.producers` file.
+  // Remove older `.producers` files only after the sync. Until then, a power failure may bring back segments that need them.
   for (const base of basesWithSuffix(fs.list(directory), PRODUCERS_SUFFIX)) {
     if (base < bases[bases.length - 1]) removeIfExists(fs, path.join(directory, producersFileName(base)))
   }
@@ -148,7 +148,7 @@ export function sealUnlessTrimmed(
     if (systemErrorCode(error) !== 'ENOENT' || !isTrimmed()) throw error
   }
   if (!isTrimmed() || fs.exists(path.join(directory, segmentFileName(rolled.baseOffset)))) return isSealed
-  // The segment may have been removed before its index was written, leaving an orphan.
+  // Remove any orphaned index, because the segment may have been removed just before its index was written.
   removeOldest(fs, directory, [rolled.baseOffset])
   return true
 }

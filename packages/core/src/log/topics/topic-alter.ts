@@ -32,7 +32,7 @@ export function alteredTopicConfig(
     throw refused(
       `${described(name, user)}, and more partitions would separate keys from their state; keep ${existing.partitions}`,
     )
-  // Keys would move to other partitions, and compaction would never remove the old values that they leave behind.
+  // A compacted topic cannot gain partitions: keys would move, and compaction would never remove their values from the old partitions.
   if (existing.cleanup === 'compact' || config.cleanup === 'compact')
     throw refused(
       `${topic} is compacted, and keys that move to a new partition would keep their old values, even after a tombstone; copy its records into a new topic with more partitions`,

@@ -11,7 +11,7 @@ export const SETTINGS_BYTES_MAX = 64 * 1024
 /** `unchecked` means that the file was written by a version without checksums. */
 export type SettingsCheck = 'sound' | 'unchecked' | 'damaged'
 
-/** The settings file's version. It is higher with `durability: 'store'`, so that older releases report the version, not corruption. */
+/** The settings file's version. `durability: 'store'` raises it, so that older releases report an unknown version rather than corruption. */
 export const settingsVersion = (config: object): number =>
   'durability' in config && config.durability === 'store' ? FORMAT_VERSION + 1 : FORMAT_VERSION
 

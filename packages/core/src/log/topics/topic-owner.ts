@@ -163,7 +163,7 @@ export function requireSafeSettings(name: string, owner: TopicOwner, request: To
   if (field !== undefined)
     throw ownedTopicError(name, owner, field === 'cleanup' ? "cleanup: 'compact'" : 'a retention', field)
   const { durability } = request
-  // The owner's own request only passes on the log's default. Stored states must be synced, because they replace trimmed events.
+  // Allow the owner's own request, which merely repeats the log's default. Stored states must be synced, as they replace trimmed events.
   if (request.owner !== undefined || durability === undefined || isSynced(durability)) return
   if (durability !== 'none' && owner !== 'states') return
   throw new WalrusError(

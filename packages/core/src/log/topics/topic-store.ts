@@ -140,8 +140,8 @@ export class TopicStore {
   }
 
   /**
-   * Renaming a topic's directory renames the topic. But on a case-insensitive file system, as on most Macs, several names lead to the
-   * same directory, and two writers would share its files.
+   * Throws unless a directory has exactly this name, as it does if the topic was renamed. On a case-insensitive file system, as on most
+   * Macs, several names lead to the same directory, and two writers would share its files.
    */
   #requireOwn(name: string, other: string): void {
     if (this.#fs.list(this.#directory).includes(name)) return
@@ -207,7 +207,7 @@ export class TopicStore {
     try {
       if (!this.#fs.exists(mark)) this.#fs.open(mark, 'create').close()
     } catch (error) {
-      // Deleting a topic must work on a full disk.
+      // Go without the marker if the disk is full, because deleting a topic must still work then.
       if (!isDiskFull(error)) throw error
     }
   }
@@ -338,7 +338,7 @@ export function newTopicConfig(
 export function changedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicConfig {
   const config = mergedTopicConfig(existing, request)
   const { name, partitions, initialPartitions = partitions } = existing
-  // Keys may have moved to other partitions, and compaction would never remove the old values that they left behind.
+  // Refuse compaction once partitions have been added: keys may have moved, and their values in the old partitions would never be removed.
   if (config.cleanup === 'compact' && existing.cleanup !== 'compact' && initialPartitions < partitions) {
     throw new WalrusError(
       'INVALID_ARGUMENT',

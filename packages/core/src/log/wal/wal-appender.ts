@@ -84,7 +84,7 @@ export class WalAppender {
     try {
       current.file.close()
     } catch {
-      // Safe to ignore, because every frame that matters has been synced.
+      // A failed close is safe to ignore, because every frame that matters has been synced.
     }
   }
 
@@ -102,7 +102,7 @@ export class WalAppender {
     this.#kept.clear()
   }
 
-  /** Removes the retired files, without a sync. If a file reappears, it holds only obsolete entries and bytes that the segments have. */
+  /** Removes the retired files, without a sync. A file that reappears is harmless: its entries are obsolete or already in the segments. */
   removeRetired(): void {
     while (this.hasRetired) {
       const [name] = this.#retired

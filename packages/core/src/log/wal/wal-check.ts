@@ -19,7 +19,7 @@ export class WalCheck {
   problemOf(directory: string): (WalProblem & { isLost: boolean }) | undefined {
     const held = ticketIfReadable(this.#fs, directory)
     if (!held?.isCurrent || this.#compare(directory, held.ticket) === undefined) return undefined
-    // Check again, because a live writer may have issued or cleared the ticket since its files were read. Not every system can detect one.
+    // Check again: a live writer, which not every system can detect, may have issued or cleared the ticket since its files were read.
     this.#contents.delete(writerOf(held.ticket))
     const problem = this.#compare(directory, held.ticket)
     const after = ticketIfReadable(this.#fs, directory)

@@ -6,7 +6,7 @@ import { Region } from '../../format/region.js'
 import { decodeWalFile, WAL_FILE_BYTES_MAX, type WalEntry } from '../../format/wal-file.js'
 import type { FileSystem } from '../../storage/file-system.js'
 
-/** A folder in the namespace's directory. No version has allowed a topic name to begin with a dot. */
+/** The WAL's folder in the namespace's directory. It cannot clash with a topic, since no version has allowed topic names to begin with a dot. */
 export const WAL_FOLDER = '.wal'
 
 /** A ticket is `writer * TICKETS_PER_WRITER + serial`, so it identifies the files that hold its entries. */
@@ -47,7 +47,7 @@ export interface WalContents {
   damage: { file: string; position: number }[]
 }
 
-/** How often to try reading the files. A live writer may replace a file between the listing and the read. */
+/** The maximum number of attempts to read the files. A live writer may replace a file between the listing and the read. */
 const ATTEMPTS_MAX = 8
 
 /** Reads a writer's files. With `ticket`, keeps only that ticket's writes. Throws `FORMAT_VERSION`. */

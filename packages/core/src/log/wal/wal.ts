@@ -50,7 +50,7 @@ export interface WalCounts {
 
 const CHECKPOINT_BYTES = WAL_FILE_BYTES_MAX / 2
 const CHECKPOINT_MS = 10_000
-/** The number of concurrent syncs in a checkpoint. It leaves one of libuv's four threads free for the WAL's own sync. */
+/** The number of concurrent syncs in a checkpoint. This leaves one of libuv's four threads free for the WAL's own sync. */
 const CHECKPOINT_SYNCS = 3
 /** The default for `scoreToEnter`. Entering and leaving the WAL costs four syncs, which is not worthwhile for a short burst. */
 const SCORE_TO_ENTER = 8
@@ -274,7 +274,7 @@ export class Wal {
     }
   }
 
-  /** Handles a failed frame. No append fails, because the segments hold the same data. Each partition syncs them and leaves the WAL. */
+  /** Handles a failed frame. No append fails, because the segments hold the same data: each partition syncs its segments and leaves the WAL. */
   #fail(error: unknown): void {
     this.#report(error)
     this.#files.discardFrame()
