@@ -283,8 +283,7 @@ export class PartitionLog {
     this.#open = undefined
     if (this.#options.onRolled) this.#options.onRolled(rolled)
     else sealIfRoom(this.#options.fs, this.directory, rolled, this.#options.now())
-    // If the last segment was over half full, preallocate the new one in a single step, since every extra step would have to wait for
-    // syncs.
+    // If the last segment was over half full, preallocate the new one in one step, since every extra step would wait for syncs.
     this.#openSegment(2 * rolled.dataBytes > this.#options.segmentBytes ? this.#options.segmentBytes : 0)
   }
 
