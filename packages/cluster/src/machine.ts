@@ -123,7 +123,7 @@ export type Actors = Pick<ActorSystem, 'spawn' | 'watch' | 'stop' | 'kill' | 'in
 function idleMs(): number {
   const cores = cpus()
   if (availableParallelism() >= cores.length) return cores.reduce((sum, { times }) => sum + times.idle, 0)
-  // A container may be limited to some of the host's cores. Assume that no other process uses them.
+  // A container may be limited to some of the host's cores. Assume that no other process uses those cores.
   const { user, system } = process.cpuUsage()
   return availableParallelism() * performance.now() - (user + system) / 1000
 }

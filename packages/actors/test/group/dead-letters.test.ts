@@ -18,7 +18,7 @@ interface Letter {
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 
-/** Creates a topic and its dead-letter topic. A letter's value is its sequence number in the order of `put`. */
+/** Creates a topic and its dead-letter topic. `put` adds dead letters, whose values are consecutive numbers. */
 async function scene(options: TopicOptions = {}, walrus: Walrus = logOf()) {
   const origin = await walrus.topic<number>(newName(), { codec: 'json' })
   const letters = await walrus.topic<number>(`${origin.name}.dead`, { codec: 'json', ...options })
@@ -67,19 +67,22 @@ describe('dead letters', () => {
     [{ ends: [2, 1] }, [0, 1, 3]],
     [{ ends: [1] }, [0]],
     [{ key: 'a', error: 'timeout' }, [3]],
-  ])('matching %j are listed, redriven or discarded, and the others stay pending', async (filter, chosen) => {
-    const { letters, put, redriven } = await scene({ partitions: 2 })
-    const others = range(5).filter((value) => !chosen.includes(value))
-    await put(MIXED)
-    expect(await pendingOf(letters, filter)).toEqual(chosen)
-    expect(await letters.discard(filter)).toEqual({ discarded: chosen.length, skipped: 0 })
-    expect([await pendingOf(letters), await redriven()]).toEqual([others, []])
-    if (chosen.length > 0) await letters.resetGroup('walrus-redrive', { to: 'start' })
-    expect(await letters.redrive(filter)).toEqual({ redriven: chosen.length, skipped: 0 })
-    expect([await pendingOf(letters), await redriven()]).toEqual([others, chosen])
-  })
+  ])(
+    'that match the filter %j are listed, redriven or discarded, and the others stay pending',
+    async (filter, chosen) => {
+      const { letters, put, redriven } = await scene({ partitions: 2 })
+      const others = range(5).filter((value) => !chosen.includes(value))
+      await put(MIXED)
+      expect(await pendingOf(letters, filter)).toEqual(chosen)
+      expect(await letters.discard(filter)).toEqual({ discarded: chosen.length, skipped: 0 })
+      expect([await pendingOf(letters), await redriven()]).toEqual([others, []])
+      if (chosen.length > 0) await letters.resetGroup('walrus-redrive', { to: 'start' })
+      expect(await letters.redrive(filter)).toEqual({ redriven: chosen.length, skipped: 0 })
+      expect([await pendingOf(letters), await redriven()]).toEqual([others, chosen])
+    },
+  )
 
-  test('are counted by topic, group and error, within limit and examineMax', async () => {
+  test('are counted by topic, group and error, and the listing respects limit and examineMax', async () => {
     const { origin, letters, put } = await scene({ partitions: 2 })
     await put(MIXED)
     await letters.producer({ partition: 1 }).append(-1)
@@ -108,7 +111,7 @@ describe('dead letters', () => {
     expect([await pendingOf(letters), await redriven()]).toEqual([[], [1]])
   })
 
-  test('are left unchanged if the filter is invalid, and their group cannot be paused', async () => {
+  test('are left unchanged if the filter is invalid, and the walrus-redrive group that tracks them cannot be paused', async () => {
     const { letters, put } = await scene({ partitions: 2 })
     await put(MIXED)
     const bad = [{ error: '' }, { offset: 1 }, { partition: 2 }, { ends: [-1] }, { key: 1 }, { keys: 'a' }]
@@ -149,7 +152,7 @@ describe('dead letters', () => {
     expect(await redriven()).toEqual([2, 3, 4, 5])
   })
 
-  test('may be pending in at most 49,000 separate ranges, which survive a restart', async () => {
+  test('are tracked in at most 49,000 separate offset ranges, and those ranges survive a restart', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const { letters, put } = await scene({}, walrus)

@@ -74,7 +74,7 @@ test.each([
   [1000, ['x@0', 'suspect@1000', 'y@2000']],
   [100_000, ['x@0', 'suspect@30000', 'y@100000']],
 ])(
-  "a record suspected of causing a crash waits a limited time for another consumer's calls (%i ms per call)",
+  "the retry of a record suspected of causing a crash waits only a limited time for another consumer's calls to end (%i ms per call)",
   (callMs, expected) =>
     withTestKit(async (kit) => {
       const topicOf = (name: string) => kit.walrus.topic<string>(name, { codec: 'utf8' })

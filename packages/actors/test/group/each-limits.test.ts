@@ -30,7 +30,7 @@ describe('timeoutMs', () => {
       const consumer = topic.consumer('g', { follow: false })
       const deliver = recording(calls, ({ value }, context) => {
         contexts.push(context)
-        // The first call succeeds too late, while the second runs.
+        // The first attempt succeeds after its timeout, while the second attempt is running.
         return value === 'a1' && kit.sleep(1500)
       })
       await kit.until(consumer.each(deliver, { timeoutMs: 1000, retryMs: [0], deadLetters: 'dead' }))

@@ -31,7 +31,7 @@ async function append(topic: Topic<string>, values: string[]): Promise<void> {
   await Promise.all(values.map((value) => producer.append(value, { key: value[0] })))
 }
 
-/** A handler for `each` whose calls are finished by the test. */
+/** A handler for `each`. The test decides when each call finishes. */
 class Calls {
   readonly begun: string[] = []
   readonly signals: AbortSignal[] = []
@@ -70,7 +70,7 @@ async function rest(topic: Topic<string>, group = 'g'): Promise<string[]> {
   return delivered
 }
 
-describe('each', () => {
+describe('consumer.each()', () => {
   test('delivers all records in order and, with follow: false, ends and closes its consumer', async () => {
     const topic = await topicOf(['a1', 'a2', 'b1', 'a3', 'c1'])
     expect(await rest(topic)).toEqual(['a1', 'a2', 'b1', 'a3', 'c1'])
@@ -125,7 +125,7 @@ describe('each', () => {
     await running
   })
 
-  test('retries a record, dead-letters it with its origin and error, and then continues with its key', async () => {
+  test('retries a record, dead-letters it with its origin and error, and then continues with the next record of the same key', async () => {
     const topic = await topicOf(['b1'])
     await topic.producer().append('a1', { key: 'a', headers: { trace: 7 }, timestamp: 1234 })
     await append(topic, ['a2'])
@@ -180,7 +180,7 @@ describe('each', () => {
     await Promise.all([consumer.close(), running])
   })
 
-  test('gives each call its own signal, which can abort only while the call runs, even if the signal is first accessed later', async () => {
+  test('gives every call its own signal, which is aborted only if the call is still running, no matter when the signal is first accessed', async () => {
     const topic = await topicOf(['a', 'b', 'c', 'd'])
     const contexts: DeliveryContext[] = []
     const consumer = topic.consumer('g')
@@ -339,7 +339,7 @@ describe('each', () => {
     expect((await groupOf(topic)).deliveries).toMatchObject({ retrying: 9001 })
   })
 
-  test('redelivers a few waiting records intact, even if 16 MiB of handled records lie between them', async () => {
+  test('redelivers a few waiting records intact, even if they are separated by 16 MiB of handled records', async () => {
     const topic = await topicOf(['a1'])
     await sendAll(topic.producer(), Array(9000).fill('x'.repeat(2000)))
     await topic.producer().flush()
@@ -383,7 +383,7 @@ describe('each', () => {
     expect(calls.signals[0].aborted).toBe(true)
   })
 
-  test('names an invalid option in its error and leaves the group, and refuses other calls on its consumer', async () => {
+  test('rejects an invalid option by name and leaves the group, and while running blocks other calls on its consumer', async () => {
     const topic = await topicOf(['a1'])
     const wrong = { parallel: 0, order: 'time', retryMs: [1, -1], deadLetters: topic.name, retries: 3 }
     for (const [field, value] of Object.entries(wrong)) {
@@ -420,7 +420,7 @@ describe('redrive', () => {
     return shared().topic(deadLetters)
   }
 
-  test('appends each letter once to its original partition, and only the group that failed it receives it', async () => {
+  test('appends each dead letter once to its original partition, and only the group that failed to handle it receives it', async () => {
     const topic = await topicOf([], 2)
     await topic.producer({ partition: 1 }).appendBatch(['a1', 'a2', 'a3'], { key: 'a', headers: { trace: 7 } })
     const letters = await deadLetterAll(topic)
@@ -476,7 +476,7 @@ describe('redrive', () => {
     expect(delivered).toEqual([stored])
   })
 
-  test('refuses and keeps a letter whose topic is deleted or compacted', async () => {
+  test('refuses to redrive a dead letter whose original topic is deleted or compacted, and keeps the letter', async () => {
     const topic = await topicOf(['a1'])
     const letters = await deadLetterAll(topic)
     await shared().topic(topic.name, { cleanup: 'compact' })

@@ -70,7 +70,7 @@ describe("with checkpoint: 'each', no record is repeated or skipped", () => {
   })
 })
 
-test('a cursor that points before the first offset is moved there with an event, even if another topic has corrupt settings', async () => {
+test('a cursor that is before the first offset is moved to that offset and an event is emitted, even if another topic has corrupt settings', async () => {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)
   const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentEntries: 2 })
@@ -94,7 +94,7 @@ test('a cursor that points before the first offset is moved there with an event,
   ])
 })
 
-test('a corrupt cursor log fails consumers, but not producers', async () => {
+test('a corrupt cursor log causes consumers to fail, but not producers', async () => {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)
   const topic = await walrus.topic<string>('t', { codec: 'utf8' })
@@ -117,7 +117,7 @@ test('a corrupt cursor log fails consumers, but not producers', async () => {
 test('a consumer that failed to join its group joins on the next call', async () => {
   const { topic } = await openFaulty(temporaryDirectory())
   await topic.producer().append('0')
-  // Create the cursor log first, so that the fault hits a write to it.
+  // Create the cursor log first, so that the injected fault affects a write to that log.
   await topic.consumer('first').lag()
   let fired = 0
   for (let at = 1; at < 40; at++) {

@@ -32,8 +32,8 @@ async function topicOf(partitions: number): Promise<Topic<string>> {
   return topic
 }
 
-describe('each', () => {
-  test('continues with a partition whose revocation was cancelled while a call ran', async () => {
+describe('consumer.each()', () => {
+  test('keeps consuming a partition whose revocation was cancelled while a call was running', async () => {
     const topic = await topicOf(1)
     await topic.producer().append('next')
     const begun: string[] = []
@@ -57,7 +57,7 @@ describe('each', () => {
     await Promise.all([consumer.close(), running])
   })
 
-  test('aborts the signals of a partition that it has lost, and no others', async () => {
+  test('aborts only the signals of the calls for a partition that it has lost', async () => {
     const topic = await topicOf(2)
     const signals: AbortSignal[][] = []
     const consumer = topic.consumer('g')
@@ -127,7 +127,7 @@ describe('a consumer whose partition is still held by another member', () => {
     read: (consumer) => consumer.read(),
   }
 
-  test.each(Object.keys(jobs))('waits for the partition in %s with follow: false', async (job) => {
+  test.each(Object.keys(jobs))('waits for the partition in %s, even with follow: false', async (job) => {
     const { holder, newcomer, asked } = await contested()
     const done = jobs[job](newcomer)
     await asked()
@@ -146,7 +146,7 @@ describe('a consumer whose partition is still held by another member', () => {
     await holder.close()
   })
 
-  test('waits for the partition in seek', async () => {
+  test('waits for the partition before it completes a seek', async () => {
     const { holder, newcomer, asked } = await contested()
     const sought = newcomer.seek('start')
     await asked()

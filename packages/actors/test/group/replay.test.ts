@@ -25,7 +25,7 @@ async function scanned(topic: Topic<number>, range: { from?: number; to?: number
 
 const cursorOf = async (topic: Topic<number>): Promise<number> => (await topic.describeGroup('g')).partitions[0].cursor
 
-describe.each(['a loop', 'each', 'read'])('the to option of a consumer, in %s', (how) => {
+describe.each(['a loop', 'each', 'read'])('the "to" option of a consumer, used with %s', (how) => {
   async function consume(topic: Topic<number>, to?: number): Promise<number[]> {
     const values: number[] = []
     await using consumer = topic.consumer('g', to === undefined ? { follow: false } : { to })
@@ -40,7 +40,7 @@ describe.each(['a loop', 'each', 'read'])('the to option of a consumer, in %s', 
     return values
   }
 
-  test('stops inside a batch or at its end, leaves the cursor there, and never moves it back', async () => {
+  test('stops the consumer inside a batch or at the end of one, leaves the cursor there, and never moves the cursor back', async () => {
     const topic = await thirty()
     expect([await consume(topic, 0), await cursorOf(topic)]).toEqual([[], 0])
     expect([await consume(topic, 13), await cursorOf(topic)]).toEqual([numbers(0, 13), 13])
@@ -49,7 +49,7 @@ describe.each(['a loop', 'each', 'read'])('the to option of a consumer, in %s', 
     expect([await consume(topic, 99), await cursorOf(topic)]).toEqual([numbers(20, 30), 30])
   })
 
-  test('stops at an offset that compaction has removed, as a read and a scan do', async () => {
+  test('stops the consumer even at an offset that compaction has removed, as it does for a read or a scan', async () => {
     const topic = await open({ segmentEntries: 6, durability: 'disk' })
     await using producer = topic.producer()
     for (const keys of ['abxxcx', 'xdefgh', 'i']) {
@@ -83,7 +83,7 @@ describe.each(['a loop', 'each', 'read'])('the to option of a consumer, in %s', 
   })
 })
 
-test('a read stops inside a batch, and the slices of a scan report the offsets that they cover', async () => {
+test('a read can stop in the middle of a batch, and the slices of a scan report the offsets that they cover', async () => {
   const topic = await thirty({ segmentEntries: 10 })
   expect((await readAll(topic, { from: 7, to: 23 })).map(({ value }) => value)).toEqual(numbers(7, 23))
   const slices = await scanned(topic, { from: 7, to: 23 })
@@ -92,7 +92,7 @@ test('a read stops inside a batch, and the slices of a scan report the offsets t
   expect(await scanned(topic, { from: 99 })).toEqual([])
 })
 
-test('the to option cannot be combined with follow or positions, and a name over 255 characters is rejected', async () => {
+test('the "to" option cannot be combined with "follow" or "positions", and a name over 255 characters is rejected', async () => {
   const topic = await open()
   await expectRefusal(() => topic.read({ to: 1, follow: true }), 'INVALID_ARGUMENT', { field: 'follow' })
   await expectRefusal(() => topic.read({ to: 1, positions: [] }), 'INVALID_ARGUMENT', { field: 'positions' })

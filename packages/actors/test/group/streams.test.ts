@@ -8,7 +8,7 @@ import { newName, sharedLog } from '../shared-log.js'
 
 const shared = sharedLog()
 
-/** More records than streams buffer before they apply backpressure. */
+/** More records than a stream buffers before it applies backpressure. */
 const COUNT = 36
 
 /** Accepts order numbers one at a time, asynchronously, and rejects one of them. */
@@ -115,7 +115,7 @@ describe('a record that fails in a Node stream', () => {
     expect(await nextAfter(topic, way, COUNT, { follow: false, checkpoint: 'manual' })).toBe(undefined)
   })
 
-  test('is redelivered with all records since the last commit, however many a transform buffers', async () => {
+  test('is redelivered with all records since the last commit, no matter how many records a transform stream has buffered', async () => {
     const topic = await orders()
     const collected: number[] = []
     const collect = new Transform({
@@ -148,7 +148,7 @@ describe('a record that fails in a Node stream', () => {
   })
 })
 
-test('a pipeline that is aborted during a write does not mark a record as handled once a later loop has received it', async () => {
+test('when a write finishes after its pipeline was aborted, it does not mark the record as handled if a new loop has already received that record', async () => {
   const topic = await orders()
   const consumer = topic.consumer('g')
   const stop = new AbortController()
@@ -201,7 +201,7 @@ test('a pipeline over a consumer leaves no listeners behind, however it ends', a
   }
 })
 
-test('a consumer used as an unsupported kind of stream throws an error that suggests for await', async () => {
+test('using a consumer as an unsupported kind of stream throws an error that suggests a "for await" loop', async () => {
   const consumer = (await orders()).consumer('g')
   expect(() => Duplex.from(consumer)).toThrow(/for await/)
   expect(() => Reflect.get(consumer, 'on').call(consumer, 'data', () => {})).toThrow(/for await/)

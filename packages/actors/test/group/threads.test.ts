@@ -74,7 +74,7 @@ describe('consumers of one group in several threads', () => {
   ] as const
 
   test.each(cases)(
-    'share the partitions as they join, leave and are killed under load, with checkpoint %j',
+    'share the partitions while consumers join, leave and are killed under load, with checkpoint %j',
     async (checkpoint, repeatsMax) => {
       const random = randomOf(`consumers ${JSON.stringify(checkpoint)}`)
       const topic = await newTopic({ segmentBytes: 64 << 10 })
@@ -140,7 +140,7 @@ describe('consumers of one group in several threads', () => {
     await append(topic, 0, 80)
     const [first, second] = [topic.consumer('g'), topic.consumer('g')]
     expect(await first.lag()).toBe(80)
-    // The first consumer has nothing in flight, so it releases the second one's partitions without another read.
+    // The first consumer has nothing in flight, so it hands partitions over to the second without waiting for its own next read.
     while ((await second.lag()) < 40) await new Promise((resolve) => setImmediate(resolve))
     expect(await first.lag()).toBe(40)
     const mine = await first.read()

@@ -78,7 +78,7 @@ function uncovered(ranges: readonly Range[], end: number): Range[] {
 }
 
 test.each(['each', { every: 7 }, 'manual'] as const)(
-  'no record is skipped silently while members join, leave and die amid trims, retention and gaps: checkpoint %j',
+  'no record is skipped silently while members join, leave and die and the log has trims, retention and gaps (checkpoint %j)',
   async (checkpoint) => {
     const random = randomOf(`trimmed ${JSON.stringify(checkpoint)}`)
     const directory = temporaryDirectory()

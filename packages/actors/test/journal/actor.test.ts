@@ -113,14 +113,14 @@ function watched<Value>(promise: Promise<Value>): { value?: Value; error?: Error
 }
 
 describe('replies', () => {
-  test('are sent in order once the events are durable, including replies to later commands and queries', async () => {
+  test('are sent in order once the events are durable, and replies to later commands and queries wait as well', async () => {
     const { system, log, account } = await open()
     log.isAutomatic = false
     const first = watched(account.ask.deposit(5))
     const second = watched(account.ask.deposit(6))
     const asked = watched(account.ask.balance())
     await system.run()
-    // All three were handled, and the second saw the first one's event in the state.
+    // All three messages were handled, and the second saw a state that included the first one's event.
     expect(log.appends.map(({ values }) => values)).toEqual([[{ deposited: 5 }], [{ deposited: 6 }]])
     expect([first, second, asked]).toEqual([{}, {}, {}])
     const [one, two] = log.appends
@@ -151,7 +151,7 @@ describe('replies', () => {
     const [one, two] = log.appends
     one.complete()
     await system.run()
-    // Its own event is durable, but the balance that it read also includes the second event.
+    // The slow command's own event is durable, but the balance that it read also includes the second event.
     expect([slow, second]).toEqual([{}, {}])
     two.complete()
     await system.run()
@@ -159,7 +159,7 @@ describe('replies', () => {
   })
 
   test.each(['depositAndLook', 'depositAndLookLater'] as const)(
-    'that a persist callback computes from the current state wait until that state is durable: %s',
+    'computed from the current state in a persist callback are held until that state is durable: %s',
     async (command) => {
       const { system, log, account } = await open()
       log.isAutomatic = false
@@ -306,7 +306,7 @@ describe('a handler that throws', () => {
     await expect(system.until(account.ask.fail(5))).rejects.toMatchObject({ code: 'ACTOR_FAILED' })
     expect(await system.until(account.ask.deposit(1))).toBe(2)
     expect(system.nowMs).toBe(0)
-    // Exceed the limit on pending appends, which pauses the actor. It must resume after that pause too.
+    // Exceed the limit on pending appends, which pauses the actor. The actor must resume after that pause too.
     log.isAutomatic = false
     const asks = Array.from({ length: 1_500 }, () => account.ask.deposit(1))
     await system.run()
@@ -444,7 +444,7 @@ describe('recovery', () => {
     expect(reason.cause.cause).toMatchObject({ message: 'two' })
   })
 
-  test('from snapshots yields the same state as replaying the events, at any snapshot interval', async () => {
+  test('from a snapshot yields the same state as replaying all events, at any snapshot interval', async () => {
     for (const snapshotEvery of [1, 2, 3, 7, Number.POSITIVE_INFINITY]) {
       const log = new TestLog()
       let balance = 0

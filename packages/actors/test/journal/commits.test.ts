@@ -39,7 +39,7 @@ function* permutations(left: readonly number[]): Generator<number[]> {
   }
 }
 
-test('replies stay in order, reflect only durable events and stop at a failure, however the appends complete or fail', () => {
+test('replies stay in order, reflect only durable events and stop at a failure, no matter how the appends complete or fail', () => {
   const COMMANDS = 4
   const numbers = Array.from({ length: COMMANDS }, (_, number) => number)
   let runs = 0

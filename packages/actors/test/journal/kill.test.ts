@@ -19,7 +19,7 @@ interface Counting {
 
 type Answer = Counted & { actor: string; error?: string; code?: string }
 
-/** The two tests together cover each kind of journal in each placement. */
+/** Together, the two tests run each kind of journaled actor in both placements. */
 const PLACEMENTS = { os: ['pinned', 'shared'], disk: ['shared', 'pinned'] } as const
 
 test.each(['os', 'disk'] as const)(

@@ -60,7 +60,7 @@ test('a failed actor recovers on its own thread, and loses no acknowledged event
     const failing = ref.ask.fail()
     const queued = Array.from({ length: 50 }, () => ref.ask.add())
     await expectRefusal(failing, 'ACTOR_FAILED')
-    // The commands before the failing one were answered first.
+    // The commands sent before the failing command were answered before the actor failed.
     acknowledged = Math.max(acknowledged, ...(await Promise.all(asks)).map(({ last }) => last))
     const later = await Promise.all(queued)
     expect(later.map(({ last }) => last)).toEqual(later.map((_state, index) => acknowledged + 1 + index))
@@ -69,7 +69,7 @@ test('a failed actor recovers on its own thread, and loses no acknowledged event
   expect((await ref.ask.look()).last).toBe(999)
 })
 
-test('many commands share a sync', async () => {
+test('concurrent commands share disk syncs instead of needing one each', async () => {
   const walrus = await openLog(temporaryDirectory(), { durability: 'disk' })
   const ref = await spawn(walrus)
   await ref.ask.look()

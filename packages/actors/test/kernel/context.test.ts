@@ -104,7 +104,7 @@ describe('the stash', () => {
       },
     }))
 
-  it('defers messages, and they are later handled and answered before the messages in the mailbox', async () => {
+  it('holds deferred messages, which are later handled and answered ahead of those in the mailbox', async () => {
     const system = open(2)
     const log: number[] = []
     const { tell, ask } = system.refIn(0, system.spawnIn(1, store(log)))
@@ -331,7 +331,7 @@ describe('async handlers', () => {
     expect(most).toBe(3)
   })
 
-  it('that are running concurrently all have their asks rejected if one fails and the actor restarts', async () => {
+  it('that are running concurrently all have their asks rejected when one of them fails and the actor restarts', async () => {
     const system = open()
     const gates: ((error?: Error) => void)[] = []
     const ref = system.spawn(
@@ -378,48 +378,51 @@ describe('async handlers', () => {
   })
 })
 
-describe('forward', () => {
+describe('context.forward()', () => {
   it.each([
     { to: 0, by: 0 },
     { to: 1, by: 0 },
     { to: 0, by: 1 },
     { to: 2, by: 1 },
-  ])('passes a message from thread $by to thread $to, which replies to the sender', async ({ to, by }) => {
-    const system = open(3)
-    interface Worker {
-      work(n: number): number
-      fail(): void
-    }
-    const worker = system.spawnIn(
-      to,
-      defineActor<Worker>(() => ({
-        work: (n) => n * 2,
-        fail() {
-          throw new Error('broken')
-        },
-      })),
-    )
-    const front = system.spawnIn(
-      by,
-      defineActor<Worker, ActorRef<Worker>>(({ args, forward }) => ({
-        work(n) {
-          forward(args)
-          return -n
-        },
-        async fail() {
-          await Promise.resolve()
-          forward(args)
-        },
-      })),
-      { args: system.refIn(by, worker) },
-    )
-    const ref = system.refIn(0, front)
-    expect(await system.until(ref.ask.work(4))).toBe(8)
-    await expect(system.until(ref.ask.fail())).rejects.toMatchObject({
-      code: 'ACTOR_FAILED',
-      cause: { message: 'broken' },
-    })
-  })
+  ])(
+    'passes a message from an actor in thread $by to an actor in thread $to, which replies to the original sender',
+    async ({ to, by }) => {
+      const system = open(3)
+      interface Worker {
+        work(n: number): number
+        fail(): void
+      }
+      const worker = system.spawnIn(
+        to,
+        defineActor<Worker>(() => ({
+          work: (n) => n * 2,
+          fail() {
+            throw new Error('broken')
+          },
+        })),
+      )
+      const front = system.spawnIn(
+        by,
+        defineActor<Worker, ActorRef<Worker>>(({ args, forward }) => ({
+          work(n) {
+            forward(args)
+            return -n
+          },
+          async fail() {
+            await Promise.resolve()
+            forward(args)
+          },
+        })),
+        { args: system.refIn(by, worker) },
+      )
+      const ref = system.refIn(0, front)
+      expect(await system.until(ref.ask.work(4))).toBe(8)
+      await expect(system.until(ref.ask.fail())).rejects.toMatchObject({
+        code: 'ACTOR_FAILED',
+        cause: { message: 'broken' },
+      })
+    },
+  )
 
   it('lets the new recipient reply even after the forwarding actor and its thread have ended', async () => {
     interface Worker {
@@ -550,7 +553,7 @@ describe('spawning by URL', () => {
     expect(system.kernel(0).deadLetters.total).toBe(0)
   })
 
-  it("works from any thread, and makes the actor a child of thread 0's root", async () => {
+  it('works from any thread, and makes the actor a child of the root actor of thread 0', async () => {
     const system = open(2)
     const url = system.define(defineActor<{ where(): string }>(({ path }) => ({ where: () => path })))
     const ref = (await system.until(system.kernel(1).spawn(url, { name: 'x', placement: 'shared' }))) as ActorRef<{
@@ -608,7 +611,7 @@ describe('spawning by URL', () => {
         onSpawnFailed(...given)
         stopped = kernel.stopAll()
       }
-      // The error depends on which is reported first: the failed start or the parent's end.
+      // The error depends on whether the failed start or the parent's termination is reported first.
       const expectedCode = expect.stringMatching(/^(SPAWN_FAILED|ACTOR_STOPPED)$/)
       await expect(system.until(kernel.spawn(url, { placement }))).rejects.toMatchObject({ code: expectedCode })
       await system.until(stopped!)

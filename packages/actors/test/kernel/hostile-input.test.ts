@@ -145,7 +145,7 @@ describe('invalid input', () => {
   })
 })
 
-describe('an actor that throws', () => {
+describe('an actor that throws an unusual value', () => {
   const nasty: [string, () => unknown][] = [
     ['undefined', () => undefined],
     ['an object without toString', () => Object.create(null)],
@@ -181,7 +181,7 @@ describe('an actor that throws', () => {
       },
     ],
   ]
-  it.each(nasty)('%s rejects the ask, and keeps working', async (_name, make) => {
+  it.each(nasty)('rejects the ask and keeps working when the value is %s', async (_name, make) => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     const throwing = defineActor<{ fail(): void; reject(): Promise<void>; ping(): string }>(() => ({
       fail() {

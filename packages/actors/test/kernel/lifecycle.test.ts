@@ -115,7 +115,7 @@ describe('an actor that is stopped', () => {
     expect(await system.until(ended)).toEqual({ reason: 'stopped' })
   })
 
-  it('does not wait for running handlers after a failure, because their timers no longer fire', async () => {
+  it('does not wait for running handlers if it has failed, because their timers no longer fire', async () => {
     const system = new TestSystem({ seed: SEED })
     const slow = defineActor<{ work(): Promise<void>; fail(): void }>(
       ({ timers }) => ({
@@ -148,7 +148,7 @@ describe('an actor that is stopped', () => {
     expect(rejects).toHaveLength(1)
   })
 
-  it('by kill() ends immediately, and its pending asks are rejected', async () => {
+  it('with kill() ends immediately, and its pending asks are rejected', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
     const ref = system.spawn(logging(log), { name: 'root', args: 1 })
@@ -164,7 +164,7 @@ describe('an actor that is stopped', () => {
     expect(log.filter((line) => line.startsWith('stop'))).toHaveLength(3)
   })
 
-  it('reports its end to watchers, including those that start watching afterwards', async () => {
+  it('notifies its watchers that it has ended, including those that start watching afterwards', async () => {
     const system = new TestSystem({ threads: 3, seed: SEED })
     const ends: [string, End][] = []
     const watching = defineActor<{ watch(ref: ActorRef<object>): void; unwatch(ref: ActorRef<object>): void }, string>(
@@ -193,7 +193,7 @@ describe('an actor that is stopped', () => {
     expect(await system.until(system.kernel(2).watch(system.refIn(2, target)))).toMatchObject({ reason: 'failed' })
   })
 
-  it('frees its slot for a new actor, which the old refs do not reach', async () => {
+  it('frees its slot for a new actor, which cannot be reached through the old refs', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
     const ref = system.spawn(logging(log), { name: 'first' })
@@ -221,7 +221,7 @@ describe('an actor that fails', () => {
     expect(system.events.map((event) => event.type)).toEqual(['spawned', 'failed', 'restarted'])
   })
 
-  it('keeps its state if onFailure is resume', async () => {
+  it('keeps its state if onFailure is "resume"', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
     const ref = system.spawn(logging(log), { name: 'one', supervision: { onFailure: 'resume' } })
@@ -270,7 +270,7 @@ describe('an actor that fails', () => {
     expect(log.filter((line) => line.startsWith('set up'))).toHaveLength(10)
   })
 
-  it('with a rejected promise is treated as if it had thrown', async () => {
+  it('by returning a rejected promise is treated as if it had thrown', async () => {
     const system = new TestSystem({ seed: SEED })
     const bad = defineActor<{ work(): Promise<void> }>(() => ({
       async work() {
@@ -346,7 +346,7 @@ describe('an actor that fails', () => {
     expect(system.kernel().cells.count).toBe(3)
   })
 
-  it('during startup and escalates the failure is started again if its parent is resumed', async () => {
+  it("during startup and escalates the failure is started again if its parent's policy is to resume", async () => {
     const system = new TestSystem({ seed: SEED })
     let starts = 0
     const child = defineActor<{ count(): number }>(() => ({
@@ -501,7 +501,7 @@ describe('an actor whose parent lives in another thread', () => {
     expect(await system.until(ended)).toEqual({ reason: 'killed' })
   })
 
-  it.each(['stop', 'kill'] as const)('is not restarted if %s is called before the restart completes', async (how) => {
+  it.each(['stop', 'kill'] as const)('is not restarted if %s() is called before the restart completes', async (how) => {
     const { system, child, setUps } = await open()
     system.killThread(4)
     await system.run()
@@ -591,7 +591,7 @@ describe('an actor whose parent lives in another thread', () => {
   })
 })
 
-describe('an actor that awaits a restart after its thread died', () => {
+describe('an actor that is waiting to be restarted after its thread died', () => {
   const open = async () => {
     const system = new TestSystem({ threads: 3, seed: SEED })
     const log: string[] = []
@@ -664,7 +664,7 @@ describe('an actor that awaits a restart after its thread died', () => {
     }
   })
 
-  it('leaves no timer for terminating its thread if kill() is called after the actor has ended', async () => {
+  it('leaves no thread-termination timer behind if kill() is called after the actor has ended', async () => {
     const { system, ref } = await open()
     const kernel = system.kernel(0)
     await system.until(kernel.kill(ref))
@@ -713,7 +713,7 @@ describe('an actor that awaits a restart after its thread died', () => {
     expect(shown()).toEqual([])
   })
 
-  it('is reported as ended once if all its restarts fail', async () => {
+  it('is reported as ended exactly once if all its restarts fail', async () => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     let starts = 0
     const fragile = defineActor<object>(() => ({
@@ -730,25 +730,28 @@ describe('an actor that awaits a restart after its thread died', () => {
     expect(system.events.at(-1)).toMatchObject({ path: '/one', address: ref.address, end: { reason: 'exited' } })
   })
 
-  it.each(['pinned', 'shared'] as const)('is retried if its first restart fails: %s', async (placement) => {
-    const system = new TestSystem({ threads: 2, seed: SEED })
-    let starts = 0
-    const fragile = defineActor<{ starts(): number }>(() => ({
-      onStart() {
-        if (++starts === 2) throw new Error('not yet')
-      },
-      starts: () => starts,
-    }))
-    const spawned = await system.until(system.kernel(0).spawn(system.define(fragile), { placement }))
-    const ref = spawned as unknown as ActorRef<{ starts(): number }>
-    const { thread } = ref.address
-    system.killThread(thread)
-    await system.advance(10_000)
-    expect(await system.until(ref.ask.starts())).toBe(3)
-    expect(await system.until(system.kernel(0).stop(ref))).toEqual({ reason: 'stopped' })
-    await system.run()
-    if (placement === 'pinned') expect(() => system.kernel(thread)).toThrow(`no thread ${thread}`)
-  })
+  it.each(['pinned', 'shared'] as const)(
+    'gets another restart attempt if the first one fails: %s',
+    async (placement) => {
+      const system = new TestSystem({ threads: 2, seed: SEED })
+      let starts = 0
+      const fragile = defineActor<{ starts(): number }>(() => ({
+        onStart() {
+          if (++starts === 2) throw new Error('not yet')
+        },
+        starts: () => starts,
+      }))
+      const spawned = await system.until(system.kernel(0).spawn(system.define(fragile), { placement }))
+      const ref = spawned as unknown as ActorRef<{ starts(): number }>
+      const { thread } = ref.address
+      system.killThread(thread)
+      await system.advance(10_000)
+      expect(await system.until(ref.ask.starts())).toBe(3)
+      expect(await system.until(system.kernel(0).stop(ref))).toEqual({ reason: 'stopped' })
+      await system.run()
+      if (placement === 'pinned') expect(() => system.kernel(thread)).toThrow(`no thread ${thread}`)
+    },
+  )
 
   it('keeps its pinned thread if a killed child in that thread is slow to stop', async () => {
     const system = new TestSystem({ seed: SEED })
@@ -789,7 +792,7 @@ describe('an actor that awaits a restart after its thread died', () => {
     expect(() => system.kernel(2)).toThrow('no thread 2')
   })
 
-  it('remains watched across a failed restart, even if the watch begins while that incarnation is stopping', async () => {
+  it('remains watched across a failed restart, even if the watch begins while the failed incarnation is stopping', async () => {
     const system = new TestSystem({ threads: 3, seed: SEED })
     let starts = 0
     let release = () => {}
@@ -822,7 +825,7 @@ describe('an actor that awaits a restart after its thread died', () => {
     expect(await system.until(ended)).toEqual({ reason: 'stopped' })
   })
 
-  it('rejects asks immediately in the meantime', async () => {
+  it('rejects asks immediately until it has restarted', async () => {
     const { system, ref } = await open()
     const { nowMs } = system
     await expect(system.until(ref.ask.later('x'))).rejects.toMatchObject({ code: 'ACTOR_STOPPED' })
@@ -850,7 +853,7 @@ describe('an actor that awaits a restart after its thread died', () => {
     expect(await refusals()).toEqual(['x', 'x'])
   })
 
-  it('rejects asks with the cause of the failure if supervision stops it instead', async () => {
+  it('rejects asks with the cause of the failure if supervision stops it instead of restarting it', async () => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     const options = { placement: 'shared', supervision: { onFailure: 'stop' } } as const
     const ref = (await system.until(system.kernel(0).spawn(system.define(logging([])), options))) as ActorRef<Node>

@@ -45,12 +45,12 @@ describe('large numbers of actors', () => {
     expect(kernel.cells.count).toBe(2)
   })
 
-  it('that spawn endlessly do not starve other actors', async () => {
+  it('that keep spawning more actors do not starve the others', async () => {
     const system = new TestSystem({ seed: SEED })
     let hasTurn = false
     const endless = defineActor<object>(({ spawn, stop }) => ({
       onStart() {
-        // Each path is longer than its parent's, so thousands more actors would exhaust the memory.
+        // Stop spawning once the other actor has run. Each child's path is longer than its parent's, so a long chain would exhaust memory.
         if (!hasTurn) void spawn(endless)
         stop()
       },

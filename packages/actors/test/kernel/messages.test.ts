@@ -138,7 +138,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     await expect(ref.ask.with({ signal: stop.signal }).slow()).rejects.toThrow('enough')
   })
 
-  it('adds one listener to a signal, however many asks and watches use it', async () => {
+  it('can be asked and watched many times with one abort signal, and the signal gets only one listener', async () => {
     const system = new TestSystem({ seed: SEED })
     const kernel = system.kernel()
     const never = system.spawn(
@@ -224,7 +224,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 }, mailbox: { bytes: 1000 } }))
     while (ref.tell.add(1)) {}
     const waited = ref.tell.with({ onFull: 'wait' }).add(1)
-    // The steps free enough space for a message or two, but not enough to wake the waiting sender.
+    // These steps free enough mailbox space for a message or two, but not enough to wake the waiting sender.
     let refusals = 0
     const sendNext = async (): Promise<void> => {
       while (!ref.tell.add(1)) {

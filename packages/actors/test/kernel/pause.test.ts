@@ -50,7 +50,7 @@ describe('an actor that is paused', () => {
     }
   })
 
-  it('is ended immediately by kill(), and by stop() once it has resumed', async () => {
+  it('is ended immediately by kill(), but by stop() only after it has resumed', async () => {
     const { system, contexts, ref } = open()
     ref.tell.pause()
     await system.run()
@@ -77,14 +77,14 @@ describe('context.fail', () => {
     expect(resumed.contexts.length).toBe(1)
   })
 
-  it("with 'restart' restarts an actor that would otherwise be resumed", async () => {
+  it("called with 'restart' restarts the actor, even if its supervision options say to resume", async () => {
     const { system, contexts, ref } = open({ onFailure: 'resume', pauseMs: 0 })
     ref.tell.fail('restart')
     await system.until(ref.ask.work(1))
     expect(contexts.length).toBe(2)
   })
 
-  it("with 'stop' ends the actor as failed, regardless of its supervision options", async () => {
+  it("ends the actor as failed when it is called with 'stop', regardless of the supervision options", async () => {
     const { system, ref } = open()
     const ended = system.kernel(0).watch(ref)
     await expect(system.until(ref.ask.fail('stop'))).rejects.toMatchObject({ code: 'ACTOR_FAILED' })

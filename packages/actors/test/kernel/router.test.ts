@@ -272,7 +272,7 @@ describe('a router', () => {
     expect(system.kernel().deadLetters.counts['no-routee']).toBe(1)
   })
 
-  it('reports a failure if its key function throws, and continues', async () => {
+  it('reports a failure if its key function throws, and keeps routing', async () => {
     const { system, workers } = setUp()
     const key = (_method: string, [word]: readonly unknown[]) => {
       if (word === 'bad') throw new Error('no key')

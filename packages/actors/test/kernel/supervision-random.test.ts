@@ -168,7 +168,7 @@ describe('trees of actors whose threads die', () => {
       await system.until(system.kernel(0).stopAll())
       await system.advance(1)
       for (const kernel of kernels.slice(1)) expect(kernel.cells.count, what).toBe(1)
-      // This would not return if any watch, stop or kill were still pending.
+      // This call would never return if a watch, stop or kill request were left unanswered.
       await system.until(Promise.all(ends))
     }
   })

@@ -11,7 +11,7 @@ const failure = (given: Partial<Parameters<typeof judge>[0]> = {}) => ({
 })
 
 describe('the supervision decision after a failure', () => {
-  it('follows onFailure', () => {
+  it('follows the onFailure option', () => {
     for (const onFailure of ['resume', 'stop', 'escalate'] as const) {
       expect(judge(failure({ options: fillSupervision({ onFailure }) }))).toEqual({ action: onFailure })
     }
@@ -33,7 +33,7 @@ describe('the supervision decision after a failure', () => {
     expect(judge(failure({ options: fillSupervision({ restartsMax: 0 }) }))).toEqual({ action: 'stop' })
   })
 
-  it('has a backoff that doubles up to a limit, with up to 50 percent jitter', () => {
+  it('includes a backoff that doubles up to a limit, with up to 50 percent jitter', () => {
     const options = fillSupervision({ restartsMax: 100, pauseMs: 100, pauseMsMax: 500 })
     const pause = (restarts: number, random: number) =>
       judge(failure({ options, random, history: Array.from({ length: restarts }, () => 999_999) }))

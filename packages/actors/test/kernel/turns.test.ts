@@ -7,7 +7,7 @@ interface Worker {
   work(n: number): void
 }
 
-describe('turns', () => {
+describe('actor turns', () => {
   it('are short if other actors are waiting, so that no actor monopolizes a thread', () => {
     const system = new TestSystem({ seed: SEED })
     const kernel = system.kernel()
@@ -22,7 +22,7 @@ describe('turns', () => {
     expect(order).toHaveLength(1_001)
   })
 
-  it('handle at most the given number of messages per run, and then schedule another run', () => {
+  it('are limited to the number of messages passed to run(), and another run is scheduled for the rest', () => {
     const system = new TestSystem({ seed: SEED })
     const kernel = system.kernel()
     let handled = 0

@@ -100,7 +100,7 @@ describe('the types of an actor', () => {
     expectTypeOf(use).toBeFunction()
   })
 
-  it('require its args, whether it is spawned from a module or a definition', () => {
+  it("require the actor's args, whether it is spawned from a module or a definition", () => {
     const use = async () => {
       type TallyModule = typeof import('./tally.actor.js')
       const byUrl = await spawn<TallyModule>(new URL('./tally.actor.js', import.meta.url), { args: { start: 0 } })
@@ -125,7 +125,7 @@ describe('the types of an actor', () => {
     expectTypeOf(use).toBeFunction()
   })
 
-  it('are the same whether it is spawned by a log or by an actor system', () => {
+  it('are the same whether the actor is spawned by a log or by an actor system', () => {
     const use = async (walrus: Walrus, system: ActorSystem) => {
       type TallyModule = typeof import('./tally.actor.js')
       const url = new URL('./tally.actor.js', import.meta.url)
@@ -147,7 +147,7 @@ describe('the types of an actor', () => {
     expectTypeOf(use).toBeFunction()
   })
 
-  it('apply to its own context', () => {
+  it("also apply to the actor's own context", () => {
     const use = () => {
       expectTypeOf(context.args).toEqualTypeOf<{ start: number }>()
       expectTypeOf(context.self).toEqualTypeOf<ActorRef<Tally>>()

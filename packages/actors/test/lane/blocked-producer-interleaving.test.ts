@@ -49,7 +49,7 @@ const block = (words: Int32Array, lane: number, times: number) => (): void => {
   }
 }
 
-it("a blocked producer is woken when its lane has space, even if another lane's writer rings too", () => {
+it("a blocked producer is woken when its lane has space, even if another lane's writer also rings its doorbell", () => {
   const { words, explored } = memory()
   const states = explore({
     sides: [
@@ -66,7 +66,7 @@ it("a blocked producer is woken when its lane has space, even if another lane's 
   expect(states).toBeGreaterThan(300)
 })
 
-it('a producer that blocks on two lanes in turn is woken each time if one writer frees space in both', () => {
+it('a producer that blocks first on one lane and then on another is woken both times when the same writer frees space in both', () => {
   const { words, explored } = memory()
   explore({
     sides: [
@@ -102,7 +102,7 @@ it('a producer that is blocked on one lane is not woken when another lane has sp
   expect(ends).toThrow('a wake-up is lost')
 })
 
-it('the search finds a lost wake-up if the producer announces its sleep before it stores which lane it waits for', () => {
+it('the interleaving search finds a lost wake-up if the producer announces that it will sleep before it records which lane it is waiting for', () => {
   const { words, explored } = memory()
   // The previous wait was for the other lane.
   words[BLOCKED_FOR] = OTHER_LANE + 1
@@ -125,7 +125,7 @@ it('the search finds a lost wake-up if the producer announces its sleep before i
   expect(() => explore(wrong)).toThrow('a wake-up is lost')
 })
 
-it('the search finds a lost wake-up if the writer checks for a blocked producer before it publishes', () => {
+it('the interleaving search finds a lost wake-up if the writer checks for a blocked producer before it publishes the freed space', () => {
   const { words, explored } = memory()
   const tooEarly = (): void => {
     ringIfWanted(words, BELL, BLOCKED_FOR, OWN_LANE + 1)

@@ -122,7 +122,7 @@ describe('a doorbell, under every interleaving', () => {
   })
 })
 
-/** Models a sender's notification, in the order of `PartitionLane`. `passes` below models `WriterLoop`. */
+/** Models a sender's notification, with its steps in the same order as in `PartitionLane`. `passes` below models `WriterLoop`. */
 function knock(words: Int32Array, lane: number): void {
   const bit = 1 << lane
   Atomics.add(words, TAIL_AT + lane, 1)

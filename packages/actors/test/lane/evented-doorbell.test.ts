@@ -54,7 +54,7 @@ async function settle(): Promise<void> {
 }
 
 describe('the doorbell of an event loop', () => {
-  it('polls a waiter immediately and on each ring until it is done, and is armed only while there are waiters', async () => {
+  it('polls a waiter immediately and then each time it is rung until the waiter is done, and is armed only while there are waiters', async () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     const waiter = new WorkWaiter(words, 2)
@@ -71,7 +71,7 @@ describe('the doorbell of an event loop', () => {
     expect(waiter.polls).toBe(3)
   })
 
-  it('needs no ring for work from its own thread, and misses no work from other threads', async () => {
+  it('does not need to be rung for work from its own thread, and misses no work from other threads', async () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     const waiter = new WorkWaiter(words, 3)
@@ -147,7 +147,7 @@ describe('the doorbell of an event loop', () => {
     expect([late.isDone, isSleeping(words, BELL)]).toEqual([true, false])
   })
 
-  it('notifies listeners of every ring, and holds no timer for them', async () => {
+  it('notifies listeners each time it is rung, and holds no timer for them', async () => {
     const words = newWords()
     const timers = countHeldTimers()
     const bell = new EventedDoorbell(words, BELL)
@@ -164,7 +164,7 @@ describe('the doorbell of an event loop', () => {
     expect(isSleeping(words, BELL)).toBe(false)
   })
 
-  it('removes a waiter in the same ring if a listener has completed its work', async () => {
+  it("removes a waiter while handling the same ring if a listener has completed that waiter's work", async () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     let isOver = false
@@ -267,7 +267,7 @@ describe('the doorbell of an event loop', () => {
   })
 })
 
-describe('the other wait primitives', () => {
+describe('the wait primitives other than the doorbell', () => {
   it('refuse to block the main thread', () => {
     const words = newWords()
     expect(() => sleepUntilRung(words, BELL, () => true)).toThrow('never blocks')

@@ -6,7 +6,7 @@ import { DOORBELL_SLEEPING } from '#actors/runtime/memory/layout.js'
 
 const sleepers = (count: number): Int32Array => new Int32Array(new SharedArrayBuffer(4 * count)).fill(DOORBELL_SLEEPING)
 
-test('deferred doorbell rings wake their threads on release, and later rings wake them immediately', async () => {
+test('deferred doorbell rings wake their threads when the rings are released, and later rings wake the threads immediately', async () => {
   const [words, others] = [sleepers(3), sleepers(1)]
   const woken = Promise.all([waitWhile(words, 0, DOORBELL_SLEEPING), waitWhile(others, 0, DOORBELL_SLEEPING)])
   expect([holdRings(), holdRings()]).toEqual([true, false])
@@ -20,7 +20,7 @@ test('deferred doorbell rings wake their threads on release, and later rings wak
   expect(isSleeping(words, 2)).toBe(false)
 })
 
-test("a writer's doorbell is rung only after all producers have closed their batches for the turn", async () => {
+test("a writer's doorbell is rung only after all producers have closed their batches for the current event loop turn", async () => {
   const writer = sleepers(1)
   const lane = { isIdleCheckDue: () => false } as PartitionLane
   const wasAsleep: boolean[] = []

@@ -72,7 +72,7 @@ function exploreLane({ sizes, tries, looks, start, stores }: Scenario): { states
 }
 
 describe.each(['at-once', 'late'] as const)(
-  'a lane under every interleaving of its two threads, with stores visible %s',
+  'a lane under every interleaving of its two threads (store visibility: %s)',
   (stores) => {
     it.each([0, 2 ** 31 - 9, -9])(
       'keeps entries intact and in order while the ring wraps, starting at position %i',
@@ -121,7 +121,7 @@ describe('the interleaving search', () => {
       region: memory,
     }
     expect(() => explore({ ...wrong, stores: 'late' })).toThrow('s: store 0:0 (1) = 1\n  r: load 0:0 = 1')
-    // If plain stores are visible at once, both stores fall into one step and the bug is not found.
+    // If non-atomic stores become visible immediately, both stores happen in a single step and the bug is not found.
     expect(() => explore({ ...wrong, stores: 'at-once' })).not.toThrow()
   })
 

@@ -9,7 +9,7 @@ test.each([
   [[251, 252, 253, 254, 255, 250], 'nodes 251, 252, 253, 254, 255 and others do not answer'],
   [[7, 256], 'nodes 7 and 256 do not answer'],
   [[999_998, 999_999, 1_000_000], 'nodes 999998, 999999 and others do not answer'],
-])('a batch that times out while nodes %j are missing reports that %s', (missing, words) => {
+])('a batch that times out with missing nodes %j gets an error that says "%s"', (missing, words) => {
   const message = expect.stringContaining(words)
   expect(decodeRefusal(encodeTimeout('untaken', missing), 't/0')).toMatchObject({ code: 'NO_QUORUM', message })
   expect(decodeRefusal(encodeTimeout('unanswered', missing), 't/0')).toMatchObject({ code: 'UNKNOWN_OUTCOME', message })

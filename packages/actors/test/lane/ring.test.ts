@@ -154,7 +154,7 @@ const framings: [string, LaneFraming][] = [
   ['messages', MESSAGE_FRAMING],
 ]
 
-describe.each(framings)('a lane of %s', (_name, framing) => {
+describe.each(framings)('a lane that carries %s', (_name, framing) => {
   const place = fc.record({ ringBytes: fc.constantFrom(256, 512, 1024), start, framing: fc.constant(framing) })
 
   it('behaves as a queue of intact entries, and never overwrites an unreleased one', () => {

@@ -67,8 +67,8 @@ function recordAtomics(words: Int32Array, names: Record<number, string>): { acce
   return { accesses, restore: () => Object.assign(Atomics, before) }
 }
 
-describe('the memory accesses of a lane', () => {
-  it('write an entry and its leading padding completely before the tail advances', () => {
+describe('the memory access protocol of a lane', () => {
+  it('writes an entry and its leading padding completely before it advances the tail', () => {
     const region = Region.allocate(256)
     const words = new RecordingWords()
     const seen: number[][] = []
@@ -97,7 +97,7 @@ describe('the memory accesses of a lane', () => {
     expect(seen).toEqual([[96], [120], [40, 128]])
   })
 
-  it("load the other side's position only if the cached one is insufficient", () => {
+  it("loads the other side's position only if the cached position is insufficient", () => {
     const region = Region.allocate(256)
     const words = new RecordingWords()
     const writer = new LaneWriter(region, words, place, MESSAGE_FRAMING)
@@ -117,7 +117,7 @@ describe('the memory accesses of a lane', () => {
   })
 })
 
-describe('the signalling order of a record lane', () => {
+describe('a record lane', () => {
   const LANE = 5
   const at = laneAt(LANE)
   const readyAt = writerAt(3) + WRITER_READY_AT
@@ -153,7 +153,7 @@ describe('the signalling order of a record lane', () => {
     lane.publish()
   }
 
-  it('on publish is: count, tail, ready bit (unless already set), doorbell', () => {
+  it('publishes by updating the count, the tail, the ready bit (unless already set) and the doorbell, in that order', () => {
     const { memory, lane } = open()
     const { words } = memory
     words[doorbellAt] = 1
@@ -173,7 +173,7 @@ describe('the signalling order of a record lane', () => {
     expect(words[readyAt]).toBe(1 << LANE)
   })
 
-  it('on release is: start of the move, head, count, end of the move', () => {
+  it('releases entries by announcing the move, storing the head, storing the count and marking the move as complete, in that order', () => {
     const { memory, lane } = open()
     const { words } = memory
     sendOne(lane)
@@ -204,7 +204,7 @@ describe('the signalling order of a record lane', () => {
   it.each([
     ['no doorbell if the lane was nearly empty', 1, false],
     ['the doorbell if the lane was filling up', 200, true],
-  ])('after a release includes %s', (_, batches, isRung) => {
+  ])('after a release rings %s', (_, batches, isRung) => {
     const { memory, lane } = open()
     const { words } = memory
     for (let batch = 0; batch < batches; batch++) sendOne(lane)

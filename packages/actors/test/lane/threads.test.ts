@@ -12,7 +12,7 @@ import { checkEntry, writeEntry } from '../workers/lane-traffic.js'
 import { seededNumbers } from '../workers/seeded.js'
 
 const ENTRY = new URL('../workers/lane-end.js', import.meta.url)
-/** Indexes of a lane's two positions and two doorbells, each on its own cache lines. */
+/** Indexes of a lane's two positions and two doorbells. No two of them share a cache line. */
 const TAIL_AT = 0
 const HEAD_AT = 32
 const RECEIVER_BELL = 64
@@ -55,7 +55,7 @@ describe('a lane between two threads', () => {
     { ringBytes: 512, entryBytesMax: 256, count: 60_000, start: -50_000 },
     { ringBytes: 4096, entryBytesMax: 48, count: 150_000, start: 0 },
   ])(
-    'delivers $count entries of up to $entryBytesMax bytes through a ring of $ringBytes bytes, once, in order and intact',
+    'delivers $count entries of up to $entryBytesMax bytes through a ring of $ringBytes bytes exactly once, in order and intact',
     async ({ ringBytes, entryBytesMax, count, start }) => {
       const lane = laneMemory(ringBytes, start)
       const traffic = { seed: SEED >>> 0, entryBytesMax, count }

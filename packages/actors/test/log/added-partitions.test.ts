@@ -24,7 +24,7 @@ test('a producer in a blocked thread starts to use an added partition', async ()
   expect(await valuesOf(topic)).toEqual(Array.from({ length: count }, (_, at) => at))
 })
 
-test('a read-only log follows added partitions, and adds none', async () => {
+test('a read-only log picks up partitions that the writer adds, but cannot add any itself', async () => {
   const directory = temporaryDirectory()
   const topic = await (await openLog(directory)).topic<number>('trips', JSON_TOPIC)
   const reader = await openLog(directory, { readOnly: true })
@@ -78,7 +78,7 @@ test('the next backup includes an added partition and its producer sequences', a
   ])
 })
 
-test('a subscribed entity handles each record once when its key changes partition, and entity topics refuse new partitions', () =>
+test("a subscribed entity handles each record once when its key moves to another partition, and partitions cannot be added to an entity's own topics", () =>
   withTestKit(async (kit) => {
     const { walrus } = kit
     const counter = defineJournaledActor<

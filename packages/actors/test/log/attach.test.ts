@@ -55,7 +55,7 @@ describe('threads attached to a log', () => {
     expect(await Promise.all(threads.map(({ ended }) => ended))).toEqual([0, 0, 0])
   })
 
-  test('refuse new work once close is called, and settle all pending calls', async () => {
+  test('refuse new work once close() is called, and settle all pending calls', async () => {
     const walrus = await openLog()
     await walrus.topic('t', { codec: 'utf8' })
     const attached = await Walrus.attach(walrus.handle())
@@ -87,7 +87,7 @@ describe('threads attached to a log', () => {
     await walrus.close()
   })
 
-  test('stop following on close, even if nothing is ever appended', async () => {
+  test('stop following a topic when the log is closed, even if nothing is ever appended', async () => {
     const walrus = await openLog()
     await walrus.topic('t', { codec: 'utf8' })
     const attached = await Walrus.attach(walrus.handle())
@@ -96,7 +96,7 @@ describe('threads attached to a log', () => {
     await walrus.close()
   })
 
-  test('get the errors of the log with their codes and fields', async () => {
+  test("receive the log's errors with their codes and fields intact", async () => {
     const walrus = await openLog()
     await walrus.topic('t', { codec: 'utf8', partitions: 2 })
     const thread = new TestThread('attached', { handle: walrus.handle(), name: 0 })
@@ -122,7 +122,7 @@ describe('threads attached to a log', () => {
     expect(await refused({ do: 'append', topic: 't', count: 1 })).toMatchObject({ error: { code: 'CLOSED' } })
   })
 
-  test('can exit without close: their records are stored, and other threads continue', async () => {
+  test('can exit without calling close(): their records are stored, and other threads continue', async () => {
     const walrus = await openLog()
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     // Together these threads need more slots than exist, so the slots of exited threads must be reclaimed.
@@ -163,7 +163,7 @@ describe('threads attached to a log', () => {
     expect(next.size).toBeGreaterThan(2)
   })
 
-  test('get CLOSED and exit if the log is closed while they send or follow', async () => {
+  test('get CLOSED and exit if the log is closed while they are sending or following a topic', async () => {
     const walrus = await openLog()
     await walrus.topic('t', { codec: 'utf8' })
     const threads = ['send until closed', 'follow'].map((job, name) => {
@@ -178,7 +178,7 @@ describe('threads attached to a log', () => {
     expect(await Promise.all(threads.map(({ ended }) => ended))).toEqual([0, 0])
   })
 
-  test('can close with a call in flight, and its late reply is harmless', async () => {
+  test('can close while a call is in flight, and the late reply to that call is harmless', async () => {
     const walrus = await openLog()
     const handle = walrus.handle()
     for (let round = 0; round < 20; round++) {

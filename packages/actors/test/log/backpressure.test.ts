@@ -14,8 +14,8 @@ const turns = async (count: number): Promise<void> => {
 }
 
 /**
- * Sends until the lane stays full: one thread is blocked and all others are idle. A single refusal may only mean that the turn has ended,
- * or that the writer has not yet reached the disk.
+ * Sends until the lane stays full while one thread is blocked and all others are idle. A single refusal is not enough, because it may only
+ * mean that the turn has ended or that the writer has not yet reached the disk.
  */
 async function fill(producer: { send(value: string): boolean }, prefix: string): Promise<string[]> {
   const sent: string[] = []
@@ -35,7 +35,7 @@ async function fill(producer: { send(value: string): boolean }, prefix: string):
 
 describe('with a stalled disk', () => {
   for (const kind of ['write', 'sync'] as CallKind[]) {
-    test(`(${kind}) send returns false after a bounded number of bytes, ready waits, and the event loop keeps running`, async () => {
+    test(`send() returns false after a bounded number of bytes, ready() waits, and the event loop keeps running (stalled call: ${kind})`, async () => {
       const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability: 'disk' })
       const topic = await walrus.topic<string>('t', { codec: 'utf8' })
       const producer = topic.producer()
@@ -44,7 +44,7 @@ describe('with a stalled disk', () => {
       const sent = await fill(producer, 'x')
       await faults.blocked()
       expect(sent.length).toBeGreaterThan(0)
-      // Written batches leave the lane. Only their acknowledgements wait for the sync, in a bounded number of slots.
+      // If only the sync is stalled, written batches leave the lane, so this byte limit applies only to a stalled write.
       if (kind === 'write') expect(sent.length * 1000).toBeLessThan(2 * LANE_BYTES)
       expect(producer.send('one more'.padEnd(1000))).toBe(false)
       let isReady = false
@@ -70,7 +70,7 @@ describe('with a stalled disk', () => {
     })
   }
 
-  test('close waits without blocking the main thread, and settles everything once the disk responds', async () => {
+  test('close() waits without blocking the main thread, and settles everything once the disk responds', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory, { fileSystem: Faults.fileSystem })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
@@ -126,7 +126,7 @@ describe('with a stalled disk', () => {
     expect(await readValues(await again.topic<string>('t'))).toEqual(['first', 'last'])
   })
 
-  test('a thread that blocks for space sends its queued appends first', async () => {
+  test('a thread sends its queued appends before it blocks to wait for lane space', async () => {
     const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const thread = new TestThread('attached', { handle: walrus.handle(), name: 0 })
@@ -201,7 +201,7 @@ test('a lane can be reused while a sync still tracks its previous owner, and bot
   const busy = slow.producer()
   await busy.append('busy')
   faults.block(['sync'], ['sync'])
-  // Too much data for the writer to sync itself, so the sync thread takes over: it notes the lanes' counts and then blocks.
+  // This is too much data for the writer to sync inline, so the sync thread takes over: it notes the lanes' counts and then blocks.
   const values = Array.from({ length: 600 }, (_none, index) => `${index}`.padEnd(1000))
   await sendAll(busy, values)
   await faults.blocked()

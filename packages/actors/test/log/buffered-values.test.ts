@@ -4,7 +4,7 @@ import { withBufferedValues } from '#actors/log/read/buffered-batches.js'
 const COUNT = 9
 const END = { done: true, value: undefined }
 
-/** Yields 0 to 8. Two of every three values are buffered; the generator serves the third, and any call queued after it. */
+/** Yields 0 to 8. Two of every three values come from the buffer. The generator yields the third, and serves any call queued behind that one. */
 function numbers(): { values: AsyncGenerator<number, void, undefined>; taken: number[]; ends: () => number } {
   const taken: number[] = []
   let next = 0
@@ -40,7 +40,7 @@ test('a loop gets all values in order, and buffered values bypass the generator'
   expect(await values.next()).toEqual(END)
 })
 
-test('overlapping calls of next settle in order, whatever their timing', async () => {
+test('overlapping calls to next() settle in order, whatever their timing', async () => {
   for (let turns = 0; turns < 6; turns++) {
     const { values } = numbers()
     const settled: unknown[] = []

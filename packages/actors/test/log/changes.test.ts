@@ -37,7 +37,7 @@ test('changes to one topic run in sequence, and changes to different topics run 
   expect(await Promise.all(results)).toEqual(['a1', 'a2', 'b'])
 })
 
-test('a failed change rejects only its own caller, and the next change still runs', async () => {
+test('a failed change rejects only its own promise, and the next change still runs', async () => {
   const changes = new Changes()
   const failed = changes.run('a', () => Promise.reject(new Error('no')))
   const next = changes.run('a', async () => 1)

@@ -10,7 +10,7 @@ import {
   temporaryDirectory,
 } from './fixture.js'
 
-describe('close', () => {
+describe('close()', () => {
   test('settles every pending append, and stores all sent records', async () => {
     const directory = temporaryDirectory()
     for (let round = 0; round < 3; round++) {
@@ -59,7 +59,7 @@ describe('close', () => {
     await Promise.all(callers)
   })
 
-  test('reports refused sends, but not errors that an append has already reported', async () => {
+  test('reports sends that were refused, but does not repeat errors that an append has already reported', async () => {
     for (const isSent of [false, true]) {
       const walrus = await openLog()
       const producer = (await walrus.topic<string>('t', { codec: 'utf8' })).producer()
@@ -73,7 +73,7 @@ describe('close', () => {
     }
   })
 
-  test('through await using does not mask the error of a failed append', async () => {
+  test('does not mask the error of a failed append when it is called by "await using"', async () => {
     const walrus = await openLog()
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const failing = async (): Promise<void> => {
@@ -85,7 +85,7 @@ describe('close', () => {
     await expectRefusal(failing(), 'UNKNOWN_TOPIC')
   })
 
-  test('of a producer leaves the log open, and frees its lanes for reuse', async () => {
+  test("on a producer leaves the log open, and frees the producer's lanes for reuse", async () => {
     const walrus = await openLog(undefined, { laneBytesMax: 2 << 20 })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     // Open far more producers than fit in lane memory at once.
@@ -128,7 +128,7 @@ describe('a process', () => {
     expect([messages, code]).toEqual([['acknowledged'], 0])
   })
 
-  test('that forgets to close exits by itself, and loses nothing that was acknowledged or sent', async () => {
+  test('that never closes its log still exits by itself, and loses nothing that was acknowledged or sent', async () => {
     const directory = temporaryDirectory()
     for (const writers of ['threads', 'inline']) {
       for (const mode of ['forget', 'forget and send']) {

@@ -113,7 +113,7 @@ describe('compaction by key', () => {
     const walrus = logOf()
     const topic = await walrus.topic<number>(name, { ...COMPACT, cleanup: 'delete', segmentEntries: 40 })
     await using producer = topic.producer()
-    // One record in every ten has a unique key: alternately the fifth and the last.
+    // One record in every ten has a unique key. It is the fifth in one group of ten, the last in the next group, and so on.
     const isSingle = (n: number): boolean => n % 10 === (n % 20 < 10 ? 4 : 9)
     for (let n = 0; n < 300; n += 10) {
       for (let m = n; m < n + 10; m++)

@@ -38,7 +38,7 @@ const ALL = [0, 10, 20, 30, 40, 50, 60, 70]
 
 describe('compression', () => {
   test.each(['lz4', 'zstd'] as const)(
-    'with %s runs in the background, and records read back unchanged',
+    'with %s runs in the background, and the records are read back unchanged',
     async (compression) => {
       const directory = temporaryDirectory()
       const walrus = await openLog(directory)

@@ -192,11 +192,11 @@ describe.each(RECOVERIES)('a log opened with recovery %s', (recovery) => {
     }
   })
 
-  test.each(singleTopicCases)('fails cleanly or stays consistent with $kind $damage', async ({ topic }) => {
+  test.each(singleTopicCases)('fails cleanly or stays consistent when $kind is $damage', async ({ topic }) => {
     expectConsistent(await readOutcome(walrus, topic), recovery)
   })
 
-  test.each(cases.filter(affectsAllTopics))('fails cleanly or stays consistent with $kind $damage', async (one) => {
+  test.each(cases.filter(affectsAllTopics))('fails cleanly or stays consistent when $kind is $damage', async (one) => {
     const directory = damagedCopy([one])
     try {
       // This test opens many logs, and inline writers start fewer threads.

@@ -57,7 +57,8 @@ function damage(directory: string, below: (limit: number) => number): string {
       ['truncate', () => bytes.subarray(0, from)],
       ['insert', () => Buffer.concat([bytes.subarray(0, from), garbage, bytes.subarray(from)])],
       ['delete range', () => Buffer.concat([bytes.subarray(0, from), bytes.subarray(to)])],
-      // Remove only segments and indexes. Missing settings look like a missing topic, and missing state looks like an untrimmed partition.
+      // Remove only segments and indexes. A missing settings file would look like a missing topic, and a missing state file like an
+      // untrimmed partition.
       ['remove', () => (/\.(log|index)$/.test(name) ? undefined : bytes.subarray(0, from))],
     ]
     const [kind, change] = kinds[below(kinds.length)]

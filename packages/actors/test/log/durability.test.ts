@@ -14,7 +14,7 @@ describe('the durability in an acknowledgement', () => {
     ['disk', 'none', 'disk'],
   ]
 
-  test("is the topic's, or the append's if that is stricter", async () => {
+  test('is that of the topic, or the one requested by the append if that is stricter', async () => {
     const walrus = await openLog()
     for (const [index, [topicDurability, durability, expected]] of cases.entries()) {
       const topic = await walrus.topic<string>(`t${index}`, { codec: 'utf8', durability: topicDurability })
@@ -55,7 +55,7 @@ describe('changing the durability of an open topic', () => {
     }
   })
 
-  test("to 'os' stops syncing, except for producers created earlier", async () => {
+  test("to 'os' stops syncs, except for appends from producers created before the change", async () => {
     const walrus = await openLog()
     const before = (await walrus.topic<string>('t', { codec: 'utf8', durability: 'disk' })).producer()
     const producer = (await walrus.topic<string>('t', { durability: 'os' })).producer()

@@ -31,7 +31,7 @@ describe('a log', () => {
     expect(await topic.producer().append('d')).toMatchObject({ offset: 3 })
   })
 
-  test('is disposed of by await using', async () => {
+  test('is closed at the end of an "await using" block', async () => {
     const directory = temporaryDirectory()
     {
       await using walrus = await Walrus.open(directory, { durability: 'os' })
@@ -54,7 +54,7 @@ describe('a log', () => {
     expect((await walrus.topics()).map(({ name }) => name)).toEqual(['b', 'c.d-e_f'])
   })
 
-  test('does not return the records of a deleted topic from a new topic of the same name', async () => {
+  test("does not return a deleted topic's records when a new topic with the same name is read", async () => {
     const name = newName()
     const walrus = logOf()
     const old = await walrus.topic<string>(name, { codec: 'utf8' })
@@ -143,7 +143,7 @@ describe('names and options', () => {
     [{ writerThreadsMax: 0 }, 'writerThreadsMax'],
     [{ laneBytesMax: 1 }, 'laneBytesMax'],
     [{ recovery: 'hope' }, 'recovery'],
-  ])('open rejects %j and names the option', async (options, field) => {
+  ])('open() rejects %j, and names the option in the error', async (options, field) => {
     const error = await errorOf(Walrus.open(temporaryDirectory(), options as OpenOptions))
     expect(error).toMatchObject({ code: 'INVALID_ARGUMENT' })
     expect(error.field).toMatch(new RegExp(`^${field}`))
@@ -179,7 +179,7 @@ describe('names and options', () => {
     await expectRefusal(topic.producer().append('x', { durability }), 'INVALID_ARGUMENT', { field: 'durability' })
   })
 
-  test('an existing topic rejects a different partition count or codec, and keeps the settings that are omitted', async () => {
+  test('reopening a topic with a different partition count or codec is rejected, and omitted settings keep their values', async () => {
     const name = newName()
     const walrus = logOf()
     await walrus.topic(name, { partitions: 2, codec: 'json', segmentBytes: 8192, durability: 'none' })

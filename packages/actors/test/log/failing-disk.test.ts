@@ -144,7 +144,7 @@ describe('acknowledged records are kept and refused records never appear', () =>
     const producer = topic.producer()
     const outcome: Outcome = { kept: new Map(), codes: [], causes: [] }
     for (const at of [1, 2, 3, 4, 5]) {
-      // Wait until the writer has handled each failure. A second failure during that recovery is a different case.
+      // Wait until the writer has recovered from each failure. A second failure during recovery is not what this test covers.
       const isDealtWith = new Promise<void>((resolve) => {
         onReported = resolve
       })
@@ -218,7 +218,7 @@ describe('acknowledged records are kept and refused records never appear', () =>
 test('a writer that dies while handling a failed sync leaves no unacknowledged record behind', async () => {
   const stride = 2 * strideOf(5)
   for (const at of [2, 5]) {
-    // The second round kills the writer at calls that the first round skipped.
+    // The second round kills the writer at the file system calls that the first round skipped.
     let thenDieAt = at === 2 ? 1 : 1 + stride / 2
     for (let isOver = false; !isOver && thenDieAt <= 30; ) {
       const directory = temporaryDirectory()
@@ -270,7 +270,7 @@ test("changing a topic to durability 'disk' fails while syncs fail, and succeeds
   expect(await readValues(durable)).toEqual(['kept', 'after'])
 })
 
-test('on a disk that stays full, unsynced acknowledged records are not rewritten on every append', async () => {
+test('on a disk that stays full, records that are acknowledged but not yet synced are not rewritten on every append', async () => {
   const walrus = await openFaulty(temporaryDirectory(), { durability: 'os' })
   const topic = await walrus.topic<string>('t', { codec: 'utf8' })
   const producer = topic.producer()
@@ -284,7 +284,7 @@ test('on a disk that stays full, unsynced acknowledged records are not rewritten
   expect(await readValues(topic)).toEqual(['kept', 'after'])
 })
 
-test('records that were sent and later refused are reported once, by flush or by close', async () => {
+test('records that were sent and later refused are reported once, by flush() or by close()', async () => {
   const walrus = await openFaulty(temporaryDirectory())
   const topic = await walrus.topic<string>('t', { codec: 'utf8' })
   const producer = topic.producer()
@@ -303,7 +303,7 @@ test('records that were sent and later refused are reported once, by flush or by
   expect(await readValues(await again.topic<string>('t'))).toEqual(['kept', 'kept too'])
 })
 
-test('if a sync fails at any point during close, none of the records that it covered is acknowledged', async () => {
+test('if a sync fails at any point during close(), none of the records that the sync covered is acknowledged', async () => {
   const directory = temporaryDirectory()
   let walrus = await openFaulty(directory)
   for (let at = 1, isOver = false; !isOver; at += strideOf(3)) {

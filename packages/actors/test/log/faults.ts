@@ -18,7 +18,7 @@ export type FaultAction = keyof typeof ACTIONS
 
 export interface Fault {
   action: FaultAction
-  /** The first of the selected calls to fail, counted from 1. */
+  /** Which of the selected calls fails first, counting from 1. */
   at: number
   /** The number of consecutive calls that fail. Default: 1. */
   times?: number
@@ -38,7 +38,7 @@ export interface LoggedCall {
   fileId: number
 }
 
-/** Makes the file system calls of a log's threads fail, block or kill the thread. All instances in a process share one state. */
+/** Makes the file system calls of a log's threads fail, block, or kill the calling thread. All instances in a process share their state. */
 export class Faults {
   static readonly fileSystem = workerUrl('faulty-file-system')
   readonly #words: Int32Array

@@ -7,7 +7,7 @@ import { detached, HOSTILE } from '../../../core/test/support/hostile.js'
 import { newName } from '../shared-log.js'
 import { expectRefusal, readValues, temporaryDirectory } from './fixture.js'
 
-// Passes every hostile value to every argument of the public API. Invalid values must be rejected with a WalrusError, and nothing may be
+// Passes every hostile value as every argument of the public API. Invalid values must be rejected with a WalrusError, and nothing may be
 // written.
 
 /** Models callers without type checking. */
@@ -304,7 +304,7 @@ test('a msgpack value whose getter encodes another value is rejected, and the ne
   expect(await readValues(topic)).toEqual([{ n: 2 }])
 })
 
-test('a batch that has to wait is not affected by later changes to its array', async () => {
+test('a queued batch is not affected if the caller later changes the array that it passed', async () => {
   const topic = await fixture.walrus.topic<string>(newName(), { codec: 'utf8' })
   const producer = topic.producer({ producerId: 'opens later' })
   const values = ['a', 'b']
@@ -315,7 +315,7 @@ test('a batch that has to wait is not affected by later changes to its array', a
   expect(await readValues(topic)).toEqual(['a', 'b'])
 })
 
-test('bytes with a detached buffer are rejected, and empty bytes are accepted', async () => {
+test('a byte array whose buffer is detached is rejected, and an empty byte array is accepted', async () => {
   const topic = await fixture.walrus.topic<Uint8Array>(newName())
   const producer = topic.producer()
   await producer.append(new Uint8Array())
@@ -328,7 +328,7 @@ test('bytes with a detached buffer are rejected, and empty bytes are accepted', 
   expect((await readValues(topic)).map(({ length }) => length)).toEqual([0, 1])
 })
 
-test('open rejects a directory that is a file, and a file system module that does not exist', async () => {
+test('open() rejects a directory path that points to a file, and a file system module that does not exist', async () => {
   const file = path.join(temporaryDirectory(), 'file')
   fs.writeFileSync(file, '')
   await expectRefusal(Walrus.open(file), 'INVALID_ARGUMENT', { field: 'directory' })

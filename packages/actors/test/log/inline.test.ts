@@ -16,7 +16,7 @@ import { writerThreads } from './writer-threads.js'
 const faults = new Faults()
 
 describe('a log with inline writers', () => {
-  test('syncs once for all appends of a turn, and keeps their order', async () => {
+  test('syncs once for all appends made in one event loop turn, and keeps their order', async () => {
     const walrus = await openLog(undefined, { writers: 'inline', durability: 'disk' })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const producers = [topic.producer(), topic.producer()]
@@ -82,7 +82,7 @@ describe('a log with inline writers', () => {
     }
   })
 
-  test('makes progress while its own thread blocks for lane space', async () => {
+  test('makes progress while its own thread is blocked waiting for lane space', async () => {
     const directory = temporaryDirectory()
     // The lanes hold only a fraction of the records.
     const options = { writers: 'inline', durability: 'disk', laneBytesMax: 2 ** 21 }
@@ -97,7 +97,7 @@ describe('a log with inline writers', () => {
 })
 
 describe('a main thread with inline writers', () => {
-  test('can block for lane space repeatedly', async () => {
+  test('can repeatedly block to wait for lane space', async () => {
     const walrus = await openLog(undefined, { writers: 'inline' })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const producer = topic.producer()

@@ -98,7 +98,7 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('settle' as const) }) },
 )
 
-test('sequences are never mixed up or skipped, and the lane keeps working, whatever is refused or resent', () => {
+test('sequence numbers are never mixed up or skipped, and the lane keeps working, no matter which batches are refused or resent', () => {
   const property = fc.property(fc.array(step, { maxLength: 150 }), (steps) => {
     const model = new Model()
     let sent = 0

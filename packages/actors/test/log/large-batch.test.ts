@@ -39,7 +39,7 @@ test('concurrent batches larger than all lane memory are stored intact and in or
   await expectValues(topic, lengths)
 })
 
-test('large batches on a slow disk leave memory for new producers, and refused attachments leak no client slot', async () => {
+test('large batches on a slow disk leave enough memory for new producers, and failed attempts to attach do not leak client slots', async () => {
   const walrus = await openLog(undefined, { ...tight, laneBytesMax: 32 * MIB, fileSystem: Faults.fileSystem })
   const topic = await walrus.topic<Uint8Array>('t', { codec: 'bytes' })
   faults.block(['write'], ['writer'])

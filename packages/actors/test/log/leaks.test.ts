@@ -22,7 +22,7 @@ const HEAP_BYTES_MAX = 2048
 const HEAP_BYTES_MAX_OF_LOG = 500_000
 /** Each reader has a 1 MiB window, so RSS exceeds this if windows are not reused. */
 const RSS_BYTES_MAX = 100 * 1024 * 1024
-/** Reader pool threads keep some files of each partition open for a few seconds. */
+/** For each partition, reader pool threads keep some files open for a few seconds. */
 const DESCRIPTORS_MAX = 64
 
 test('repeated opening and closing leaks no memory, descriptors, listeners or threads', async () => {

@@ -3,7 +3,10 @@ import { expect, test } from 'vitest'
 import { Walrus } from '#actors/index.js'
 import { expectRefusal, openFilesBelow, openLog, startProcess, TestThread, temporaryDirectory } from './fixture.js'
 
-/** Has a second opener wait for the lock, then appends a record and closes the log. Returns the records that the second opener read. */
+/**
+ * Starts another process or thread that waits for the lock, then appends a record and closes the log. Returns the records that the other
+ * side read.
+ */
 async function handOver(startOther: (directory: string) => (message?: string) => Promise<unknown>): Promise<unknown> {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)

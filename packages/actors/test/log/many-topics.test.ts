@@ -13,7 +13,7 @@ test('many topics can be opened, written, read and closed within a small openFil
       await using producer = topic.producer()
       await producer.append(`${round}`)
     }
-    // Count only segments. The lock is open too, and briefly a directory or a file of the reader pool.
+    // Count only segment files. The lock file is open too, and a directory or one of the reader pool's files may be open briefly.
     const isSegment = (file: string) => file.endsWith('.log')
     expect((openFilesBelow(directory) ?? []).filter(isSegment).length).toBeLessThanOrEqual(openFilesMax)
     for (const index of [0, 1, topics - 1]) {
@@ -59,7 +59,7 @@ test('a topic with periodic syncs is not synced while it is idle', async () => {
   await using producer = busy.producer()
   await using other = idle.producer()
   await other.append('once')
-  // Both have the same interval, so the idle topic was due whenever the busy one was synced.
+  // Both topics have the same sync interval, so the idle topic's sync was due whenever the busy one was synced.
   const begun = walrus.stats().syncs
   for (let sent = 0; walrus.stats().syncs < begun + 10; sent++) await producer.append(String(sent))
   const idleWriter = walrus.stats().writers.find(({ partitions }) => partitions.includes('idle/0'))!

@@ -44,14 +44,14 @@ function moveAway(target: string, leavesMountPoint: boolean): () => void {
   }
 }
 
-describe.each([true, false])('with a write-ahead log: %s', (hasWal) => {
+describe.each([true, false])('a log with a missing directory (write-ahead log: %s)', (hasWal) => {
   test.each([
     ['t0', true],
     ['t0', false],
     ['t0/0', true],
     ['t0/0', false],
   ])(
-    'a log without %s (mount point: %s) is refused and left unchanged, and opens intact once the directory is back',
+    'is refused and left unchanged if %s is missing (empty mount point: %s), and opens intact once the directory is back',
     async (folder, isMount) => {
       const { root, log, values } = await logWith(hasWal)
       const putBack = moveAway(path.join(log, folder), isMount)
@@ -65,13 +65,13 @@ describe.each([true, false])('with a write-ahead log: %s', (hasWal) => {
     },
   )
 
-  test('a renamed topic is not reported as missing', async () => {
+  test('does not report a topic as missing if it was only renamed', async () => {
     const { root, log, values } = await logWith(hasWal)
     fs.renameSync(path.join(log, 't0'), path.join(log, 'renamed'))
     for (let opening = 0; opening < 2; opening++) expect(await valuesOf(root, 'renamed')).toEqual(values)
   })
 
-  test('the log opens without the lost topic once the file named in the error is removed', async () => {
+  test('opens without the lost topic once the file named in the error is removed', async () => {
     const { root, log } = await logWith(hasWal)
     moveAway(path.join(log, 't0'), true)
     const entry = path.join(log, '.partitions', 't0.0')

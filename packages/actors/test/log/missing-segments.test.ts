@@ -39,7 +39,7 @@ const LOSSES: Record<string, { lose: (segments: string[]) => void; offset: numbe
 }
 
 describe('a cleanly closed log', () => {
-  test("that has lost its first segment, its last segment or its end opens only with recovery 'tail'", async () => {
+  test("that has lost its first segment, its last segment or its last records opens only with recovery 'tail'", async () => {
     const losses = Object.entries(LOSSES)
     const directory = await closedLog(...Object.keys(LOSSES))
     for (const [name, { lose }] of losses) lose(segmentsOf(directory, name))
@@ -58,7 +58,7 @@ describe('a cleanly closed log', () => {
     }
   })
 
-  test("with a corrupt header in a middle segment is truncated by 'tail', which saves and reports the removed files", async () => {
+  test("with a corrupt header in a middle segment is truncated by recovery 'tail', which saves and reports the removed files", async () => {
     const directory = await closedLog('t')
     const segments = segmentsOf(directory, 't')
     const lost = segments.slice(1).map((file) => fs.readFileSync(file))

@@ -18,7 +18,7 @@ const roundTrip = (value: unknown): unknown => read(codec.encode(value))
 const hex = (bytes: string): unknown => read(Buffer.from(bytes.replaceAll(' ', ''), 'hex'))
 
 describe('a msgpack value round-trips', () => {
-  test('from any realm', () => {
+  test('even if it was created in another realm (vm context)', () => {
     const source = `({
       at: new Date(86400000), frame: new Uint8Array([1, 2, 3]), doubles: new Float64Array([1.5]), tags: new Set(['hot']),
       pattern: /a/g, list: [1, { two: 2 }], memory: new ArrayBuffer(4), view: new DataView(new ArrayBuffer(2)),
@@ -30,7 +30,7 @@ describe('a msgpack value round-trips', () => {
     expect(roundTrip(vm.runInNewContext(`new RangeError('one')`))).toStrictEqual(new RangeError('one'))
   })
 
-  test('with the errors inside an AggregateError', () => {
+  test('if it is an AggregateError, including its nested errors', () => {
     const errors = [new TypeError('first', { cause: 5 }), new Error('second')]
     const back = roundTrip(new AggregateError(errors, 'both')) as AggregateError
     expect(back).toBeInstanceOf(AggregateError)
@@ -39,7 +39,7 @@ describe('a msgpack value round-trips', () => {
     expect(roundTrip(AbortSignal.abort().reason)).toMatchObject({ name: 'AbortError' })
   })
 
-  test('with more than 65,535 properties', () => {
+  test('if it has more than 65,535 properties', () => {
     const wide = Object.fromEntries(Array.from({ length: 70_000 }, (_, index) => [`k${index}`, index]))
     // Test the object both as a value and as an actor's state, which may contain Maps.
     expect(roundTrip({ wide, after: 1 })).toStrictEqual({ wide, after: 1 })
@@ -67,7 +67,7 @@ describe('a value that msgpack cannot round-trip is rejected with its path:', ()
   })
 })
 
-describe('previously unreadable stored values are decoded as far as possible:', () => {
+describe('stored values that earlier releases could not read are decoded as far as possible:', () => {
   test('a Map with non-string keys', () => {
     // { m: Map { { a: 1 } => 2, 'k' => 3 }, n: { b: 1 } }
     expect(hex('82 a1 6d 82 81 a1 61 01 02 a1 6b 03 a1 6e 81 a1 62 01')).toStrictEqual({

@@ -57,7 +57,7 @@ describe('a named producer', () => {
     expect([other.lastSequence, other.id === third.id]).toEqual([-1, false])
   })
 
-  test('queues appends in order until its name is open', async () => {
+  test('queues appends in order while it is still being opened', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     const producer = topic.producer({ producerId: 'orders' })
     expect(producer.send('too early')).toBe(false)
@@ -70,7 +70,7 @@ describe('a named producer', () => {
     await topic.producer({ producerId: 'unused' }).close()
   })
 
-  test('is fenced once its name is reopened', async () => {
+  test('is fenced once another producer opens the same name', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     const old = await opened(topic)
     await old.append('0')
@@ -89,7 +89,7 @@ describe('a named producer', () => {
     expect(await readValues(topic)).toEqual(names(3))
   })
 
-  test('has all its concurrent appends rejected if it was fenced without noticing', async () => {
+  test('has all its concurrent appends rejected if it has been fenced but does not know it yet', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     const old = await opened(topic)
     await opened(topic)
@@ -170,7 +170,7 @@ describe('a named producer', () => {
 })
 
 describe('explicit sequences', () => {
-  test('store each record once, however often it is resent and however it is batched', async () => {
+  test('ensure that each record is stored once, no matter how often it is resent or how it is batched', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     await topic.producer().append('of nobody')
     const producer = await opened(topic)
@@ -231,7 +231,7 @@ describe('explicit sequences', () => {
     expect(records.map(({ key }) => key)).toEqual(names(500).map((value) => (Number(value) % 7 === 0 ? 'k' : null)))
   })
 
-  test('of old duplicates are acknowledged with offset -1', async () => {
+  test('that repeat very old ones are acknowledged as duplicates with offset -1', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     const producer = await opened(topic)
     for (const value of names(100)) await producer.append(value)
@@ -258,8 +258,8 @@ describe('explicit sequences', () => {
   })
 })
 
-describe('a failing disk', () => {
-  test('refuses the records in flight, and a resend stores each record once, without a gap', async () => {
+describe('when the disk fails', () => {
+  test('the records in flight are refused, and resending them stores each record once, without a gap', async () => {
     const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability: 'disk', writerThreadsMax: 1 })
     const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentBytes: 8192 })
     const producer = await opened(topic)
@@ -300,8 +300,8 @@ describe('a failing disk', () => {
   })
 })
 
-describe('a writer that dies', () => {
-  test('stores each record of a named producer once, and keeps the older producer fenced', async () => {
+describe('when the writer dies', () => {
+  test('each record of a named producer is stored once, and the older producer stays fenced', async () => {
     const stride = strideOf(3)
     for (const durability of ['os', 'disk'] as const) {
       let isOver = false
@@ -332,7 +332,7 @@ describe('a writer that dies', () => {
     }
   })
 
-  test("or hits a disk error keeps a producer's sequence, even after the log lost all earlier records", async () => {
+  test('or hits a disk error, a producer keeps its sequence, even if the log had lost all its earlier records', async () => {
     const actionOf = { death: 'exit 1', disk: 'EIO' } as const
     const directory = temporaryDirectory()
     const options = { fileSystem: Faults.fileSystem, writerThreadsMax: 1 }
@@ -367,7 +367,7 @@ describe('a writer that dies', () => {
     }
   })
 
-  test('while a named producer is being opened delays the opening until the restart, and lastSequence is correct', async () => {
+  test('while a named producer is being opened, the opening completes after the restart, and lastSequence is correct', async () => {
     const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability: 'disk', writerThreadsMax: 1 })
     for (const at of [1, 2, 3, 4]) {
       const topic = await walrus.topic<string>(`t${at}`, { codec: 'utf8', segmentBytes: 4096 })
@@ -403,7 +403,7 @@ test('each record is stored once if recent records are resent after every kill -
     })
     await once(child, 'close')
     expect(child.signalCode).toBe('SIGKILL')
-    // Each opening's epoch was on disk before it was used, so no epoch is issued twice.
+    // Each time a producer was opened, its epoch was on disk before it was used, so no epoch is issued twice.
     const { producers } = JSON.parse(fs.readFileSync(path.join(directory, 'default/t/producers.json'), 'utf8'))
     for (const partition of activePartitions) {
       const { epoch } = producers[`stream-${partition}`]

@@ -49,7 +49,7 @@ describe('a read in the open segment starts near the requested record for', () =
 
   test('a reader on the main thread', () => expectNear(() => firstFrom(WANTED)))
 
-  test('a reader that starts at a time', () => expectNear(() => firstFrom(new Date(TIME_MS + WANTED))))
+  test('a reader that starts from a timestamp', () => expectNear(() => firstFrom(new Date(TIME_MS + WANTED))))
 
   test('an attached thread', () =>
     expectNear(async () => {
@@ -59,7 +59,7 @@ describe('a read in the open segment starts near the requested record for', () =
       return gaps[0][1]
     }))
 
-  test('a consumer at its cursor', async () => {
+  test('a consumer that resumes from its cursor', async () => {
     const first = topic.consumer('g')
     await first.seek(WANTED)
     await first.commit()

@@ -31,7 +31,7 @@ async function outcomeIn(what: 'full' | 'read-only' | 'gone'): Promise<Record<st
 
 describe('a log on a file system', () => {
   test.runIf(canMount)(
-    'that is full refuses what does not fit, keeps the rest, and continues once space is free',
+    'that is full refuses records that do not fit, keeps the others, and continues once space is free',
     async () => {
       const { acknowledged, codes, keptAfter, ...integrity } = await outcomeIn('full')
       expect(acknowledged).toBeGreaterThan(20)
@@ -47,7 +47,7 @@ describe('a log on a file system', () => {
     expect(isWholeAgain).toBe(true)
   })
 
-  test('that vanishes acknowledges nothing more, and can be closed', async () => {
+  test('that disappears acknowledges no further records, and can still be closed', async () => {
     const { keptAfter, codes, readCode, topicsAfter } = await outcomeIn('gone')
     expect([keptAfter, codes, readCode, topicsAfter]).toEqual([0, ['UNKNOWN_OUTCOME', 'SEGMENT_POISONED'], 'ENOENT', 0])
   })

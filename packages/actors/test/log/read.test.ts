@@ -88,7 +88,7 @@ describe('a read', () => {
     },
   )
 
-  test('from a time starts at the first record at or after that time, and skips no later record', async () => {
+  test('from a timestamp starts at the first record at or after that time, and skips no later record', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8', segmentBytes: 32 << 10 })
     const producer = topic.producer()
     // Timestamps increase, except that every tenth record is out of order.
@@ -104,7 +104,7 @@ describe('a read', () => {
     }
   })
 
-  test('returns the records that existed at the call, and no later ones', async () => {
+  test('returns the records that existed when read() was called, and no later ones', async () => {
     const topic = await topicWith(logOf(), 100)
     const producer = topic.producer()
     const read: number[] = []

@@ -98,7 +98,7 @@ function refuse(): never {
   throw new Error('nobody may look')
 }
 
-test('a json topic warns once if it drops content, even for an error that has its own fields', async () => {
+test('a json topic warns once if serialization drops part of a value, even if that value is an error with its own fields', async () => {
   const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   const losses: [place: string, value: unknown][] = [
     ['value.job.error', { job: { error: new RangeError('empty') } }],
@@ -297,7 +297,7 @@ test('records can mix arbitrary timestamps, and default to the current time', as
 
 describe('record sizes', () => {
   const KIB = 1024
-  /** Boundaries: a codec's size estimate, a batch, half a lane and a full lane for each lane size, and beyond. */
+  /** Sizes at each boundary: a codec's size estimate, a batch, half a lane and a full lane (for each lane size), plus larger ones. */
   const edges = [
     0,
     8,

@@ -16,7 +16,7 @@ function storedConfig(name: string): object {
 }
 
 test.each([{ replicas: 2 }, { copies: 2 }, { replicas: 2, copies: 2 }])(
-  '%o is accepted by topic, alter and entities, reported under both names, and stored as copies',
+  '%o is accepted by topic(), alter() and entities(), reported as both "replicas" and "copies", and stored as "copies"',
   async (options) => {
     const created = await logOf().topic(newName(), options)
     const altered = await logOf().topic(newName(), { replicas: 1 })
@@ -31,15 +31,18 @@ test.each([{ replicas: 2 }, { copies: 2 }, { replicas: 2, copies: 2 }])(
   },
 )
 
-test.each([{ replicas: 2, copies: 3 }, { replicas: 0 }])('%o is refused, and changes nothing', async (options) => {
-  const name = newName()
-  await expect(logOf().topic(name, options)).rejects.toMatchObject(REFUSED)
-  await expect(logOf().entities(counter, { topic: name, ...options })).rejects.toMatchObject(REFUSED)
-  expect(await configOf(name)).toBeUndefined()
-  const topic = await logOf().topic(name)
-  await expect(topic.alter(options)).rejects.toMatchObject(REFUSED)
-  expect(await configOf(name)).not.toHaveProperty('replicas')
-})
+test.each([{ replicas: 2, copies: 3 }, { replicas: 0 }])(
+  'the topic options %o are refused, and change nothing',
+  async (options) => {
+    const name = newName()
+    await expect(logOf().topic(name, options)).rejects.toMatchObject(REFUSED)
+    await expect(logOf().entities(counter, { topic: name, ...options })).rejects.toMatchObject(REFUSED)
+    expect(await configOf(name)).toBeUndefined()
+    const topic = await logOf().topic(name)
+    await expect(topic.alter(options)).rejects.toMatchObject(REFUSED)
+    expect(await configOf(name)).not.toHaveProperty('replicas')
+  },
+)
 
 test("a topic's config can be spread into new options that override the copies setting", async () => {
   const { name: _name, createdMs: _createdMs, ...settings } = (await logOf().topic(newName(), { copies: 3 })).config

@@ -60,7 +60,7 @@ describe('retention', () => {
     expect(await readValues(topic)).toEqual(numbers(first, 95))
   })
 
-  test('takes effect immediately when changed, and is disabled by an empty setting', async () => {
+  test('settings take effect immediately when changed, and an empty setting disables retention', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus)
@@ -78,7 +78,7 @@ describe('retention', () => {
   async function filledByClock(now: string): Promise<Walrus> {
     const directory = temporaryDirectory()
     const clock = `const now = Date.now; Date.now = () => ${now}`
-    // Use the environment, so that the log's threads get the same clock.
+    // Set the clock through the environment, so that the log's threads get the same clock.
     vi.stubEnv('NODE_OPTIONS', `--import data:text/javascript,${encodeURIComponent(clock)}`)
     vi.stubEnv('WALRUS_PRELOAD_THREADS', '1')
     const filling = runProcess('wrong-clock', { directory })
@@ -87,7 +87,7 @@ describe('retention', () => {
     return openLog(directory)
   }
 
-  test('by age deletes records written with a clock that was two years ahead', async () => {
+  test('by age deletes records that were written while the clock was two years ahead', async () => {
     const walrus = await filledByClock('now() + 2 * 365 * 86_400_000')
     const topic = await walrus.topic<string>('t', { retention: { ms: 1 } })
     const [record] = await readAll(topic, { from: 94 })
@@ -97,7 +97,7 @@ describe('retention', () => {
     expect(segmentsOf(walrus, topic)).toEqual([segmentFileName(90), segmentFileName(95)])
   })
 
-  test('by age keeps recent records written with a clock that started in 1970', async () => {
+  test('by age keeps recent records that were written while the clock was reset to 1970', async () => {
     const walrus = await filledByClock('now() % 60_000')
     const topic = await walrus.topic<string>('t', { retention: { ms: 7 * 86_400_000, records: 55 } })
     const [record] = await readAll(topic, { from: 94 })
@@ -177,7 +177,7 @@ describe('a trim', () => {
     expect(await readValues(reopened)).toEqual(['95'])
   })
 
-  test('by time stops at the first record at or after that time', async () => {
+  test('by time removes everything before the first record at or after that time', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8', durability: 'disk' })
     await using producer = topic.producer()
     for (let n = 0; n < 5; n++) await producer.append(String(n), { timestamp: 1000 * n })
@@ -186,7 +186,7 @@ describe('a trim', () => {
     expect(await topic.trim({ before: new Date(9000) })).toMatchObject([{ first: 5, next: 5 }])
   })
 
-  test('inside a batch hides the trimmed records from reads and seeks by time', async () => {
+  test('in the middle of a batch hides the trimmed records from reads and from seeks by time', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     await using producer = topic.producer()
     await producer.appendBatch(['0', '1'], { timestamp: 1000 })
@@ -212,7 +212,7 @@ describe('a trim', () => {
     expect(await readValues(topic)).toEqual(numbers(95, 125))
   })
 
-  test('before an offset applies to each partition, and empties a partition that ends before it', async () => {
+  test('up to an offset applies to each partition, and empties any partition that ends before that offset', async () => {
     const topic = await logOf().topic<string>('two', { codec: 'utf8', partitions: 2 })
     const producer = topic.producer()
     // Batches without a key are distributed round-robin.
@@ -225,7 +225,7 @@ describe('a trim', () => {
     ])
   })
 
-  test('never recreates a topic that is being deleted, and neither does a stats call', async () => {
+  test('never recreates a topic that is being deleted, and neither does stats()', async () => {
     const name = newName()
     const walrus = logOf()
     for (let round = 0; round < 5; round++) {

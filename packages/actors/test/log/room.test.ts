@@ -81,7 +81,7 @@ test('an append is rejected if its writer fails permanently just as its batch is
   expect(lane.hasPending).toBe(false)
 })
 
-test('flush reports the unacknowledged records of a log that has already closed', async () => {
+test('flush() reports the unacknowledged records of a log that has already closed', async () => {
   const { memory, client, partitions } = fixture()
   const config = { name: 't', codec: 'bytes', durability: 'os' } as TopicConfig
   const producer = new Producer<Uint8Array>(client, { config, partitions }, {}, () => {})

@@ -125,7 +125,7 @@ describe('a scan', () => {
     expect(await walrus.scan<Sum>('n', SUM, { reduce: add, args: { factor: 1 } })).toMatchObject(ALL)
   })
 
-  test('reuses its threads for the same module unless it failed, and the threads stop on close', async () => {
+  test('reuses its threads for the next scan with the same module unless the scan failed, and the threads stop when the log closes', async () => {
     const walrus = await openLog()
     await numbers(walrus)
     const started = new Map<number, Promise<unknown>>()

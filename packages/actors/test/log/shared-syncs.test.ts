@@ -38,7 +38,8 @@ test('records synced only in the write-ahead log survive kill -9, even if their 
   await reader.close()
   child.kill('SIGKILL')
   await closed
-  // On a slow machine a checkpoint may already have synced the segments, so a power failure would lose nothing.
+  // On a slow machine a checkpoint may already have synced the segments. Simulate lost pages only if the records are still in the
+  // write-ahead log.
   const wal = Buffer.concat(
     walFiles(directory).map((name) => fs.readFileSync(path.join(directory, 'default', '.wal', name))),
   )

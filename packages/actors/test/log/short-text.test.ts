@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { shortText } from '#actors/log/values/short-text.js'
 
-test('ASCII of up to 12 bytes is decoded from any position, and longer text is left to Node', () => {
+test("ASCII text of up to 12 bytes is decoded from any position, and longer text is left to Node's own decoder", () => {
   const bytes = Buffer.from('é\0user:42\x7f-abcdefgh')
   for (let from = 2; from < 6; from++) {
     for (let length = 0; length <= 12; length++) {

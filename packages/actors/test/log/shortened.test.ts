@@ -44,7 +44,7 @@ const DISASTERS: Record<string, (log: Opened, directory: string) => Promise<stri
 }
 
 describe.each(Object.entries(DISASTERS))('after %s', (_, keep) => {
-  test('a read from a lost position fails and reports where the log diverged, however far it has grown since', async () => {
+  test('a read from a lost position fails and reports where the log diverged, no matter how much the log has grown since', async () => {
     const directory = temporaryDirectory()
     let log = await open(directory)
     await log.append('kept', 10)
@@ -71,7 +71,7 @@ describe.each(Object.entries(DISASTERS))('after %s', (_, keep) => {
     }
   })
 
-  test('the id of a lost scheduled record cancels nothing, but the id of a surviving record still works', async () => {
+  test('cancelling with the id of a lost scheduled record has no effect, but the id of a surviving record still works', async () => {
     const directory = temporaryDirectory()
     let log = await open(directory)
     const kept = await log.orders.schedule('kept', HOUR)
@@ -91,7 +91,7 @@ describe.each(Object.entries(DISASTERS))('after %s', (_, keep) => {
     ])
   })
 
-  test('a partition that is added again gets a new history', async () => {
+  test('a lost partition that is added again gets a new history, so old positions in it stay invalid', async () => {
     const directory = temporaryDirectory()
     let log = await open(directory)
     const copy = await keep(log, directory)

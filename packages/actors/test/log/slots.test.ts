@@ -33,7 +33,7 @@ test("a closed partition's slot is reused after a delay, and stale references se
   expect(currentPartitions(memory, { partitions: [{ slot: 7 }] } as TopicPlace)).toHaveLength(1)
 })
 
-test("a topic works in reused slots, and a deleted topic's producer and reader cannot access it", async () => {
+test('a new topic works in reused slots, and the producer and reader of the deleted topic that had those slots cannot access it', async () => {
   // Pretend that all other slots are in use, and that the reuse delay of each closed slot has passed.
   const { take, retire } = PartitionSlots.prototype
   onTestFinished(() => void vi.restoreAllMocks())
@@ -64,7 +64,7 @@ test("a topic works in reused slots, and a deleted topic's producer and reader c
   expect(await readValues(topic)).toEqual([...'cde'])
 })
 
-test('a free lane slot is reassigned to another writer if that writer has no free slot', () => {
+test('a lane slot that one writer has freed is reassigned to another writer that has no free slot', () => {
   const memory = SharedMemory.allocate(LANE_BYTES)
   const take = (writer: number): number => claimLaneSlot(memory, { writer, slot: writer, client: 0, producerId: 1 }, 2)
   for (const lane of [take(0), take(0)]) releaseLaneSlot(memory, lane, 0)

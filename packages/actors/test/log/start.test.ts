@@ -45,12 +45,15 @@ test('a failed open stops the threads that it started', async () => {
   expect(threads.alive()).toEqual([])
 })
 
-test.each(['walrus-writer-0', 'walrus-sync-0'])('a log opens even if %s cannot be started early', async (name) => {
-  writerThreads().refuse(name)
-  const walrus = await openLog()
-  await appendOne(walrus, 'first')
-  expect(await readValues(await walrus.topic('t'))).toEqual(['first'])
-})
+test.each(['walrus-writer-0', 'walrus-sync-0'])(
+  'a log opens even if the thread %s cannot be started in advance',
+  async (name) => {
+    writerThreads().refuse(name)
+    const walrus = await openLog()
+    await appendOne(walrus, 'first')
+    expect(await readValues(await walrus.topic('t'))).toEqual(['first'])
+  },
+)
 
 test('a topic is created even if the writer that was creating it dies', async () => {
   const threads = writerThreads()

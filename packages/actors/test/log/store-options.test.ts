@@ -20,7 +20,7 @@ test('a log without a store rejects features that need a store, and stays unchan
   expect(walrus.stats()).not.toHaveProperty('store')
 })
 
-test("a 'store' topic has a version that older releases refuse, and needs a store until its durability is changed", async () => {
+test("a topic with durability 'store' has a version that older releases refuse, and needs a store until its durability is changed", async () => {
   const walrus = await openLog()
   new TopicStore(new NodeFileSystem(), walrus.directory).open('a', {}, { durability: 'store' }, 1)
   const version = (): number => JSON.parse(fs.readFileSync(path.join(walrus.directory, 'a/topic.json'), 'utf8')).version
@@ -31,7 +31,7 @@ test("a 'store' topic has a version that older releases refuse, and needs a stor
 })
 
 test.each(['s3:/bucket/shop', 's3:bucket', 'S3://', 'gs://bucket/shop', 'https://127.0.0.1/bucket'])(
-  '%s is rejected, and no directory is created for it',
+  'the URL %s is rejected, and no directory is created for it',
   async (url) => {
     await expectRefusal(Walrus.open(url), 'INVALID_ARGUMENT')
     expect(fs.existsSync(url.split('/')[0])).toBe(false)

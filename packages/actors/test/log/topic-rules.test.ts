@@ -47,7 +47,7 @@ async function unmarkedJournal(walrus: Walrus, name: string, hasSnapshot: boolea
   return topic
 }
 
-describe('owned topics', () => {
+describe('topic ownership', () => {
   const KIND = ['', '.states', '.answers', '.inbox']
 
   test('entity topics reject changes that would destroy their state', async () => {
@@ -66,7 +66,7 @@ describe('owned topics', () => {
     expect(await errorOf(walrus.entities(counter(), { topic: 'ledger' }))).toMatchObject({ code: 'TOPIC_MISMATCH' })
   })
 
-  test('are recognized without an owner marker if an earlier release wrote them', async () => {
+  test('owned topics that an earlier release wrote are recognized even though they have no owner marker', async () => {
     const walrus = shared()
     for (const suffix of KIND) await walrus.topic(`old${suffix}`, { codec: 'msgpack' })
     await unmarkedJournal(walrus, 'journal.old', false)
@@ -93,7 +93,7 @@ describe('owned topics', () => {
     expect(await topic.trim({ before: 2 })).toMatchObject([{ first: 2 }])
   })
 
-  test('an owner removes the retention and compaction settings of its topic, and warns', async () => {
+  test('an owner that takes over a topic removes its retention and compaction settings, and emits a warning', async () => {
     const walrus = shared()
     const warned = warnings('WALRUS_OWNED_TOPIC')
     await walrus.topic('limited', { codec: 'msgpack', cleanup: 'compact', retention: { ms: 1000 } })
@@ -103,7 +103,7 @@ describe('owned topics', () => {
     expect(warned()).toEqual([expect.stringContaining('topic limited ')])
   })
 
-  test('owner: null turns an owned topic into an ordinary one', async () => {
+  test('setting owner to null turns an owned topic into an ordinary one', async () => {
     const walrus = shared()
     const topic = await unmarkedJournal(walrus, 'journal.retired', true)
     await walrus.topic(topic.name, { owner: null })

@@ -16,7 +16,7 @@ async function open(directory: string) {
   return { walrus, orders, append, readFrom }
 }
 
-test('positions and schedule ids from one restored backup do not match records in a newer backup', async () => {
+test('positions and schedule ids obtained after restoring an older backup are not accepted after restoring a newer one', async () => {
   const [older, newer] = [temporaryDirectory(), temporaryDirectory()]
   const afterMs = 3_600_000
   const original = await open(temporaryDirectory())
@@ -38,7 +38,7 @@ test('positions and schedule ids from one restored backup do not match records i
   expect(await restored.orders.unschedule(kept.id)).toBe(true)
 })
 
-test('a backup of a cluster node has no history file, and accepts read positions from all earlier epochs', async () => {
+test('a backup of a cluster node, which has no history file, accepts read positions from all earlier epochs', async () => {
   const [source, copy] = [temporaryDirectory(), temporaryDirectory()]
   let positions: string[] = []
   for (let opening = 0; opening < 2; opening++) {

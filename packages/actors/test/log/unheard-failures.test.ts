@@ -53,7 +53,7 @@ test('failures to write watermarks or statistics are reported, and appends conti
     .toEqual(['publishing statistics: EISDIR', 'publishing watermarks for other processes: EISDIR'])
 })
 
-test('a thread crash causes a warning, as does an actor failure that no ask reports', async () => {
+test('a thread crash causes a warning, and so does an actor failure that is not reported through an ask', async () => {
   const warnings = failureWarnings()
   await using system = await ActorSystem.start()
   const ref = await system.spawn<EndsModule>(actorUrl('ends'), { name: 'ends', placement: 'pinned', args: undefined })

@@ -4,7 +4,7 @@ import { CODECS } from '#actors/log/values/codec.js'
 
 const { encode, decode } = CODECS.msgpack
 
-test('values of any size share no memory with their window or with each other', () => {
+test('decoded values of any size share no memory with the read window or with each other', () => {
   const region = Region.allocate(2048)
   const values = Array.from({ length: 250 }, (_, size) => ({ bytes: new Uint8Array(size).fill(size), name: 'é' }))
   const decoded = values.map((value) => {

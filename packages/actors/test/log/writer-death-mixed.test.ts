@@ -4,7 +4,7 @@ import { timesOf } from '../../../core/test/support/stride.js'
 import { type Fault, Faults } from './faults.js'
 import { openLog, randomOf, temporaryDirectory } from './fixture.js'
 
-// Kills the writer while named producers and batches too large for a lane are both in flight.
+// Kills the writer while it is handling both records from named producers and batches that are too large for a lane.
 
 /** The largest records are twice this size. */
 const LARGE_BYTES = 512 * 1024
@@ -171,7 +171,7 @@ describe('with named producers and large batches in flight, no record is lost, d
     ['disk', 'before'],
   ] as const
   test.each(deaths.slice(0, timesOf(2, 4)))(
-    'when the writer exits with durability %s, %s a file system call',
+    'when the writer exits (durability %s, %s a file system call)',
     async (durability, when) => {
       const at = Math.floor(randomOf(`death ${durability} ${when}`)() * 20) + 1
       await dieWith({ action: 'exit 1', at, when, times: 3, roles: ['writer'] }, durability)

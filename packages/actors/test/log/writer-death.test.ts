@@ -96,7 +96,7 @@ describe("a writer's death leaves no gap, duplicate or hung call", () => {
     for (const when of ['before', 'after'] as const) {
       // Each of these tests samples different calls.
       const start = 1 + ((number * 2 + (when === 'after' ? 1 : 0)) % STRIDE)
-      test(`${when} any modifying file system call, with durability ${durability}`, async () => {
+      test(`when it dies ${when} any file system call that modifies the disk, with durability ${durability}`, async () => {
         let deaths = 0
         for (let first = start; deaths % DEATHS_PER_LOG === 0; first += DEATHS_PER_LOG * STRIDE) {
           const planned = Array.from({ length: DEATHS_PER_LOG }, (_none, index): Fault => {

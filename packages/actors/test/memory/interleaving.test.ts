@@ -123,7 +123,7 @@ describe('the arena, under every interleaving', () => {
         expect(words[bits]).toBe(~(0b1111 << 14))
       },
     })
-    // In the second outcome, one thread arrived while the other held three of the four chunks.
+    // In the second outcome, one allocation failed because the other thread held three of the four chunks at that moment.
     expect(ends).toEqual(new Set(['14,16', '14']))
   })
 

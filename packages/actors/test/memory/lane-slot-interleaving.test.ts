@@ -47,7 +47,7 @@ import { explore, pretendWorkerThread, steppedRegion, steppedWords } from '../su
 // The log has a single lane slot, which one producer uses first for one partition and then for another. Both partitions' first batches have
 // offset 0, so one partition's high watermark must not acknowledge the other's batch.
 type Stores = 'at-once' | 'late'
-/** Each search takes seconds, so a normal run explores only late stores. */
+/** Each search takes seconds, so a normal run explores only the mode in which stores become visible late. */
 const STORES = (['late', 'at-once'] as const).slice(0, timesOf(1, 2))
 const LANES = 1
 const WRITER = 0
@@ -216,7 +216,7 @@ function exploreSyncThread(
 describe('a lane slot that is reused for another partition, under every interleaving', () => {
   const snapshot = (table: LaneTable): WrittenSnapshot => table.snapshot(FIRST)
 
-  it.each(STORES)("is settled only by its own partition's acknowledgement (stores %s)", (stores) => {
+  it.each(STORES)("is settled only by its own partition's acknowledgement (store visibility: %s)", (stores) => {
     expect(exploreSyncThread(snapshot, stores)).toBeGreaterThan(500)
   })
 
@@ -228,24 +228,27 @@ describe('a lane slot that is reused for another partition, under every interlea
     expect(() => exploreSyncThread(tooSoon, 'at-once')).toThrow('expected +0 to be 1')
   })
 
-  it.each(STORES)('is written to its new partition even if a stale ready bit is handled late (stores %s)', (stores) => {
-    const { memory, raw, region, explored } = smallMemory()
-    const produce = (): void => {
-      const published = reuseSlot(memory)
-      const isSettled = (): boolean => Atomics.load(memory.words, laneAt(0) + LANE_SETTLED_AT) === published
-      while (!isSettled()) sleepUntilRung(memory.words, clientAt(0) + CLIENT_DOORBELL_AT, isSettled)
-    }
-    const states = explore({
-      sides: [
-        { name: 'producer', run: produce },
-        { name: 'writer', run: () => write(memory) },
-      ],
-      words: explored,
-      region,
-      plain: raw,
-      stores,
-      atEnd: ([, slot]) => expect([slot, movesOf(raw, SECOND)]).toEqual([SECOND, 1]),
-    })
-    expect(states).toBeGreaterThan(500)
-  })
+  it.each(STORES)(
+    'has its batch written to the new partition even if a stale ready bit is handled late (store visibility: %s)',
+    (stores) => {
+      const { memory, raw, region, explored } = smallMemory()
+      const produce = (): void => {
+        const published = reuseSlot(memory)
+        const isSettled = (): boolean => Atomics.load(memory.words, laneAt(0) + LANE_SETTLED_AT) === published
+        while (!isSettled()) sleepUntilRung(memory.words, clientAt(0) + CLIENT_DOORBELL_AT, isSettled)
+      }
+      const states = explore({
+        sides: [
+          { name: 'producer', run: produce },
+          { name: 'writer', run: () => write(memory) },
+        ],
+        words: explored,
+        region,
+        plain: raw,
+        stores,
+        atEnd: ([, slot]) => expect([slot, movesOf(raw, SECOND)]).toEqual([SECOND, 1]),
+      })
+      expect(states).toBeGreaterThan(500)
+    },
+  )
 })

@@ -15,7 +15,7 @@ beforeAll(() => {
 })
 afterAll(() => restore())
 
-/** Publishes work for a slot, then sets its bit and rings. */
+/** Publishes work for a slot, then sets the slot's bit and rings the doorbell. */
 function publish(words: Int32Array, slot: number): void {
   Atomics.add(words, WORK + slot, 1)
   setBit(words, BITS, slot)

@@ -51,7 +51,7 @@ it('every write is covered by a later scheduled sync', () => {
       ring(words, BELL)
     }
   }
-  // Mirrors `SyncLoop`: a bit makes a sync due, and the sync clears the flag before it reads the written point.
+  // Mirrors `SyncLoop`: a ready bit triggers a sync, and the sync clears the "scheduled" flag before it reads the written point.
   const sync = (): number => {
     const shared = new SharedPartition(memory, SLOT)
     const ready = new SlotBits(words, BITS)
@@ -108,14 +108,14 @@ it('a truncation always detects a concurrent sync failure, even if the syncing t
 it.each([
   { beside: 'the sync thread holds the partition', isHeld: true },
   { beside: 'an earlier update is still pending', isHeld: false },
-])('the latest first offset is published to other processes while $beside', ({ isHeld }) => {
+])('the newest value of the first offset is published to other processes while $beside', ({ isHeld }) => {
   const { memory, words, explored } = smallMemory()
   if (isHeld) words[AT + PARTITION_SYNC_STATE_AT] = SYNC_HELD
   else for (const at of [FIRST, AT + PARTITION_PUBLISH_WANTED_AT, BITS, CONTROL]) words[at] = 1
   const publish = (): void => {
     const first = Atomics.load(words, FIRST)
     Atomics.store(words, PUBLISHED, first)
-    // Ring only so that the test's writer can finish.
+    // The doorbell is rung here only so that the test's writer can finish.
     if (first === 2) ring(words, BELL)
   }
   const callWriter = (): void => {

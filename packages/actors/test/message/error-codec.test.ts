@@ -54,7 +54,7 @@ describe('an error sent between threads', () => {
     expect(encodeError(crossed(crossed(error)))).toEqual(encodeError(error))
   })
 
-  it('becomes an Error even if a non-error was thrown', () => {
+  it('arrives as an Error even if the thrown value was not one', () => {
     expect(crossed('just text')).toMatchObject({ name: 'Error', message: 'just text' })
     expect(crossed(undefined).message).toBe('undefined')
   })

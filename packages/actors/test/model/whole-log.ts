@@ -32,7 +32,7 @@ const ended = (end: () => void): ((event: WalrusEvent) => void) => {
 
 /**
  * A real log with all its threads, and a model of it. Each step awaits everything that it starts, so a story does not depend on timing.
- * Concurrent operations within a step may complete in any order, which the model learns from the acknowledgements.
+ * Concurrent operations within a step may complete in any order; the model learns the actual order from the acknowledgements.
  */
 export class WholeLog {
   readonly topics = new Map<string, TopicInUse>()

@@ -48,7 +48,7 @@ test('the published declarations contain nothing marked @internal', () => {
   )
 })
 
-test('a program cannot use internal members, and removing them has not loosened other types', () => {
+test('a program cannot use internal members, and stripping them from the declarations has not loosened other types', () => {
   expect(editor.getSemanticDiagnostics(file).map(textOf)).toEqual([
     'trimAsOwner',
     'endBatch',
@@ -57,7 +57,7 @@ test('a program cannot use internal members, and removing them has not loosened 
   ])
 })
 
-test('editors mark plumbing types, previously released internal members and old names as deprecated', () => {
+test('editors mark helper types, previously released internal members and old names as deprecated', () => {
   const deprecated = editor.getSuggestionDiagnostics(file).filter(({ reportsDeprecated }) => reportsDeprecated)
   expect(new Set(deprecated.map(textOf))).toEqual(
     new Set([...PLUMBING, 'copies', 'copiesWanted', 'holder', 'buffers', 'kernel']),

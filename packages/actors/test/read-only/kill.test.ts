@@ -16,7 +16,7 @@ interface Acknowledged {
 /** The values of a topic, by partition and offset. */
 type Values = string[][]
 
-test('across kill -9, a read-only follower sees each acknowledged record once and in order, and no record that recovery removes', async () => {
+test('across kill -9 of the writer, a read-only follower sees each acknowledged record once and in order, and never sees a record that recovery removes', async () => {
   const random = randomOf('read-only kill')
   const directory = temporaryDirectory()
   const seen: Record<string, Values> = { os: [[], []], disk: [[], []] }

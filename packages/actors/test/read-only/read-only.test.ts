@@ -25,7 +25,7 @@ function imageOf(directory: string): string[] {
     .sort()
 }
 
-describe('a log that another process writes, opened with readOnly', () => {
+describe('a read-only log that another process is writing', () => {
   const newTopic = sharedWriter()
 
   test('immediately shows every record acknowledged before the call', async () => {
@@ -36,7 +36,7 @@ describe('a log that another process writes, opened with readOnly', () => {
     }
   })
 
-  test('can be followed across segment rolls, a restart and a kill of the writer', async () => {
+  test('can be followed while segments roll and while the writer is restarted or killed', async () => {
     const directory = temporaryDirectory()
     const topicOptions = { segmentBytes: 4096 }
     let writer = await WriterProcess.start(directory, { topicOptions })
@@ -78,7 +78,7 @@ describe('a log that another process writes, opened with readOnly', () => {
     await expect(following).rejects.toThrow('enough')
   })
 
-  test('shows topics created later, and fails the readers of a deleted topic even if it is recreated', async () => {
+  test('shows topics created later, and makes the readers of a deleted topic fail even if the topic is recreated', async () => {
     const directory = temporaryDirectory()
     const writer = await WriterProcess.start(directory)
     const reader = await openReadOnly(directory)
@@ -191,7 +191,7 @@ describe('a log that another process writes, opened with readOnly', () => {
   })
 })
 
-describe('a log with no active writer, opened with readOnly', () => {
+describe('a read-only log with no active writer', () => {
   test('can be read from a write-protected directory, and changes no file', async () => {
     const directory = temporaryDirectory()
     const writer = await openLog(directory)
@@ -212,7 +212,7 @@ describe('a log with no active writer, opened with readOnly', () => {
     expect(imageOf(directory)).toEqual(before)
   })
 
-  test('can be opened by a writer at any time', async () => {
+  test('does not prevent a writer from opening the log at any time', async () => {
     const directory = temporaryDirectory()
     await (await openLog(directory)).close()
     const reader = await openReadOnly(directory)
@@ -221,7 +221,7 @@ describe('a log with no active writer, opened with readOnly', () => {
     expect(await valuesOf(reader)).toEqual(['a'])
   })
 
-  test('starts consumers at an offset that only one of two partitions has reached', async () => {
+  test('lets a consumer start at an offset that only one of two partitions has reached', async () => {
     const directory = temporaryDirectory()
     const writer = await openLog(directory)
     const producer = (await writer.topic<string>('two', { codec: 'utf8', partitions: 2 })).producer()
@@ -234,7 +234,7 @@ describe('a log with no active writer, opened with readOnly', () => {
     await expectRefusal(topic.consumer('later', { from: 6 }).read(), 'OFFSET_OUT_OF_RANGE')
   })
 
-  test('fails the readers of a topic that was deleted while it was being opened', async () => {
+  test("makes a topic's readers fail if the topic was deleted while it was being opened", async () => {
     const directory = temporaryDirectory()
     const writer = await openLog(directory)
     await (await writer.topic('t', { codec: 'utf8' })).producer().append('a')

@@ -11,7 +11,7 @@ import { replace } from '../support/replace.js'
 const threads = createRequire(import.meta.url)('node:worker_threads') as typeof import('node:worker_threads')
 
 test.skipIf(process.platform === 'win32')(
-  'a call fails with RESOURCE_EXHAUSTED if its thread has no file descriptors, and the next call succeeds',
+  'a call fails with RESOURCE_EXHAUSTED if no file descriptors are left for its thread, and the next call succeeds',
   async () => {
     const program = fileURLToPath(workerUrl('without-descriptors'))
     const argument = JSON.stringify({ directory: `${temporaryDirectory()}/log` })

@@ -43,7 +43,7 @@ test('a listing is limited to 8 MiB, even on an attached log', async () => {
   expect([count, records.map(({ value }) => value!.length)]).toEqual([3, [5 * 2 ** 20]])
 })
 
-test('a follower reads nothing while the schedule is unchanged, and matches the scheduler across checkpoints and trims', async () => {
+test('a follower reads nothing while the schedule is unchanged, and lists the same records as the scheduler across checkpoints and trims', async () => {
   const log = new MemoryLog()
   const target = { topic: 'mails', createdMs: log.open('mails', {}).config.createdMs }
   const port = { ...memorySchedulerPort(log), sooner: () => 0 }

@@ -72,12 +72,15 @@ describe('a scheduler whose log has lost its tail', () => {
     expect(failed).toEqual([])
   })
 
-  test.each([57, 75, 89])('appends each identical record once after the topic has grown (seed %i)', runStory)
+  test.each([57, 75, 89])(
+    'appends each of several identical records once after partitions were added to the topic (seed %i)',
+    runStory,
+  )
 
   test.each([
     ['is known', true],
     ['is missing from the history', false],
-  ])('counts identical records, except those appended before a loss that %s', async (_, isKnown) => {
+  ])('appends each of several identical records exactly once after a loss that %s', async (_, isKnown) => {
     const { world, send } = worldWith()
     await world.settled(send([['tick', 0]]))
     await world.pass(1000)
@@ -86,7 +89,7 @@ describe('a scheduler whose log has lost its tail', () => {
     await world.settled(send(dueMs.map((ms) => ['tick', ms])))
     const copy = world.copyLog()
     world.refusing.clear()
-    // This record must not be mistaken for one that is due later.
+    // This record must not be mistaken for an identical one that is due later.
     await world.settled(send([['tick', 0]]))
     await world.pass(2000)
     world.loseTail(copy, isKnown)
@@ -107,7 +110,7 @@ describe('a scheduler whose log has lost its tail', () => {
     expect((await world.settled(send([], [firstId]))).cancelled).toEqual([false])
   })
 
-  test('reports records that it cannot compare because the topic was trimmed', async () => {
+  test('reports the records that it cannot check for duplicates because the target topic was trimmed', async () => {
     const { world, send } = worldWith()
     await world.settled(send([['earlier', 0]]))
     await world.settled(send([['trimmed', world.dateMs() + 1000]]))

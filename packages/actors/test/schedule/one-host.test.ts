@@ -92,7 +92,7 @@ describe('scheduled records on one host', () => {
     expect(await (await open(directory)).mails.unschedule(id)).toBe(true)
   })
 
-  test('are held back with a warning once a journal has taken their topic over', async () => {
+  test('are held back with a warning once a journal has taken over their topic', async () => {
     const { walrus } = await open(temporaryDirectory())
     const topic = await walrus.topic('taken', { codec: 'msgpack' })
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})

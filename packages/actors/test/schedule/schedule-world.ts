@@ -17,7 +17,7 @@ import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
 export interface TargetPartition {
   records: { text: string; dateMs: number; dateMaxMs: number }[]
-  /** The batches that the scheduler has appended. Each is followed by a copy that another producer appended. */
+  /** The batches that the scheduler has appended. Each is followed by an identical batch from another producer. */
   batches: StoredBatch[]
   epoch: number
   isRefusing?: boolean
@@ -117,7 +117,10 @@ export class ScheduleWorld {
     return { first: this.#first, next: this.#next, batches: [...this.batches] }
   }
 
-  /** Rolls the log back to the copy. The target topics keep their records. `isKnown` is true for a rescue, false if a sole replica is repaired. */
+  /**
+   * Rolls the log back to the copy. The target topics keep their records. `isKnown` is true to simulate a rescue, and false to simulate the
+   * repair of a partition's only replica.
+   */
   loseTail({ first, next, batches }: LogCopy, isKnown = true): void {
     this.#first = first
     this.#next = next

@@ -89,7 +89,7 @@ describe('the scheduler', () => {
     expect(failed).toEqual([])
   })
 
-  test('is less than a second late after the clock has jumped forward, and waits after it has jumped back', async () => {
+  test('appends a record less than a second late after the clock jumps forward, and waits if the clock jumps back', async () => {
     const world = worldWith('a')
     await world.settled(clientOf(world, 'a')([['x', world.dateMs() + 1000]]))
     world.jump(-YEAR_MS)
@@ -100,7 +100,7 @@ describe('the scheduler', () => {
     expect(world.textsOf('a')).toEqual(['x'])
   })
 
-  test('serves other topics while one refuses appends, and can cancel the refused records', async () => {
+  test('keeps serving other topics while one topic refuses appends, and can cancel the refused records', async () => {
     const world = worldWith('a', 'b')
     world.refusing.add('a')
     const send = clientOf(world, 'a')
@@ -127,13 +127,13 @@ describe('the scheduler', () => {
     }
     await world.pass(5000)
     expect(['a', 'b', 'c'].map((topic) => world.textsOf(topic).length)).toEqual([100, 100, 100])
-    // Each additional topic may exceed the limit by one writer.
+    // The limit may be exceeded by one writer for each additional topic.
     expect(world.writers.openMax).toBeLessThanOrEqual(8 + 2)
     await world.pass(20_000)
     expect(world.writers.open).toBe(0)
   })
 
-  test('retries a record in its original partition, even after the topic has grown and the scheduler was replaced', async () => {
+  test('retries a record in its original partition, even after partitions were added and the scheduler was replaced', async () => {
     const world = worldWith('a')
     world.addPartitions('a', 1)
     const [refusing] = world.topics.get('a')!
@@ -218,7 +218,7 @@ describe('the scheduler', () => {
     expect(world.textsOf('a')).toEqual(['lost at first', 'kept'])
   })
 
-  test("trims its log past a record that is due in a year, and the record's id stays valid", async () => {
+  test("trims its log past a record that is not due for a year, and the record's id stays valid", async () => {
     const world = worldWith('a')
     const send = clientOf(world, 'a')
     const dueMs = world.dateMs() + YEAR_MS

@@ -64,7 +64,7 @@ export class ForwardedLog {
   constructor(options: ForwardedLogOptions) {
     const { machine } = options.opener
     const memory = SharedMemory.allocate(options.laneBytesMax ?? 256 * ARENA_CHUNK_BYTES)
-    // See `kill`.
+    // These timers fire immediately once the process is killed; see `kill`.
     const after: Machine['after'] = (ms, action) => {
       let timer!: Timer
       const due = new Promise<void>((resolve) => {
@@ -147,7 +147,7 @@ export class ForwardedLog {
     return this.#membership === undefined ? [] : this.#host.groups.groupShare(this.#membership).catch(() => [])
   }
 
-  /** Like `Walrus.close`, but does not wait for producers, as if they were on an attached thread. */
+  /** Like `Walrus.close`, but does not wait for producers; they are treated as if they were on an attached thread. */
   async close(): Promise<void> {
     await this.#groups.close()
     this.#host.groups.close()
@@ -166,7 +166,7 @@ export class ForwardedLog {
     this.#client.close()
     this.close().catch(() => {})
     if (this.#actors === undefined) return
-    // Otherwise module-level registries would retain the open logs and systems, and their memory.
+    // Close the logs and actor systems. Otherwise module-level registries would retain them and their memory.
     this.#host.groups.close()
     this.#actors.system.close({ deadlineMs: 0 }).catch(() => {})
     this.#actors.walrus.close().catch(() => {})

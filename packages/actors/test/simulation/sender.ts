@@ -12,7 +12,7 @@ export type Fate =
   | 'unknown'
   | 'acknowledged'
   | 'refused'
-  /** The batch was missing when nothing was in flight, so it must never appear later. */
+  /** The batch was not in the log at a time when nothing was in flight, so it must never appear later. */
   | 'gone'
 
 export interface SentBatch {

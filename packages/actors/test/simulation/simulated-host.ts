@@ -42,7 +42,7 @@ import '#actors/log/schedule/scheduler.js'
 /** Each subfolder of this folder is a simulated disk. */
 export const DISKS = path.resolve('/simulated')
 const SYNC_MS_MAX = 10
-/** The writer loop and the sync loop also run at this interval, for their timed work. */
+/** The writer loop and the sync loop also run at this interval, so that they can do their periodic work. */
 const TURN_MS = 1000
 const FILE_CALLS = [
   'open',
@@ -214,7 +214,7 @@ function runWhenRung({ words }: SharedMemory, at: number, delayMsMax: number, ru
   setInterval(poll, TURN_MS)
 }
 
-/** The tasks keep no file open, because their module outlives the host. */
+/** The tasks must not keep any file open, because their module outlives the host. */
 async function runTask<Reply>(task: unknown, { name }: { name: string }): Promise<Reply> {
   await new Promise((resolve) => setTimeout(resolve, 3 * Math.random()))
   return { ahead, fill, store }[name as 'fill']({ ...(task as FillRequest), closesFile: true }) as Promise<Reply>

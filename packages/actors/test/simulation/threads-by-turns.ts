@@ -47,9 +47,9 @@ interface Snapshot {
 }
 
 /**
- * Runs the production segment writer and sync loop in turns on the test's thread, against a simulated disk. When one side waits, the other
- * runs inside that wait. Both can die before any disk call. Their later effects are then undone, and their replacements start from the
- * shared memory as it was at the death.
+ * Runs the production segment writer and sync loop alternately on the test's thread, against a simulated disk. When one side waits, the
+ * other runs inside that wait. Both can die before any disk call. Anything that they do after that is undone, and their replacements start
+ * from the shared memory as it was when they died.
  */
 export class ThreadsByTurns {
   readonly memory: SharedMemory

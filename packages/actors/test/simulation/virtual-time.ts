@@ -7,10 +7,10 @@ export { waitWhile } from '#actors/runtime/lanes/doorbell.js'
 /** The simulated thread whose event is being handled, including the promise reactions that follow from it. */
 let running: VirtualThread | undefined
 
-/** Attributes all timers, clock readings and waits to `thread` until the next call. With `undefined` they are real again. */
+/** Attributes all timers, clock readings and waits to `thread` until the next call. Passing `undefined` restores the real ones. */
 export function switchTo(thread: VirtualThread | undefined): void {
   running = thread
-  // A turn belongs to one thread, but its state is global, so end it before switching threads.
+  // A turn belongs to one thread but is tracked in global state, so end the turn when switching threads.
   if (thread !== undefined) endTurn()
 }
 

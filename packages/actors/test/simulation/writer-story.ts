@@ -29,7 +29,7 @@ export interface StoryShape {
   segmentBytes: number
   segmentEntries: number
   arenaBytes: number
-  /** The fraction of steps in which most partitions get a batch, all written in one pass. */
+  /** The fraction of steps in which most partitions get a batch and all those batches are written in one pass. */
   roundShare: number
   /** The fraction of steps that run the store thread. Required for `'store'`. */
   storeShare?: number
@@ -120,7 +120,7 @@ class PartitionStory {
 class WriterStory {
   readonly disk: SimulatedDisk
   recoveries = 0
-  /** The number of partitions that had a ticket when the power failed. */
+  /** The number of partitions that still had records in the write-ahead log when the power failed. */
   replays = 0
   readonly #shape: StoryShape
   readonly #options: TurnsOptions | undefined
@@ -187,13 +187,13 @@ class WriterStory {
       try {
         open('strict')
       } catch (error) {
-        // Without syncs, a later page may survive while an earlier one is lost.
+        // Only a partition with unsynced writes may fail strict recovery, because a later page can survive while an earlier one is lost.
         if (partition.isDisk && !partition.hasDropped) throw error
         open('tail')
       }
       this.recoveries++
       if (durability === 'store') {
-        // The host does the same before it returns the topic.
+        // Commit the recovered records to the store, as the host does before it returns the topic.
         partition.requireStored(new SharedPartition(this.#threads.memory, slot).durableOffset, 'visible on opening')
         this.#store.commit()
         this.#threads.request('acknowledgeStored', slot)
@@ -376,7 +376,7 @@ class WriterStory {
     const shared = new SharedPartition(this.#threads.memory, partition.slot)
     partition.requireStored(shared.durableOffset, 'visible')
     if (shared.localOffset < this.#store.endOf(partition.slot)) throw new Error('uploaded records were truncated')
-    // After a failed sync the kernel may drop pages, until the truncation restores them from the write-ahead log.
+    // Skip the check: after a failed sync the kernel may drop pages, and they stay missing until the truncation restores them from the WAL.
     if (shared.isCutWanted && this.disk.droppedIn.has(partition.directory) && this.#shape.roundShare > 0) return
     const range = { offsetFirst: shared.firstOffset, offsetNext: shared.localOffset }
     this.#collect()
@@ -460,7 +460,7 @@ export function runWriterStory(shape: StoryShape, seed: number, counts: TortureC
   chooseFaults(disk, random)
   const clock = { nowMs: 1000 }
   const restoreNow = replace(performance, 'now', () => clock.nowMs)
-  // A failing story does not restore `Atomics.wait` itself.
+  // Restore `Atomics.wait` here, because a story that fails does not restore it.
   const restoreWait = replace(Atomics, 'wait', Atomics.wait)
   const story = new WriterStory(disk, random, clock, shape)
   const actions = 20 + below(random, 200)

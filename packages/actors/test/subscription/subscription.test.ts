@@ -105,7 +105,7 @@ test('an actor receives existing and new records once, in order within each part
   expect((await committed(topic))?.lag).toBe(0)
 })
 
-test('no more than inFlight messages are outstanding, and none exceeds the batch size', async () => {
+test('no more than inFlight messages are outstanding, and no message holds more records than the batch size', async () => {
   const { ref, subscription } = await open({ batch: 10, inFlight: 3, args: { isHeld: true } })
   while (subscription.stats().inFlight < 3) await new Promise((resolve) => setTimeout(resolve, 5))
   await ref.ask.seen()
@@ -235,7 +235,7 @@ test('closing the log ends a subscription', async () => {
   expect(['closed', 'actor-ended']).toContain((await subscription.ended).reason)
 })
 
-test('the method and from options choose the handler and the start offset', async () => {
+test('the "method" and "from" options select the handler and the start offset', async () => {
   const walrus = shared()
   const topic = await walrus.topic<string>(newName(), { codec: 'utf8' })
   await append(topic, 0, 10)

@@ -24,7 +24,7 @@ const witness = defineActor<{ note(): void; wait(): Promise<void>; seen(): (stri
 })
 
 describe('async context', () => {
-  test('a message is handled in an empty context, regardless of who woke the thread or started the system', async () => {
+  test('a message is handled in an empty context, regardless of which code woke the thread or started the system', async () => {
     const { system, events } = await user.run('starter', () => startSystem())
     const ref = user.run('spawner', () => system.spawn(witness))
     for (let round = 0; round < 20; round++) {

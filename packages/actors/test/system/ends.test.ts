@@ -14,7 +14,7 @@ function spawnEnds(system: ActorSystem, placement: 'pinned' | 'shared' = 'pinned
   }) as Promise<ActorRef<Ends>>
 }
 
-describe('the end of an actor is reported for every cause', () => {
+describe('the end of an actor is reported, whatever its cause', () => {
   const causes: [string, (ref: ActorRef<Ends>) => void, End['reason'], RegExp | undefined][] = [
     ['its own stop', (ref) => ref.tell.finish(), 'stopped', undefined],
     ['a throw', (ref) => ref.tell.throwIt(), 'failed', /thrown on purpose/],
@@ -22,7 +22,7 @@ describe('the end of an actor is reported for every cause', () => {
     ['a rejected promise', (ref) => ref.tell.rejectIt(), 'failed', /rejected on purpose/],
   ]
   for (const placement of ['pinned', 'shared'] as const) {
-    test(`${placement}: ${causes.map(([name]) => name).join(', ')}`, async () => {
+    test(`for a ${placement} actor: ${causes.map(([name]) => name).join(', ')}`, async () => {
       const { system } = await startSystem()
       for (const [name, cause, reason, message] of causes) {
         const ref = await spawnEnds(system, placement)
@@ -37,7 +37,7 @@ describe('the end of an actor is reported for every cause', () => {
     })
   }
 
-  test('process.exit in its thread', async () => {
+  test('when process.exit() is called in its thread', async () => {
     const { system, events } = await startSystem()
     const ref = await spawnEnds(system)
     const pending = codeOf(ref.ask.with({ timeout: 60_000 }).exitThread(3))
@@ -47,7 +47,7 @@ describe('the end of an actor is reported for every cause', () => {
     expect((await events.next('thread-ended')).end.reason).toBe('exited')
   })
 
-  test('an uncaught error outside its turn', async () => {
+  test('when an uncaught error is thrown outside its turn', async () => {
     const { system } = await startSystem()
     const ref = await spawnEnds(system)
     ref.tell.uncaught()
@@ -65,7 +65,7 @@ describe('the end of an actor is reported for every cause', () => {
     expect(await seen).toEqual({ reason: 'failed', message: 'uncaught on purpose', asked: 'ACTOR_FAILED' })
   })
 
-  test('its thread runs out of memory', async () => {
+  test('when its thread runs out of memory', async () => {
     const { system } = await startSystem({ resourceLimits: { maxOldGenerationSizeMb: 32 } })
     const ref = await spawnEnds(system)
     ref.tell.useUpMemory()
@@ -105,7 +105,7 @@ describe('the end of an actor is reported for every cause', () => {
   })
 
   test.each(['stop', 'kill'] as const)(
-    'after %s, asks are rejected with ACTOR_STOPPED both while the thread exits and afterwards',
+    'after %s(), asks are rejected with ACTOR_STOPPED both while the thread exits and afterwards',
     async (how) => {
       const { system } = await startSystem()
       for (let round = 0; round < 5; round++) {

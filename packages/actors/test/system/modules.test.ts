@@ -69,7 +69,7 @@ describe('an actor module', () => {
     expect(run(['--import', tsx], url('main.ts'))).toEqual(['42\n42\n42\n42', expect.not.stringMatching('Error')])
   })
 
-  test("is compiled with the process's preloaded tools even if their hooks do not apply to threads", () => {
+  test('is compiled with the tool that the process preloaded, even if that tool installs no loader hooks in worker threads', () => {
     // Use tsx's copy of esbuild, which installs no hooks.
     const tsx = createRequire(import.meta.url).resolve('tsx/package.json')
     const esbuild = pathToFileURL(createRequire(tsx).resolve('esbuild')).href
@@ -81,7 +81,7 @@ describe('an actor module', () => {
   })
 
   const stripsTypes = Boolean((process.features as { typescript?: unknown }).typescript)
-  test.runIf(stripsTypes)("loads with Node's type stripping, and unsupported syntax is reported", () => {
+  test.runIf(stripsTypes)("loads with Node's type stripping, which reports any unsupported syntax", () => {
     const url = program({
       'tally.actor.ts': TALLY_TS,
       'zero.ts': ZERO_TS,
@@ -104,7 +104,7 @@ describe('an actor module', () => {
     expect(stdout).toMatch(/SPAWN_FAILED .*color\.actor\.ts: Node only strips its types: .*enum/)
   })
 
-  test('can be compiled CommonJS', async () => {
+  test('can be a module that was compiled to CommonJS', async () => {
     const url = program({
       'tally.actor.cjs': `
         Object.defineProperty(exports, '__esModule', { value: true })

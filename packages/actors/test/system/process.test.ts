@@ -6,7 +6,7 @@ import { IS_MEASURING, measured } from '../../../core/test/support/measured.js'
 /** `WALRUS_TEST_SPAWNS=10000 npx vitest run <file>` sets the number of actors to spawn and stop. */
 const SPAWNS = Number(process.env['WALRUS_TEST_SPAWNS'] ?? 2_000)
 
-/** The CPU time allowed in 3,000 idle ms. It covers Node's own work, and a few checks for blocked threads. */
+/** The CPU time allowed during 3,000 ms of idling. It covers Node's own work, and a few checks for blocked threads. */
 const CPU_MS_MAX = 60
 
 /** Runs one scenario of `system-process.js` until the process exits by itself. */
@@ -42,11 +42,11 @@ describe('a process with actors', () => {
     expect(await run('held')).toEqual({ report: { released: true }, code: 0 })
   })
 
-  test('retains nothing from a closed system except the listener that refuses late threads', async () => {
+  test('retains nothing from a closed system except the listener that refuses threads that attach too late', async () => {
     expect(await run('closed')).toEqual({ report: { resources: [], listeners: 1 }, code: 0 })
   })
 
-  // idle.test.ts counts the turns of idle actors.
+  // This timing test is optional, because idle.test.ts already checks that idle actors take no turns.
   if (IS_MEASURING)
     test('uses almost no CPU time for 1,000 idle actors', async () => {
       const { report } = await run<{ actors: number; cpuMs: number }>('quiet', 1_000)

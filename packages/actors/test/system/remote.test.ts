@@ -21,7 +21,7 @@ describe('a remote object', () => {
     await expect(remote.fail('on purpose')).rejects.toMatchObject({ name: 'RangeError', message: 'on purpose' })
   })
 
-  test('cannot be wrapped if a log is passed instead of an actor system', async () => {
+  test('cannot be created by passing a log to wrapRemote() instead of an actor system', async () => {
     const { ref } = await calculator()
     const log = { spawn: async () => ref, actors: async () => undefined }
     expect(() => wrapRemote(log as never, ref as never)).toThrow(expect.objectContaining({ field: 'spawner' }))
@@ -78,7 +78,7 @@ describe('a remote object', () => {
     expect(await counter()).toBe(2)
   })
 
-  test('rejects a callback that is not a proxy, with an error that gives its position and the fix', async () => {
+  test('rejects a callback that is not a proxy, with an error that says which argument it is and how to fix it', async () => {
     const { remote } = await calculator()
     const refused = (call: Promise<unknown>) => call.catch((error: WalrusError) => error)
     const callback = async () => {}

@@ -42,7 +42,7 @@ describe('an actor system', () => {
     expect(threads[1]).toBe(threads[3])
   })
 
-  test("supports shared blocking threads, and reserves a bulkhead's thread for its own actors", async () => {
+  test("supports shared threads with a blocking loop, and reserves a bulkhead's thread for that bulkhead's actors", async () => {
     const { system } = await startSystem({ sharedThreadsMax: 1 })
     const threadOf = async (options: object): Promise<number> => {
       const ref = await system.spawn<TallyModule>(actorUrl('tally'), { ...options, args: { start: 0 } })

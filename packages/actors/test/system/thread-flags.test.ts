@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest'
 import { threadFlags } from '#actors/runtime/threads/thread-flags.js'
 import { program, run } from './program.js'
 
-test("the package's threads drop preloads and flags that a Worker rejects, but keep Yarn's flags", () => {
+test("the package's own threads drop preloads as well as flags that a Worker rejects, but keep Yarn's flags", () => {
   const yarn = '--require "/my app/.pnp.cjs" --experimental-loader file:///my%20app/.pnp.loader.mjs'
   const NODE_OPTIONS = `-r "/an agent.js" ${yarn} --title app --import=tsx --dns-result-order ipv4first`
   expect(threadFlags('package', { execArgv: ['--import', 'tsx'], env: { NODE_OPTIONS, A: 'b' } })).toEqual({
@@ -14,7 +14,7 @@ test("the package's threads drop preloads and flags that a Worker rejects, but k
   expect(threadFlags('package', { execArgv: [], env: { NODE_OPTIONS: '--title app' } })).toEqual({ execArgv: [] })
 })
 
-test("the application's threads keep the permissions and the flags that load modules", () => {
+test('threads that run application code keep the permission flags and the module-loading flags', () => {
   const kept = ['--permission', '--allow-fs-read', '/a', '-C', 'dev']
   const process = { execArgv: ['--title', 'app', ...kept, '--import', 'tsx', '-e', 'code'], env: {} }
   expect(threadFlags('actors', process)).toEqual({ execArgv: [...kept, '--import', 'tsx'] })

@@ -9,7 +9,7 @@ import { actorUrl, codeOf, startSystem } from './fixture.js'
 type Appender = typeof import('../workers/actor-appender.js')
 
 describe('a log with actors', () => {
-  test('spawns, watches, inspects and stops them', async () => {
+  test('spawns, watches, inspects and stops its actors', async () => {
     const walrus = await openLog()
     const tally = await walrus.spawn<typeof import('../modules/tally.actor.js')>(
       new URL('../modules/tally.actor.js', import.meta.url),
@@ -119,7 +119,7 @@ describe('a log with actors', () => {
     expect(events).toContain('thread-ended')
   })
 
-  test('also spawns definitions, and finds them by name', async () => {
+  test('also spawns actors from definitions, and finds them by name', async () => {
     const walrus = await openLog()
     const echo = await walrus.spawn(
       defineActor<{ echo(word: string): string }, { end: string }>(({ args }) => ({ echo: (word) => word + args.end })),
@@ -130,7 +130,7 @@ describe('a log with actors', () => {
     expect(await walrus.find('echo')).toBe(echo)
   })
 
-  test('is missing in a standalone system, whose actors fail only when they use context.walrus', async () => {
+  test('is not available in a standalone actor system, whose actors fail only when they use context.walrus', async () => {
     const { system } = await startSystem()
     const pinned = await system.spawn<Appender>(actorUrl('appender'), { args: undefined })
     const { cause } = await pinned.ask.append('a').catch((error) => error)

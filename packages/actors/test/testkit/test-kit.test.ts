@@ -84,7 +84,7 @@ describe('topics', () => {
 })
 
 describe('scheduled records', () => {
-  test.each(['crash', 'restart'] as const)('each is appended once when it is due, across a %s', (end) =>
+  test.each(['crash', 'restart'] as const)('each record is appended once when it is due, even across a %s', (end) =>
     withTestKit(async (kit) => {
       const appended: unknown[] = []
       const start = async () => {
@@ -129,7 +129,7 @@ describe('scheduled records', () => {
 })
 
 describe('consumers', () => {
-  test('retries run on schedule, even across a crash, and end with a dead letter', () =>
+  test('retries run on schedule, even across a crash, and the record finally becomes a dead letter', () =>
     withTestKit(async (kit) => {
       const triesMs: number[] = []
       const fail = (): never => {
@@ -216,7 +216,7 @@ describe('consumers', () => {
 })
 
 describe('administration', () => {
-  test('a running group and a named producer use added partitions', () =>
+  test('a running group and a named producer both start to use newly added partitions', () =>
     withTestKit(async ({ walrus, settle }) => {
       await expect(walrus.topic('jobs', { create: false })).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
       const topic = await jobsOf(walrus)
@@ -434,7 +434,7 @@ describe('entities and actors', () => {
 })
 
 describe('the clock', () => {
-  test('dates are virtual in the test and real outside it', async () => {
+  test('dates are virtual inside the test and real outside it', async () => {
     const real = { Date, now: Date.now, random: Math.random, notify: Atomics.notify }
     const listeners = process.listenerCount('beforeExit')
     const outside = new Promise<number>((resolve) => setImmediate(() => resolve(Date.now())))
@@ -485,7 +485,7 @@ describe('the clock', () => {
     expect((await withTestKit(story)).at(-1)).toEqual([expect.any(String), 3, START_MS + 2 * MINUTE_MS])
   })
 
-  test('time does not advance while held I/O is running', () =>
+  test('time does not advance while I/O that was passed to hold() is running', () =>
     withTestKit(async (kit) => {
       const topic = await jobsOf(kit.walrus)
       const endsMs: number[] = []
@@ -525,7 +525,7 @@ test('invalid and unsupported calls are rejected with an explanation', async () 
   await expect(ended.settle()).rejects.toMatchObject({ code: 'CLOSED' })
 })
 
-test.each([undefined, 500])('a retry loop without a pause is reported quickly (eventsMax: %s)', async (eventsMax) => {
+test.each([undefined, 500])('a retry loop that never pauses is reported quickly (eventsMax: %s)', async (eventsMax) => {
   let attempts = 0
   const fail = (): never => {
     attempts++

@@ -77,7 +77,7 @@ describe('a system of simulated threads', () => {
     return got
   }
 
-  it('delivers messages in the same order with the same seed, and in other orders with other seeds', async () => {
+  it('delivers messages in the same order for the same seed, and in different orders for different seeds', async () => {
     const first = await orderOf(1)
     expect(first).toHaveLength(60)
     expect(await orderOf(1)).toEqual(first)
@@ -112,7 +112,7 @@ describe('a system of simulated threads', () => {
     return value
   }
 
-  it('reproducibly exposes a race between two async handlers with some seeds', async () => {
+  it('reproducibly exposes a race between two async handlers for some seeds', async () => {
     const seeds = Array.from({ length: 200 }, (_, seed) => seed)
     const sums: number[] = []
     for (const seed of seeds) sums.push(await sumOf(seed))
@@ -121,7 +121,7 @@ describe('a system of simulated threads', () => {
     expect(await Promise.all(seeds.map(sumOf))).toEqual(sums)
   })
 
-  it('delays an async handler for a long time with some seeds, while other threads continue', async () => {
+  it('for some seeds, delays an async handler for a long time while other threads continue', async () => {
     const winners = new Set<string>()
     for (let seed = 0; seed < 300; seed++) {
       const system = new TestSystem({ threads: 3, seed })

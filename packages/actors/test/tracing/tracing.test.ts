@@ -69,7 +69,7 @@ describe('trace headers', () => {
     expect(seen).toEqual([TRACE_ID, 'a=b'])
   })
 
-  test("a later version's known fields are parsed, and an invalid tracestate is dropped while the traceparent is kept", () => {
+  test('the known fields of a newer traceparent version are parsed, and an invalid tracestate is dropped without dropping the traceparent', () => {
     const traceparent = TRACEPARENT
     expect(parseTrace(`01${traceparent.slice(2)}-more`, 'a=b , ,c@d=e')).toEqual({
       traceparent,
@@ -142,7 +142,7 @@ describe('a producer', () => {
 })
 
 describe('a consumer', () => {
-  test("uses no trace, not even the caller's, for a record with a malformed or missing traceparent", async () => {
+  test("handles a record with a malformed or missing traceparent outside any trace, including the caller's", async () => {
     const topic = await newTopic()
     const producer = topic.producer()
     const given = [TRACEPARENT, ...MALFORMED, undefined]
@@ -185,7 +185,7 @@ describe('a consumer', () => {
     expect(() => inTraceOf(records[0], 5 as never)).toThrow('run must be a function')
   })
 
-  test('links the batch of a subscription to its records, and continues a trace only if they all share it', async () => {
+  test("links a subscription's batch span to the traces of its records, and continues a trace only if all the records share it", async () => {
     const topic = await newTopic()
     const sdk = new Sdk()
     const producer = topic.producer()
@@ -290,7 +290,7 @@ describe('an actor', () => {
     ])
   })
 
-  test('with a journal stores the trace with its events, and continues the trace once they are durable', async () => {
+  test('that has a journal stores the trace with its events, and continues the trace once they are durable', async () => {
     const sdk = new Sdk()
     const counter = defineJournaledActor<{ add(by: number): unknown; total(): number }, number, number>({
       initial: 0,

@@ -169,7 +169,7 @@ describe('a message that is one small object', () => {
     )
   })
 
-  it('arrives unchanged once code is generated for its shape, even if the shape is a prefix of another', () => {
+  it('arrives unchanged after specialized code is generated for its shape, even if that shape is a prefix of another', () => {
     const pair = new Pair()
     for (let number = 0; number < 50; number++) {
       const short = { id: number / 2, text: `é${number}`, 'odd key': -0 }
@@ -220,7 +220,7 @@ describe('an unsendable value is rejected with the path of its field', () => {
     ['args[0]["odd key"]', 'an instance of WeakMap', [{ 'odd key': new WeakMap() }]],
     ['args[0]', 'an instance of SharedArrayBuffer', [new SharedArrayBuffer(8)]],
     ['args[0].bytes', 'binary data whose memory was transferred away', [{ bytes: transferred }]],
-  ])('%s is %s', (field, what, values) => {
+  ])('for example, when %s is %s', (field, what, values) => {
     const pair = new Pair()
     expect(() => pair.send(values)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT', field }))
     expect(() => pair.send(values)).toThrow(`${field} is ${what}`)

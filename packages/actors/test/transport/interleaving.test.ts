@@ -51,7 +51,7 @@ function waitForTail(words: Int32Array, seen: number): number {
   return Atomics.load(words, TAIL)
 }
 
-describe('credit, under every interleaving', () => {
+describe('credit-based flow control, under every interleaving', () => {
   const send = (words: Int32Array, count: number, credits: number, rechecks: boolean) => (): void => {
     const credit = new Credit(0, 1, credits * BYTES, 0, CELL, words)
     for (let sent = 0; sent < count; sent++) {
@@ -98,7 +98,7 @@ describe('credit, under every interleaving', () => {
   })
 })
 
-describe('waiting for lane space, under every interleaving', () => {
+describe('the wait for lane space, under every interleaving', () => {
   const RING = 2
   const free = (words: Int32Array): number => RING - (words[TAIL] - Atomics.load(words, HEAD))
 

@@ -76,7 +76,7 @@ describe('a receiver that is killed repeatedly', () => {
       while (tallyOf(receiver, sender).handled === 0) await pause(1)
       await ask(sender, 'stop')
       let { number, dead } = await ask(sender, 'report')
-      // A message that is neither handled nor counted as dead makes this wait until the test's time limit.
+      // If a message is neither handled nor counted as a dead letter, this loop runs until the test times out.
       while (tallyOf(receiver, sender).handled + dead < number) {
         await ask(receiver, 'report')
         ;({ number, dead } = await ask(sender, 'report'))

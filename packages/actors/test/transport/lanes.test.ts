@@ -77,7 +77,7 @@ afterEach(() => {
 const tell = (to = addressOf(1), ...args: unknown[]): boolean => sender.transport.tell(to, 'note', args, 0)
 
 describe('a mailbox', () => {
-  it('accepts messages up to its limit, and more once its actor has begun handling them', () => {
+  it('accepts messages up to its limit, and accepts more once its actor has started to handle them', () => {
     const to = addressOf(1, 1000)
     let sent = 0
     while (tell(to, sent)) sent++
@@ -116,7 +116,7 @@ describe('a mailbox', () => {
     expect(tell(to, 'x'.repeat(1000))).toBe(true)
   })
 
-  it('wakes a waiting sender when it is half empty, or when its thread has ended', async () => {
+  it('wakes a waiting sender when the mailbox is half empty, or when the receiving thread has ended', async () => {
     const to = addressOf(1, 800)
     while (tell(to, 1));
     let woken = 0
@@ -219,11 +219,11 @@ describe('a lane', () => {
     expect(taken.map(([number]) => number)).toEqual(Array.from({ length: sent }, (_, number) => number))
     tell(to, 'last')
     sender.transport.endTurn()
-    // One chunk of credit cells, and a ring of 256 KiB.
+    // The memory in use is one chunk of credit cells plus a ring of 256 KiB.
     expect(free - memory.chunks.free()).toBe(64 * 1024 + 256 * 1024)
   })
 
-  it('delivers object shapes that first appeared in refused messages', () => {
+  it('delivers an object correctly even if its shape was first used in a refused message', () => {
     const to = addressOf(1, 200)
     while (tell(to, 1));
     for (let shape = 0; shape < 10; shape++) expect(tell(to, { [`shape ${shape}`]: shape })).toBe(false)
@@ -236,7 +236,7 @@ describe('a lane', () => {
     }
   })
 
-  it('delivers object shapes that first appeared in messages refused after encoding', () => {
+  it('delivers an object correctly even if its shape was first used in a message that was encoded and then refused', () => {
     // This mailbox limit leaves a few bytes free, but not enough for a message.
     const to = addressOf(1, 210)
     while (tell(to, 1));
@@ -286,7 +286,7 @@ describe('a lane', () => {
     expect(tell(addressOf(1, BIG_MAILBOX), 'after')).toBe(true)
   })
 
-  it('delivers object shapes that first appeared in an oversized message', () => {
+  it('delivers an object correctly even if its shape was first used in an oversized message', () => {
     const to = addressOf(1, BIG_MAILBOX)
     const part = new Uint8Array(60 * 1024 * 1024)
     expect(() => tell(to, { parts: [part, part, part, part, part] })).toThrow(
@@ -354,7 +354,7 @@ describe('a thread whose transport is closed', () => {
 })
 
 describe('a thread that has ended', () => {
-  it('accepts every message, and counts it as a dead letter', () => {
+  it('has every message sent to it accepted and counted as a dead letter', () => {
     const to = addressOf(1, BIG_MAILBOX)
     for (let number = 0; number < 5; number++) tell(to, number)
     sender.transport.endTurn()
@@ -368,7 +368,7 @@ describe('a thread that has ended', () => {
     expect(sender.transport.isGone(1)).toBe(true)
   })
 
-  it('while moving to a larger ring leaves the old ring for its successor to use', () => {
+  it('in the middle of a move to a larger ring leaves the old ring for its successor to use', () => {
     const to = addressOf(1, BIG_MAILBOX)
     tell(to, 'before')
     sender.transport.endTurn()

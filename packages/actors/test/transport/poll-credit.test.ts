@@ -33,7 +33,7 @@ test('a thread woken soon after it went to sleep keeps polling until it finds no
   expect(cycle(credit, 8, 0.05, 0.1)).toBe(true)
 })
 
-test('unsuccessful polling costs little more than the useful work, however often the thread is woken', () => {
+test('unsuccessful polling adds little to the cost of the useful work, no matter how often the thread is woken', () => {
   const credit = new PollCredit()
   let steps = 0
   let atMs = 0

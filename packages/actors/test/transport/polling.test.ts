@@ -3,7 +3,7 @@ import { EventedLoop } from '#actors/system/threads/evented-loop.js'
 import { ActorMemory } from '#actors/system/transport/actor-memory.js'
 import type { LaneTransport } from '#actors/system/transport/lane-transport.js'
 
-test('with polling disabled, a thread checks for work only once before it sleeps, however soon it was woken', async () => {
+test('with polling disabled, a thread checks for work only once before it sleeps, even if it was woken soon after its last sleep', async () => {
   const memory = ActorMemory.allocate(undefined, false)
   let checks = 0
   let turns = 0

@@ -45,7 +45,7 @@ async function endOf(thread: number) {
 }
 
 describe('the threads of a system', () => {
-  it.each([PINNED, BLOCKING, SHARED])('start and answer: $name', async (options) => {
+  it.each([PINNED, BLOCKING, SHARED])('start and answer asks: $name', async (options) => {
     const thread = await host.place(options)
     expect(await kernel.ask(addressOf(thread), 'thread')).toBe(thread)
     expect(await kernel.ask(addressOf(thread), 'echo', { a: [1, undefined] })).toEqual([{ a: [1, undefined] }])
@@ -187,7 +187,7 @@ describe('the threads of a system', () => {
     await exit
   })
 
-  it('are reported once each time an actor blocks them, and resume afterwards', async () => {
+  it('are reported as blocked once each time an actor blocks them, and resume afterwards', async () => {
     const open = shutGate()
     const thread = await host.place(PINNED)
     const answer = kernel.ask(addressOf(thread), 'blockAtGate')

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { Walrus } from '#actors/index.js'
 
-// Consumes a topic, and ends the process when it reaches the record 'bad'. `how` specifies the way in which the process ends.
+// Consumes a topic, and ends the process when it reaches the record 'bad'. `how` specifies how the process ends.
 const { directory, how } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory)
 const topic = await walrus.topic('t')

@@ -1,5 +1,5 @@
 // @ts-check
-// Asks entities continuously until it is killed. Reports each message that it sends with an id, and each reply.
+// Sends asks to entities until this process is killed. Reports every reply, and every message that it sends with an id.
 import { Walrus } from '#actors/index.js'
 
 const { directory, durability, options, keys, run } = JSON.parse(process.argv[2])

@@ -1,5 +1,5 @@
 // @ts-check
-// Appends numbers to a topic that an actor subscribes to, until it is killed. Reports the actor's progress.
+// Until this process is killed, appends numbers to a topic that an actor subscribes to. Reports the actor's progress.
 import { Walrus } from '#actors/index.js'
 
 const { directory } = JSON.parse(process.argv[2])

@@ -1,5 +1,5 @@
 // @ts-check
-// Asks journaled actors continuously until it is killed, and reports their replies.
+// Sends asks to journaled actors until this process is killed, and reports their replies.
 import { Walrus } from '#actors/index.js'
 
 const { directory, durability, actors } = JSON.parse(process.argv[2])

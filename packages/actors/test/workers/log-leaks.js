@@ -26,7 +26,7 @@ async function held() {
   return { heap: heapUsed, external, rss, ...counts() }
 }
 
-/** A run is repeated if the heap grows by more than this per iteration. */
+/** A measurement is repeated if the heap grows by more than this many bytes per iteration. */
 const HEAP_BYTES_ONCE = 1024
 const RUNS_MAX = 3
 

@@ -128,7 +128,7 @@ async function gone() {
   const topic = await topicOf(walrus)
   await append(topic, { name: 'before', count: 20 })
   fs.rmSync(directory, { recursive: true })
-  // The OS would keep writing and syncing the open files, although they are unlinked and cannot be found again.
+  // Left to itself, the OS would keep writing and syncing the open files, although they are unlinked and cannot be found again.
   const { kept, codes } = await append(topic, { name: 'after', refusals: 8 })
   const readCode = await codeOf(() => read(topic))
   await walrus.close()

@@ -9,7 +9,7 @@ const topic = await walrus.topic('t', { codec: 'json' })
 await topic.producer().append(1)
 
 const sum = new URL('./scan-sum.js', import.meta.url)
-/** Scan comes first because its threads persist. A backup's threads exit, and free their descriptors at an unpredictable time. */
+/** The scan comes first because its threads stay alive. A backup's threads exit, which frees their descriptors at an unpredictable time. */
 const calls = {
   scan: () => walrus.scan(topic, sum, { reduce: (total) => total, args: { factor: 1 } }),
   backup: () => walrus.backup(`${directory}-copy`),

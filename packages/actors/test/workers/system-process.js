@@ -3,7 +3,7 @@ import fs from 'node:fs'
 import { ActorSystem, defineActor } from '#actors/index.js'
 import { say } from './say.js'
 
-// Runs the scenario named by `part`, reports the result, and then has nothing left to do.
+// Runs the scenario named by `part` and reports the result. The process then has no work left, and should exit by itself.
 const { part, count, cpuMsMax } = JSON.parse(process.argv[2])
 const url = (/** @type {string} */ name) => new URL(`./actor-${name}.js`, import.meta.url)
 const below = (/** @type {string} */ name) => (process.platform === 'linux' ? fs.readdirSync(name).length : 0)
@@ -102,7 +102,7 @@ const parts = {
     const { threads } = await system.inspect()
     await new Promise((resolve) => setTimeout(resolve, 1000))
     let cpuMs = await idleCpuMs()
-    // Garbage collection after startup or late compilation affects one measurement, but polling would affect all of them.
+    // Repeat the measurement: garbage collection or late compilation inflates only one result, but polling would inflate all of them.
     for (let again = 0; again < 4 && cpuMs >= cpuMsMax; again++) cpuMs = await idleCpuMs()
     const actors = threads.reduce((sum, thread) => sum + thread.actors, 0)
     await say({ actors, cpuMs })

@@ -15,25 +15,28 @@ afterAll(() => restore())
 it.each([
   { heldFor: 'publishing a trim', want: (shared: SharedPartition) => shared.setPublishWanted() },
   { heldFor: 'rolling a new segment', want: (shared: SharedPartition) => shared.setRollWanted() },
-])('a writer acknowledges the batches left by the sync thread when it holds the partition for $heldFor', ({ want }) => {
-  const partition = new OnePartition()
-  const { threads, shared } = partition
-  partition.send(0, 1)
-  threads.settle()
-  shared.setRollWanted()
-  partition.callWriter()
-  threads.settle()
-  // Hold the partition as the sync thread would. The batch is a duplicate, so it needs no new segment.
-  expect(shared.tryHold()).toBe(true)
-  const again = partition.send(0, 1)
-  threads.turn('writer')
-  partition.collect()
-  expect(again.outcome).toBeUndefined()
-  want(shared)
-  partition.callWriter()
-  // Release it. From here on, the sync thread would fail to reacquire it.
-  shared.release()
-  threads.turn('writer')
-  partition.collect()
-  expect(again.outcome).toBe(0)
-})
+])(
+  'a writer acknowledges the batches that the sync thread left behind while the writer was holding the partition for $heldFor',
+  ({ want }) => {
+    const partition = new OnePartition()
+    const { threads, shared } = partition
+    partition.send(0, 1)
+    threads.settle()
+    shared.setRollWanted()
+    partition.callWriter()
+    threads.settle()
+    // Hold the partition as the sync thread would. The batch is a duplicate, so it needs no new segment.
+    expect(shared.tryHold()).toBe(true)
+    const again = partition.send(0, 1)
+    threads.turn('writer')
+    partition.collect()
+    expect(again.outcome).toBeUndefined()
+    want(shared)
+    partition.callWriter()
+    // Release the partition. From here on, the sync thread would fail to reacquire it.
+    shared.release()
+    threads.turn('writer')
+    partition.collect()
+    expect(again.outcome).toBe(0)
+  },
+)

@@ -61,7 +61,7 @@ test("the lane table tracks each partition's lanes as they are opened, closed an
   expect(new LaneTable(memory, 0).of(5)).toEqual([other.lane])
 })
 
-test('a snapshot never counts batches that a reused lane wrote for another partition', () => {
+test('a snapshot never counts batches that were written for another partition after a lane was reused', () => {
   const { memory, client, open } = fixture()
   const table = new LaneTable(memory, 0)
   const lane = open(1)

@@ -7,7 +7,7 @@ const SLOT = 0
 test.each([
   { what: 'holds a partition', begin: 'tryHold', wait: 'hold' },
   { what: 'is working on its files', begin: 'beginWork', wait: 'waitWhileBusy' },
-] as const)('waiting for a dead sync thread that $what times out', ({ begin, wait }) => {
+] as const)('if the sync thread dies while it $what, the wait for that thread times out', ({ begin, wait }) => {
   const memory = SharedMemory.allocate(2 ** 21)
   const patience: Patience = { msMax: 1, isOver: false }
   new SharedPartition(memory, SLOT)[begin]()

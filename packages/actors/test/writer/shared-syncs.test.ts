@@ -24,7 +24,7 @@ function failConcurrentSync(log: ManyPartitions): void {
   log.shared(0).noteFailedSync()
 }
 
-describe('partitions that wait for a sync together', () => {
+describe('partitions that are waiting for a sync at the same time', () => {
   it('share one sync, and their records survive a power failure', () => {
     const log = new ManyPartitions()
     expect(log.rounds(1)).toBe(SLOTS.length)
@@ -57,13 +57,13 @@ describe('partitions that wait for a sync together', () => {
     expect([atWrites, offsets()]).toEqual([[[15, 15, 15, 15]], [16, 16, 16, 16]])
   })
 
-  it('get no more tickets for the write-ahead log than the open file limit allows', () => {
+  it('join the write-ahead log only as far as the open file limit allows', () => {
     const log = new ManyPartitions({ filesMax: 7 })
     log.rounds(15)
     expect(log.tickets).toBe(3)
   })
 
-  it('keep their tickets when a trim stores a new first offset', () => {
+  it('stay in the write-ahead log when a trim stores a new first offset', () => {
     const log = new ManyPartitions().enter()
     log.threads.request('raiseFirstOffset', 0, 5)
     log.threads.request('raiseFirstOffset', 0, 3)
@@ -82,7 +82,7 @@ describe('partitions that wait for a sync together', () => {
 })
 
 describe('a checkpoint', () => {
-  it('keeps the old file until the sync thread is done, while appends continue', () => {
+  it('keeps the old write-ahead log file until the sync thread is done, while appends continue', () => {
     const log = new ManyPartitions().enter()
     log.nowMs += CHECKPOINT_MS
     for (let pass = 0; pass < 5; pass++) expect(log.pass()).toEqual(ALL_ACKNOWLEDGED)
@@ -90,7 +90,7 @@ describe('a checkpoint', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it('of an idle log removes all tickets and files, and lets the writer sleep', () => {
+  it('of an idle log removes all write-ahead log tickets and files, and lets the writer sleep', () => {
     const log = new ManyPartitions().enter()
     expect(log.threads.sleepMsMax).toBe(CHECKPOINT_MS)
     log.nowMs += CHECKPOINT_MS
@@ -99,7 +99,7 @@ describe('a checkpoint', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it('restores the segment from the write-ahead log if its sync fails', () => {
+  it('restores a segment from the write-ahead log if syncing that segment fails', () => {
     const log = new ManyPartitions().enter()
     log.nowMs += CHECKPOINT_MS
     log.threads.turn('writer')
@@ -121,7 +121,7 @@ describe('a checkpoint', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it("makes the writer refuse its records if the checkpoint's sync reports that their pages were lost", () => {
+  it("makes the writer refuse newly written records if the checkpoint's sync reports that their pages were lost", () => {
     const log = new ManyPartitions().enter()
     // The idle partitions start to leave the write-ahead log, so their next writes are not copied to it.
     log.nowMs += CHECKPOINT_MS
@@ -138,14 +138,14 @@ describe('a checkpoint', () => {
 })
 
 describe('the write-ahead log', () => {
-  it('is removed on a clean close, along with the tickets', () => {
+  it("is removed on a clean close, along with the partitions' tickets", () => {
     const log = new ManyPartitions().enter()
     log.threads.stop()
     expect([log.tickets, log.walFiles]).toEqual([0, []])
     log.expectAllAfterPowerFailure()
   })
 
-  it('is replayed at a close if a sync has failed', () => {
+  it('is replayed during close if a sync has failed', () => {
     const log = new ManyPartitions().enter()
     failConcurrentSync(log)
     log.threads.stop()
@@ -160,7 +160,7 @@ describe('the write-ahead log', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it("is replayed and removed by a dead writer's successor", () => {
+  it('is replayed and removed by the new writer after a writer dies', () => {
     const log = new ManyPartitions().enter()
     log.threads.die()
     log.threads.succeed()
@@ -180,7 +180,7 @@ describe('the write-ahead log', () => {
     expect(log.senders.map(({ batches }) => batches.at(-1)!.fate)).toEqual(['refused', ...ALL_ACKNOWLEDGED.slice(1)])
   })
 
-  it('reports an unknown outcome if a partition cannot leave the log because the disk is full', () => {
+  it('reports an unknown outcome if a partition cannot stop using the write-ahead log because the disk is full', () => {
     const log = new ManyPartitions().enter()
     const open = log.disk.open.bind(log.disk)
     replace(log.disk, 'open', (file, mode) => {

@@ -106,7 +106,7 @@ describe("a batch with durability 'store'", () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it('has an unknown outcome at the time limit, but becomes visible after the next commit', () => {
+  it('has an unknown outcome when its time limit expires, but becomes visible after the next commit', () => {
     const { store, fates, send, shared } = withStore()
     send()
     store.setPatient(false)
@@ -122,7 +122,7 @@ describe("a batch with durability 'store'", () => {
     expect(fates()).toEqual(['unknown'])
   })
 
-  it('is acknowledged when the durability is lowered', () => {
+  it("is acknowledged when the topic's durability is lowered", () => {
     const { log, fates, send, shared } = withStore()
     send()
     log.threads.request('setDurability', 0, 'disk')
@@ -169,7 +169,7 @@ describe('a call that waits for the store', () => {
     expect(await stateOf(wait)).toBe('STORE_UNAVAILABLE')
   })
 
-  it('has no time limit until the log closes, if it is marked as patient', async () => {
+  it('that is marked as patient has no time limit until the log starts to close', async () => {
     const waits = new StoreWaits('s3://bucket/log', 1000)
     const wait = waits.limit(never, true, 0)
     const lag = { lagSeconds: 1, lagBytes: 1 }

@@ -43,7 +43,7 @@ export interface ClusterBackupOptions {
   onProgress?: (progress: BackupProgress) => void
 }
 
-/** How many cuts trims or compaction may invalidate before writes are held for the whole copy. By then little is left to copy. */
+/** How many times a trim or compaction may invalidate the cut before writes are held for the whole copy. By then little is left to copy. */
 const ROUNDS_UNHELD = 3
 const ROUNDS_MAX = 32
 const COPY_HOLD_MS_MIN = 500

@@ -30,7 +30,7 @@ export interface TopicCut {
   ends: Ends[]
 }
 
-/** The initial time limit of a write hold, doubled with each attempt. It matters only if a leader is slow or down: the hold ends with the cut. */
+/** The initial time limit of a write hold, doubled per attempt. A hold ends with the cut, so this matters only if a leader is slow or down. */
 const HOLD_MS_MIN = 250
 const ATTEMPTS_MAX = 16
 /** The maximum number of offset readings per hold. The first few readings differ, because writes in flight are still completing. */

@@ -35,7 +35,7 @@ export function openPartition(disk: BackupDisk, directory: string, config: Topic
 export const sync = (log: ReplicaLog): Promise<void> =>
   new Promise((resolve, reject) => log.sync((error) => (error === undefined ? resolve() : reject(error))))
 
-/** Returns a fingerprint that distinguishes batches with the same offset. Compaction preserves its fields, unless it removes the producer. */
+/** Returns a fingerprint that tells apart batches with the same offset. Compaction leaves it unchanged unless it removes the producer id. */
 export function markOf({ bytes, first }: Batches): string | undefined {
   const region: Region | undefined = checkBatches(bytes, first)
   if (region === undefined || batchProducerId(region, 0) === 0) return undefined

@@ -84,7 +84,7 @@ async function openLike(source: Source, cluster: Cluster): Promise<Topic> {
   return topic
 }
 
-/** Returns the backup offset that follows the `restoredCount` records already in the cluster. Throws if the last common record differs. */
+/** Returns the backup offset after the `restoredCount` records already in the cluster. Throws if the last of them differs from the backup. */
 async function resumeOffsetOf(
   source: Source,
   target: Topic,
@@ -137,7 +137,7 @@ async function copy(
     for (const { key, headers, timestamp, bytes } of batch) {
       const options = { key, headers, timestamp }
       while (!(bytes === null ? producer.send(null, options) : producer.sendEncoded(bytes, options))) {
-        // Failed records also free up space. Flush to detect such a failure before any later record is sent.
+        // A record that fails also frees up space, so `ready` is not enough. Flush to detect a failure before any later record is sent.
         await producer.flush()
         await producer.ready()
       }

@@ -55,7 +55,7 @@ export class StagedPartition {
   #former: CopyEnd | undefined
   /** The log of staged records; undefined while nothing is staged. */
   #log: ReplicaLog | undefined
-  /** The leader's `ReplicaLog.purged`, sampled before this partition's records were last read. */
+  /** The leader's `ReplicaLog.purged` offset, as sampled before the last read of this partition's records. */
   #purged = 0
   /** Whether the staged records replace the backup's folder instead of extending it. */
   #replaces = false
@@ -179,7 +179,7 @@ export class StagedPartition {
   /** Whether every record that compaction removed was superseded by a record within the cut. */
   async #isCompactedWithin(from: number, ends: Ends): Promise<boolean> {
     if (!this.#isCompacted) {
-      // An offset without a record may also come from opening a named producer. Records are missing only if the topic is now compacted.
+      // Opening a named producer also leaves an offset without a record. So records are missing only if compaction has been enabled since.
       const topics = await this.#options.cluster.topics()
       return topics.find(({ name }) => name === this.#partitionRef.topic)?.cleanup !== 'compact'
     }
@@ -193,7 +193,7 @@ export class StagedPartition {
     return (await this.#options.cluster.ends(this.#partitionRef)).next === ends.next
   }
 
-  /** Fetches the leader's `purged`, or 0 from an earlier version. In that case the copy must reach each tombstone within `deleteGraceMs`. */
+  /** Fetches the leader's `purged` offset. An older leader yields 0; the copy must then reach each tombstone within `deleteGraceMs`. */
   #askPurged(): Promise<number> {
     return this.#options.cluster
       .askLeader(this.#partitionRef, (leader, key) => leader.purged(key))
@@ -289,7 +289,7 @@ function unlessTrimmed(error: unknown): null {
 const isBatches = (found: Batches | Ends): found is Batches => 'bytes' in found
 
 function endOf(log: ReplicaLog): CopyEnd {
-  // An unnamed producer never reconnects to a restored log.
+  // Forget unnamed producers, because they never reconnect to a restored log.
   log.producers.forgetNameless(log.next)
   return { next: log.next, mark: markOfLast(log), producers: log.producers.states() }
 }

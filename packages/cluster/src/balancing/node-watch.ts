@@ -14,7 +14,7 @@ interface Watched extends PlannedNode {
   generation: number
   isUp: boolean
   sinceMs: number
-  /** How often the node went down or lost leases unexpectedly since it was last stable. */
+  /** How many times the node has gone down or unexpectedly lost leases since it was last stable. */
   failures: number
 }
 

@@ -52,8 +52,8 @@ export function cheapest<Item>(items: readonly Item[], costsOf: (item: Item) => 
 }
 
 /**
- * Spreads a new topic over zones, then over nodes, and assigns the remainder to the least loaded nodes. Ties go to the earlier node. An
- * unresponsive node gets a replica only if there are too few others. Adds the new partitions to `total`.
+ * Spreads a new topic over zones, then over nodes, and assigns the remainder to the least loaded nodes. Ties go to the node listed first.
+ * An unresponsive node gets a replica only if there are too few others. Adds the new partitions to `total`.
  */
 export function placeTopic(
   nodes: readonly Candidate[],

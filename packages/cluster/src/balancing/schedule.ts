@@ -8,12 +8,12 @@ import { type BalanceStatus, MOVES_LISTED_MAX } from './status.js'
 
 /** Limit on the replicas that a node receives at a time. */
 export const REPLICAS_AT_ONCE_MAX = 4
-/** Limit on concurrent lease moves to one node. Moves start once per beat, so this also limits their rate. */
+/** Limit on concurrent lease moves to one node. Moves are started at regular intervals, so this also limits their rate. */
 export const LEASES_AT_ONCE_MAX = 16
 /** How long a lease move may take before it is postponed. A move stalls if the target replica lags, or was trimmed manually. */
 export const STALLED_MS = 20_000
 const RETRY_MS = 300_000
-/** How long a node's new replicas may all stall before it is temporarily excluded. Its disk may be full, or leaders may be unable to reach it. */
+/** A node is temporarily excluded if all its new replicas stall for this long. Its disk may be full, or leaders may be unable to reach it. */
 export const STUCK_MS = 60_000
 /** The minimum interval between rebalances triggered by lease rotation, which happens when a lease is full. */
 export const ROTATION_MS = 60_000
@@ -53,9 +53,9 @@ export class Schedule {
   #queue = new Map<string, PlannedMove>()
   /** Each partition's newest lease number at the last `update`. */
   readonly #seen = new Map<string, number>()
-  /** When each partition with a stalled move may be moved again. */
+  /** For each partition whose move has stalled, the time at which it may be moved again. */
   readonly #stalled = new Map<string, number>()
-  /** When each partition whose leader declined to hand over its lease may be moved again. */
+  /** For each partition whose leader declined to hand over its lease, the time at which it may be moved again. */
   readonly #pinned = new Map<string, number>()
   #version = -1
   #topics = ''

@@ -10,7 +10,7 @@ export interface Item {
 
 /** One topic's items. The arrays are indexed like `Spread.#nodes`. */
 interface Topic {
-  /** The number of partitions, which bounds the topic's items on any one node. */
+  /** The number of partitions, which is the maximum number of the topic's items on any one node. */
   size: number
   counts: number[]
   movable: Set<Item>[]
@@ -21,7 +21,7 @@ interface Choice {
   item: Item
 }
 
-/** Each step lowers the sum of squares of the totals, or else of the per-topic counts. `even` therefore terminates, and is idempotent. */
+/** Each step lowers the sum of squares of either the node totals or the per-topic counts, so `even` terminates and is idempotent. */
 export class Spread {
   readonly #nodes: readonly number[]
   readonly #indexes: number[]

@@ -191,7 +191,7 @@ export class AppendBatcher {
       .catch((error) => {
         const isUnknown = systemErrorCode(error) === 'UNKNOWN_MESSAGE'
         if (isUnknown) this.#withoutMany.add(connection)
-        // Nothing was stored, and each lane resends from its head, which preserves the order.
+        // An older node has stored nothing, so a retry is safe. Each lane resends from its head, which preserves the order.
         const reason = isUnknown ? notConnected('the node runs an older version') : error
         for (const part of parts) this.#fail(part, reason)
       })
@@ -223,7 +223,7 @@ export class AppendBatcher {
   /** Refreshes the leader before it rejects, because the rejection triggers a resend. Rejects with `UNKNOWN_TOPIC` if the topic was deleted. */
   async #rejectAfterLookup(partition: PartitionRef, error: unknown): Promise<never> {
     if (!isTransient(error)) throw error
-    // If this attempt may have stored the batch, let the next one report any denial. A denial now would imply that nothing was stored.
+    // If this attempt may have stored the batch, leave any denial to the next attempt. A denial now would imply that nothing was stored.
     const isInDoubt = systemErrorCode(error) !== 'NOT_CONNECTED'
     throw await this.#leaders.refresh(partition).then(
       () => error,

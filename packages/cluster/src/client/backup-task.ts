@@ -12,12 +12,12 @@ import { parseSecrets, readSecrets } from '../security/secret.js'
 import { ClusterDestination } from './cluster-destination.js'
 import type { DestinationData } from './destination.js'
 
-/** Backs up the cluster of the node that owns this folder. */
+/** The task data for backing up the cluster of the node that owns this folder. */
 interface NodeData {
   node: string
 }
 
-/** Backs up a tiered node's folder and its object store, without contacting the cluster. */
+/** The task data for backing up a tiered node's folder and its object store, without contacting the cluster. */
 interface TieredData {
   tiered: string
   partial: boolean
@@ -42,7 +42,7 @@ async function copyTiered({ tiered, partial }: TieredData, run: BackupRun): Prom
     import('../node/tier/open-bucket.js'),
   ])
   let bucket: ReturnType<typeof openBucket> | undefined
-  // Close on a stop request, to abort any requests that are waiting for an outage to end.
+  // Close when asked to stop, which aborts any requests that are waiting for an outage to end.
   const stopPoll = setInterval(() => run.isStopped() && void bucket?.close(), STOP_POLL_MS)
   try {
     return await backupTieredNode({
@@ -76,7 +76,7 @@ async function copy(
     undefined,
     credentials,
   )
-  // Close on a stop request, to abort any calls that are waiting for an outage to end.
+  // Close when asked to stop, which aborts any calls that are waiting for an outage to end.
   const stopPoll = setInterval(() => run.isStopped() && void cluster.close(), STOP_POLL_MS)
   try {
     return await backupCluster({ ...run, machine: { ...thisMachine, fs: run.fs }, cluster })

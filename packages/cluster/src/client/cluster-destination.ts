@@ -324,7 +324,7 @@ export class ClusterDestination implements Destination {
     const what = `joining group ${wanted()?.group}`
     return this.#callLeader(CURSORS, heartbeat, { what, timeoutMs }).catch((error) => {
       if (systemErrorCode(error) !== 'NO_QUORUM' || this.missing().length > 0) throw error
-      // A new coordinator first waits for existing members, which can take longer than a short timeout.
+      // Retry with a longer timeout, because a new coordinator first waits for existing members to reconnect.
       return this.#callLeader(CURSORS, heartbeat, { what, timeoutMs: SILENT_MS + timeoutMs })
     })
   }
@@ -368,7 +368,7 @@ export class ClusterDestination implements Destination {
       }
       throw new WalrusError('NOT_CONNECTED', 'the group coordinator is not ready; retry')
     }
-    // A new coordinator first waits for the members of the previous one.
+    // Allow extra time, because a new coordinator first waits for the previous coordinator's members to reconnect.
     await this.#callLeader(CURSORS, attempt, { what, isChange: true, timeoutMs: SILENT_MS + this.timeoutMs })
   }
 
@@ -513,7 +513,7 @@ function readOf(offset: number, bytesMax: number): Call<Batches> {
   }
 }
 
-/** Opens a topic without creating it. On an older node the topic is only looked up, because a change of settings there might create it. */
+/** Opens a topic without creating it. On an older node this only looks the topic up, because applying settings there might create it. */
 async function openExistingTopic(node: Remote<NodeCalls>, name: string, request: TopicRequest): Promise<TopicConfig> {
   try {
     return await node.openExistingTopic(name, request)

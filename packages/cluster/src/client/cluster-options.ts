@@ -45,11 +45,11 @@ export interface JoinOptions extends ConnectOptions {
   clientAdvertise?: string | undefined
   /** Serves `/health`, `/ready` and `/metrics` over HTTP on this port. */
   httpPort?: number | undefined
-  /** Serves Kafka's clients on this port of `clientHost`; 0 picks a free one. Every node of the cluster needs one. */
+  /** Serves Kafka clients on this port of `clientHost`; 0 picks a free port. Every node of the cluster needs a Kafka port. */
   kafkaPort?: number | undefined
-  /** The `HOST:PORT` at which Kafka's clients reach this node. Default: the host advertised to other clients, with `kafkaPort`. */
+  /** The `HOST:PORT` at which Kafka clients reach this node. Default: the host advertised to other clients, with `kafkaPort`. */
   kafkaAdvertise?: string | undefined
-  /** Whether Kafka's clients may create a topic by using it. Default: true. */
+  /** Whether Kafka clients may create a topic by using it. Default: true. */
   kafkaAutoCreate?: boolean | undefined
   /** The number of partitions of a new topic if the Kafka client specifies none. Default: 1. */
   kafkaPartitions?: number | undefined

@@ -16,7 +16,7 @@ export interface JoinedCluster extends Walrus {
     readonly client: string
     /** The address that other nodes pass as `join`. */
     readonly raft: string
-    /** The address for Kafka's clients, if the node has a `kafkaPort`. */
+    /** The address for Kafka clients, if the node has a `kafkaPort`. */
     readonly kafka?: string
   }
 }

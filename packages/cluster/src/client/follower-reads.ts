@@ -48,7 +48,7 @@ export class FollowerReads {
     const batches = await (known?.ahead ?? ask(Math.floor(reads / READS_IN_TURN), offset))
     if (batches === undefined || batches.next >= end) return batches
     const key = `${what} ${batches.next}`
-    // Another reader is already at that offset.
+    // If another reader is already tracked at that offset, there is no need to track this one.
     if (this.#readers.has(key)) return batches
     if (this.#readers.size === READERS_MAX) this.#take(this.#readers.keys().next().value!)
     const ahead = known && ask(Math.floor((reads + 1) / READS_IN_TURN), batches.next)

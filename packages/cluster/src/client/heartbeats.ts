@@ -10,7 +10,7 @@ export type AskCoordinator = (member: () => DistantMember | undefined) => Promis
 
 interface Session {
   member: DistantMember
-  /** Resolves the pending `attend` call. Has no further effect until the member calls `attend` again. */
+  /** Resolves the pending `attend` call. Calling it again has no effect until the member's next `attend` call. */
   resolve: (attendance: Attendance | undefined) => void
   reject: (error: unknown) => void
 }

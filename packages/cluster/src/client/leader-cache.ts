@@ -26,7 +26,7 @@ interface KnownTopic {
   asking: Promise<void> | undefined
 }
 
-/** The partitions that one call of `leaders` will ask about, each with its position in the answer. */
+/** The partitions that one `leaders` call will ask about, each with its position in the answer. */
 interface Lookup {
   positions: Map<string, number>
   answer: Promise<(Leadership | null)[]>
@@ -77,7 +77,7 @@ export class LeaderCache {
         'ASK_TIMEOUT',
         `the node does not know yet that partition ${ref.partition} of ${ref.topic} was added; retry`,
       )
-    // A node that is cut off from the cluster keeps reporting an old leader.
+    // Ignore an answer with an older lease, because a node that is cut off from the cluster keeps reporting an old leader.
     if (found && found.lease >= (leader.lease ?? 0)) {
       leader.holder = found.holder
       leader.followers = found.followers

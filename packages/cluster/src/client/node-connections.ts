@@ -10,7 +10,7 @@ import { OPENING } from '../net/wire/binary-protocol.js'
 import type { Address } from '../net/wire/messages.js'
 import type { Credentials } from '../security/access.js'
 
-/** How long a call may make no progress. This exceeds a node's own timeout, so no answer can be expected afterwards. */
+/** How long a call may make no progress. This is longer than a node's own timeout, so no answer can be expected after that. */
 const ASK_MS = 12_000
 /** How often the nodes are pinged while calls are in flight. `GONE_MS` is the ping timeout, the same as between nodes. */
 const PING_MS = 1500
@@ -106,7 +106,7 @@ export class NodeConnections {
     }
   }
 
-  /** Returns the connection for a partition's records. It leads to the data thread once that handshake is complete, and to the client port before. */
+  /** Returns the connection for a partition's records: to the node's data thread once connected, and to its client port until then. */
   forRecords(node: number, partition: string): OpenCalls | undefined {
     this.#schedulePing()
     return this.#links.forRecords(node, partition)
@@ -202,7 +202,7 @@ export class NodeConnections {
   }
 
   #learn(nodes: readonly KnownNode[]): void {
-    // A node that has just started returns an empty list.
+    // Ignore an empty list, which a node returns if it has only just started.
     if (nodes.length === 0) return
     this.#nodes = nodes
     this.#identity.addresses = nodes

@@ -33,7 +33,7 @@ export default defineActor<OwnNode, { settings: NodeSettings; listener: ActorRef
           (isAllowed) => void listener.tell.allowsPlain(isAllowed),
         )
         const node = await starting
-        // The node has already logged why it was excluded. The application continues to use the other nodes.
+        // Close quietly: the node has already logged why it was excluded, and the application continues to use the other nodes.
         node.excluded.catch(close).catch(() => {})
         return node.addresses
       },

@@ -55,7 +55,7 @@ export class OpenReads {
 
   async #abandonIfMoved(read: OpenRead): Promise<void> {
     const leader = await this.#leaders.refresh(read.place)
-    // A reply without a lease number may be stale.
+    // Ignore a reply without a lease number, because it may be stale.
     if (leader.lease !== undefined && leader.holder !== read.node && this.#open.delete(read)) read.abandon(leader)
   }
 

@@ -28,7 +28,7 @@ const RETRY_MS = 1000
 const RETRY_MS_MAX = 16_000
 /** Interval between checks for a leader. */
 const PAUSE_MS = 100
-/** The number of entries between snapshots. Together they take up a few hundred KB. */
+/** The number of entries between snapshots. That many entries take up a few hundred KB. */
 const ENTRIES_MAX = 1000
 
 const packr = new Packr({ useRecords: false, moreTypes: false })
@@ -39,7 +39,7 @@ export function isRepeatable({ expected = [], set }: Change): boolean {
   return set.every(([key]) => keys.has(key))
 }
 
-/** A node's local view of the cluster's metadata, and the way to change it. The view may lag the leader. Callers need not know about Raft. */
+/** A node's local view of the cluster's metadata, with methods to change it. The view may lag the leader. Callers need not know about Raft. */
 export class Metadata {
   readonly registers = new Registers()
   readonly #machine: Machine
@@ -212,7 +212,7 @@ export class Metadata {
   }
 
   restored({ index, data }: Snapshot): void {
-    // A restarted peer replays state that is already applied.
+    // Skip state that is already applied, which a restarted peer replays.
     if (index <= this.#applied) return
     const before = new Set(this.registers.keys())
     this.registers.restore(packr.unpack(data) as RegistersState)

@@ -76,7 +76,7 @@ export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTE
       entriesKept: machine.sooner?.(ENTRIES_KEPT) ?? ENTRIES_KEPT,
       ...(founding && { founding }),
       user: {
-        // Raft resends messages that are dropped because the mailbox is full.
+        // A message may be dropped if the mailbox is full, because Raft resends it.
         send: (messages) => void user.tell.send(messages),
         restored: (snapshot) => void reliable.restored(snapshot),
         applied: (entries) => void reliable.applied(entries),

@@ -24,7 +24,7 @@ export function checkGroupName(group: string): void {
 
 /** Returns the topic's partition count. `catalog` must be up to date. */
 export function checkGroupChange(catalog: Catalog, change: GroupChange, owner: TopicOwner | undefined): number {
-  // Kafka's clients may use any group name, so only `GET_GROUP` is refused here. The coordinator checks the names of unknown groups.
+  // Kafka clients may use any group name, so only `GET_GROUP` is refused here. The coordinator checks the names of unknown groups.
   if (change.group === GET_GROUP) checkGroupName(change.group)
   const topic = catalog.topics.get(change.topic)
   if (topic?.createdMs !== change.createdMs || isOwnTopic(change.topic))

@@ -30,7 +30,7 @@ const POLL_MS = 10
 /** The coordinator checks the log's length each time it has written this many commits. */
 const COMMITS_PER_CHECK = 1000
 
-/** Identifies the request from a node that caused a `GET` commit, and the offset of the request's first entry. Stored in the record's key. */
+/** Identifies the node's request that caused a `GET` commit, and gives the offset of that request's first entry. Stored in the record's key. */
 export interface Receipt {
   node: number
   generation: number
@@ -53,7 +53,7 @@ type DeadKeys = () => Promise<(key: CursorKey) => boolean>
  */
 export class CoordinatorCursors implements Cursors {
   readonly table = new CursorTable()
-  /** Set when another coordinator may have granted partitions, or the log may contain a grant that is unknown here. */
+  /** Set when another coordinator may have granted partitions, or the log may contain a grant that this coordinator does not know about. */
   isOver = false
   readonly #machine: Machine
   readonly #replica: ActorRef<ReplicaProtocol>
@@ -165,7 +165,7 @@ export class CoordinatorCursors implements Cursors {
   async commit(cursor: Omit<CursorEntry, 'version'>, receipt: Receipt): Promise<void> {
     if (!this.#takesCommits) throw notCoordinator()
     this.#lastCommit = this.#append([[encodeCursor(cursor)]], [keyOf(receipt)])
-    // If this node has lost the lease meanwhile, the next coordinator shortens the log.
+    // Ignore a failure: if this node has lost the lease meanwhile, the next coordinator shortens the log.
     if (++this.#commits % this.#sooner(COMMITS_PER_CHECK) === 0) this.shorten().catch(() => {})
     await this.#lastCommit
   }

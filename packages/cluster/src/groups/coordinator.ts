@@ -175,7 +175,7 @@ export class GroupCoordinator {
   members(key: Omit<CursorKey, 'partition'>): Assignment[] | 'unknown' {
     const known = this.#groups.get(groupKeyText(key))?.group
     if (known !== undefined) return known.members.size > 0 ? known.assignments : 'unknown'
-    // Members of a native group may still reconnect. Such a group is recognized by its cursor in partition 0.
+    // A native group's members may still reconnect. A native group can be recognized by its cursor in partition 0.
     const mayReturn = !this.#knowsAllMembers && this.#options.cursors.table.get({ ...key, partition: 0 }) !== undefined
     return mayReturn ? 'unknown' : []
   }
@@ -312,7 +312,7 @@ function requireOwn({ caller: owner }: Member, caller: Caller): void {
   throw new WalrusError('FORBIDDEN', `this member did not join with token ${caller.name}; start a new consumer`)
 }
 
-/** The error for an old client after its topic has grown. Such a client could be granted a new partition that it cannot read. */
+/** The error that an old client gets after partitions are added to its topic, because it could be granted one that it cannot read. */
 const tooOldToGrow = (topic: string): WalrusError =>
   new WalrusError(
     'TOPIC_MISMATCH',

@@ -84,7 +84,7 @@ export class GetMember {
     requireNewest()
     this.#share ??= await join()
     const { offset: first, generation } = this.#share
-    // An operator may have discarded some of the request's entries in the meantime.
+    // Re-read the range for a retried request. An operator may have discarded some of its entries in the meantime.
     if (current.range !== undefined)
       return (await this.#read(current.range[0], Math.min(current.range[1], first))).values
     const { values, next } = await this.#read(first, await endOf(this.#firstFrom(first) + count), count)

@@ -41,7 +41,7 @@ export interface NodeEntry {
   canServeKafka?: boolean
   /** The node raises Kafka's leader epochs after a full cluster restart. See `cluster-starts.ts`. */
   canRaiseEpochs?: boolean
-  /** The address for Kafka's clients; omitted if the node has no Kafka port. */
+  /** The address for Kafka clients; omitted if the node has no Kafka port. */
   kafka?: { host: string; port: number }
   /** The ids of the node's keys, one for each line of its secret; omitted if the node has no secret. */
   keyIds?: readonly string[]
@@ -49,7 +49,7 @@ export interface NodeEntry {
   isTlsOnly?: boolean
   /** The id of the object store that the node was started with. */
   store?: string
-  /** The time since which the node has run only versions that support pruning; 0 means always. Earlier versions omit this. */
+  /** Since this time, the node has run only versions that support pruning; 0 means that it always has. Earlier versions omit this. */
   canPruneSinceMs?: number
   /** See `Hello`. Earlier versions omit `start` and `stamp`. */
   start?: string
@@ -109,7 +109,7 @@ export interface TopicEntry {
   leaseFirst?: number
 }
 
-/** Records the deletion of topics with one name. A node removes a topic's files only if this entry covers the topic. */
+/** Records the deletions of topics that had the same name. A node removes a topic's files only if this entry covers the topic. */
 export interface DeletedEntry {
   /** How many topics with this name were deleted. */
   count: number
@@ -227,7 +227,7 @@ export class Catalog {
     return topicId(topic, this.deletionsOf(topic)?.count ?? 0)
   }
 
-  /** Returns a name's deletions. An unused name falls back to `PrunedEntry.forgotten`, in case it was pruned. Internal topics count as used. */
+  /** Returns the deletions of a name. For an unused, non-internal name they may have been pruned, so this falls back to `PrunedEntry.forgotten`. */
   deletionsOf(topic: string): DeletedEntry | undefined {
     const isInUse =
       this.topics.has(topic) || this.unusable.has(topic) || topic === CURSOR_TOPIC || topic === SCHEDULE_TOPIC

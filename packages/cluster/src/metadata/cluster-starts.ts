@@ -1,8 +1,8 @@
 // Tracks full cluster restarts, in which no node stayed up. Pure.
 //
-// Any such restart may follow a cold restore, which the nodes cannot detect, and after which lease numbers are reused. Kafka's clients may
-// have kept running throughout. So their group members must rejoin, and a lease's leader epoch is its number plus a value derived from the
-// date of the preceding restart.
+// Any such restart may follow a cold restore, which the nodes cannot detect, and after which lease numbers are reused. Kafka clients may
+// have kept running throughout. Their group members must therefore rejoin, and a lease's leader epoch is its number plus a value derived
+// from the date of the preceding restart.
 
 import { type Divergence, leaderEpochAfterLoss } from '@walrus-log/core'
 import { type Catalog, type Lease, partitionOf } from './catalog.js'
@@ -37,7 +37,7 @@ export class ClusterStarts {
     return (this.#registers.get(STARTS_KEY)?.value as ClusterStart[] | undefined) ?? []
   }
 
-  /** The registers to set when a node registers. `isFirst`: the node has found no other node that is still running since it registered. */
+  /** The registers to set when a node registers. `isFirst` means that the node found no other registered node that has stayed up. */
   registration(node: number, isFirst: boolean, dateMs: number, cursorsLease: number | undefined): [string, unknown][] {
     let starts = this.#without(node)
     if (isFirst && this.#catalog.topics.size > 0) {
@@ -55,7 +55,7 @@ export class ClusterStarts {
 
   /**
    * Returns the starts, with their epochs reset to 0 if the node ran an earlier release. That release gave clients plain lease numbers as
-   * epochs, so they would mistake a later increase for a truncation.
+   * epochs, so those clients would mistake a later increase for a truncation.
    */
   #without(node: number): readonly ClusterStart[] {
     const entry = this.#catalog.nodes.get(node)
@@ -72,7 +72,7 @@ export class ClusterStarts {
     const start = this.#before(partition, number)
     if (start === undefined) return number
     for (const { canRaiseEpochs } of this.#catalog.nodes.values()) if (!canRaiseEpochs) return number
-    // An adopted topic's lease numbers may already include a date.
+    // An adopted topic's lease numbers may already include a date-based value, which must not be added twice.
     const { leaseFirst = 0 } = this.#catalog.topics.get(partitionOf(partition).topic) ?? {}
     return number + Math.max(0, start.leaderEpoch - leaseFirst)
   }
@@ -91,7 +91,7 @@ export class ClusterStarts {
   cursorsEnd(chain: readonly Lease[]): number {
     const last = this.#all.at(-1)?.cursorsLease
     const next = last === undefined ? undefined : chain.find(({ number }) => number > last)
-    // If the leases in between were trimmed and pruned, the start was long ago.
+    // If the leases in between were trimmed and pruned, the start was long ago, so return 0.
     return next === undefined || next.isAfterPruned ? 0 : next.first
   }
 

@@ -13,7 +13,7 @@ const OF_TOKENS = /^(token|used-hash)\//
 /** Whether the register can be pruned. Pruning resets its version to 0, which invalidates changes that expect it. See `Metadata.change`. */
 export const isPrunable = (key: string): boolean => OF_PARTITIONS.test(key) || OF_NAMES.test(key) || OF_TOKENS.test(key)
 
-/** The registers of deleted topics' partitions. Their keys are never reused, so a node that does not drop them makes the same decisions. */
+/** The registers of deleted topics' partitions. Their keys are never reused, so it is harmless if some nodes do not drop them. */
 export function deletedRegisters(registers: Registers, catalog: Pick<Catalog, 'isDeleted'>): string[] {
   return [...registers.everSet()].filter((key) => {
     if (!OF_PARTITIONS.test(key)) return false
@@ -58,7 +58,7 @@ export function guardsOf(key: string): string[] {
 
 export interface ChainPruning {
   drop: string[]
-  /** The lease to mark with `isAfterPruned`. It must be marked no later than the first drop. */
+  /** The lease to mark with `isAfterPruned`. It must be marked before or together with the first drop. */
   base: Lease | undefined
 }
 

@@ -166,7 +166,7 @@ export class JournalStory {
       .finally(() => this.#open.set(process, this.#open.get(process)! - 1))
   }
 
-  /** Whether a failing message was sent to this key. A handler that throws also fails the asks that are waiting at that moment. */
+  /** Whether a message that makes the handler throw was sent to this key. Such a throw also fails the asks that are waiting at that moment. */
   #hasFailing(key: string): boolean {
     return this.#messages.some((message) => message.key === key && message.method === 'fail')
   }
@@ -220,7 +220,7 @@ export class JournalStory {
       for (const look of this.#messages.slice(-world.keys.length)) this.#send(process, look)
       await this.#drain()
     }
-    // Ask again, one at a time, so that no reply is trimmed because of another.
+    // Ask again, one message at a time, so that one reply cannot cause another to be trimmed.
     for (const look of this.#messages.slice(-world.keys.length).filter(({ isOvertaken }) => isOvertaken)) {
       this.#send(this.#processes[0], look)
       await this.#drain()

@@ -368,7 +368,7 @@ export class ReminderStory {
     await this.#runFor(2_000, 20)
     const counts = new Map<string, unknown>()
     for (const key of this.#keys) this.#checkEvents(key, endMs)
-    // Cancel all reminders, because periodic ones would change the count.
+    // Cancel all reminders, because periodic ones would keep changing the event count.
     for (const key of this.#keys) for (const name of NAMES) this.#ask(this.#processes[0], key, 'cancel', name)
     await this.#drain()
     const stored = storedEntitiesOf('lists', this.#log.viewOf(new Link()).partitions, assert.fail as never, () => {})

@@ -4,7 +4,7 @@ import { randomOf } from '../../../../core/test/support/random.js'
 import { ReminderStory } from './reminder-story.js'
 
 test.each(['on one host', 'in processes that share a log'])(
-  'reminders and deletions %s take effect once under random faults',
+  'reminders and deletions take effect exactly once under random faults (%s)',
   { timeout: 0 },
   async (where) => {
     // Silence the warnings about injected append and handler failures.

@@ -13,9 +13,9 @@ const isWrapped = (stored: unknown): stored is object => typeof stored === 'obje
 const contentOf = (stored: unknown): unknown => (isWrapped(stored) ? Object.values(stored)[0] : stored)
 
 /**
- * The entity world, with runners of three versions that start in any order. Half of the worlds are non-reentrant. Message ids are kept by
- * age only. In addition to the story's checks, no version may see another version's format, no caller may notice the rollout, and
- * non-reentrant commands must never overlap.
+ * The simulated world for entities, with runners of three versions that start in any order. In half of the worlds, entities are
+ * non-reentrant. Message ids expire by age only. In addition to the story's checks, no version may see another version's format, no caller
+ * may notice the rollout, and non-reentrant commands must never overlap.
  */
 export function rollout(random: Random, isShared: boolean): World {
   const reentrant = random() < 0.5

@@ -63,7 +63,7 @@ export class SimulatedEntityLog {
   failureRate = 0
   /** The fraction of appends that are acknowledged without an offset. */
   unknownRate = 0
-  /** The fraction of inbox appends (stored or not) and of cluster lookups that time out. */
+  /** The fraction of inbox appends and cluster lookups that time out. An append that times out may still be stored. */
   outageRate = 0
   /** The probability that another writer takes an offset just before the partition's owner appends. */
   foreignRate = 0
@@ -162,7 +162,7 @@ export class SimulatedEntityLog {
       take: () =>
         this.#call(link, () => {
           stored.owner = {}
-          // As in a cluster, opening a named producer uses an offset.
+          // As in a cluster, opening a named producer consumes an offset.
           if (this.#isShared) stored.next++
           return {
             ...this.#writer(link, stored, stored.owner),
@@ -233,7 +233,7 @@ export class SimulatedEntityLog {
       if (this.#random() >= this.outageRate) return store(all)
       const choice = below(this.#random, 4)
       if (choice === 1) store(all)
-      // The append is stored late, after later appends.
+      // The append is delayed, so newer appends may be stored before it.
       if (choice === 2) void this.#call(link, () => store(all))
       throw new WalrusError(choice === 0 ? 'NO_QUORUM' : 'UNKNOWN_OUTCOME', 'no answer in time')
     }

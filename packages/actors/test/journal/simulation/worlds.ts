@@ -65,7 +65,7 @@ export interface Process {
   readonly system: TestSystem
   readonly link: Link
   ask(key: string, id: string | undefined, method: keyof List, tag: string): Promise<unknown>
-  /** Injects a fault short of a process crash: a thread dies, or a runner leaves or joins. Returns the fault's name. */
+  /** Injects a fault that is milder than a process crash: a thread dies, or a runner leaves or joins. Returns the fault's name. */
   upset(): string
 }
 

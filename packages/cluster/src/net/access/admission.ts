@@ -15,8 +15,8 @@ export const GREETING_BYTES_MAX = 4096
 /** The size limit for a TLS handshake. It is several times the size of a post-quantum key share plus a client certificate chain. */
 export const HANDSHAKE_BYTES_MAX = 32 * 1024
 /**
- * The rate limit for TLS handshakes, and also the burst size. It protects the thread, which also serves records. At half this rate, clients
- * would time out if enough of them connected at once to fill the port.
+ * The rate limit for TLS handshakes, and also the burst size. It protects the thread, which also serves records. If the limit were half as
+ * high, clients would time out when enough of them connected at once to fill the port.
  */
 export const HANDSHAKES_PER_SECOND = 100
 const HANDSHAKE_MS = 1000 / HANDSHAKES_PER_SECOND
@@ -37,7 +37,7 @@ export interface AdmissionOptions {
   serve: (incoming: Incoming) => void
   /** Returns the current TLS settings. Without settings, every connection is served as plain. */
   tls?: (() => TlsServerSettings | undefined) | undefined
-  /** Whether a connection may stay silent indefinitely, as the text protocol allows if `AUTH` is not required. */
+  /** Whether a connection may stay silent indefinitely, which the text protocol allows if `AUTH` is not required. */
   maySilentStay?: () => boolean
   /** Sent to a plain connection that is refused because the port is full. */
   fullFarewell?: Uint8Array
@@ -93,8 +93,8 @@ interface Connection {
 const NO_BYTES = Buffer.alloc(0)
 
 /**
- * Each port has one instance. At the connection limit, the address with the most unauthenticated connections loses its oldest, which may be
- * the one that just arrived.
+ * Each port has one instance. At the connection limit, the oldest unauthenticated connection of the address that has the most is closed,
+ * even if it has only just arrived.
  *
  * Invariants: `#queued` ⊆ `#unauthenticated` ⊆ `#connections`, and `#connections.size <= connectionsMax` between events. `#leaving` is
  * disjoint from all three.

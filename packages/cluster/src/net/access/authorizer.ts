@@ -60,7 +60,7 @@ function requireOnTopic(
     else checkCommits(caller, onCursors.commit(args))
     return
   }
-  // Backups read this topic. No token may write to it.
+  // Only backups may read this topic. No token may write to it.
   if (topic === SCHEDULE_TOPIC && /^(whereIs|ends|read|histories)$/.test(name)) {
     requireClusterRight(caller, 'backup')
     return

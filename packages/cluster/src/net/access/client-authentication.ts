@@ -65,7 +65,7 @@ export function authenticateClient(
   } catch (error) {
     return refuse(error as WalrusError)
   }
-  // `onAccepted` may throw, because it reads the rest of the greeting, which is untrusted.
+  // Catch errors from `onAccepted`, which may throw because it reads the rest of the untrusted greeting.
   if (isPromise(caller)) caller.then(accept, refuse).catch(() => socket.destroy())
   else accept(caller)
 }

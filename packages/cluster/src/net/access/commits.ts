@@ -29,12 +29,12 @@ export function checkCommits(caller: TokenCaller, batches: Uint8Array): void {
   const region = submittedBatches(batches)
   if (region === undefined) throw notCommits('a batch is malformed')
   for (let at = 0; at < batches.length; at += batchLength(region, at)) {
-    // Any other id or epoch could fence a producer, such as the coordinator.
+    // Require an unnamed producer with epoch 0. Any other id or epoch could fence another producer, such as the coordinator.
     if (batchProducerId(region, at) < UNNAMED_PRODUCER_ID_MIN || batchProducerEpoch(region, at) !== 0)
       throw notCommits('its producer has a name')
     if (isBatchThinned(region, at)) throw notCommits('a batch skips offsets')
     for (const { key, headers, value } of decodeRecords(region, at)) {
-      // Only the receipts of `GET` have keys.
+      // An ordinary commit has no key. Only the receipts that `GET` writes have one.
       if (key !== null || headers !== null) throw notCommits('a record has a key or headers')
       const cursor = commitOf(value)
       requireTopicRight(caller, 'consume', cursor.topic)

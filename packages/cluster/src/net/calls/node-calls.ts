@@ -36,7 +36,7 @@ import { pendingQuery, scheduleRequest } from './schedule-request.js'
 
 /** The calls that a node answers for other nodes, clients and commands. The method names are part of the wire format. */
 export interface NodeCalls {
-  // From an operator.
+  // Called by an operator.
   status(): ClusterStatus
   /** Returns how many nodes must join before all of this node's replicas can be moved. */
   drain(node: number): number
@@ -52,7 +52,7 @@ export interface NodeCalls {
   /** This node's data threads. */
   threads(): ThreadStatus[]
 
-  // From an operator who has the secret. Each call is idempotent, and returns once all live nodes know the change.
+  // Called by an operator who has the secret. Each call is idempotent, and returns once all live nodes know about the change.
   createToken(name: string, token: NewToken): null
   listTokens(): TokenListing[]
   /** Adds rights to a name. The name must exist, unless it is `anonymous`. */
@@ -61,42 +61,42 @@ export interface NodeCalls {
   revokeToken(name: string, isOlderOnly: boolean): null
   secure(isSecure: boolean): Secured
 
-  // From a node to any other node.
+  // Sent by a node to any other node.
   security(): NodeSecurityStatus
   /** Returns once all of this node's threads know every token change made before the call. */
   refreshTokens(): null
 
-  // To any port, including a data thread's. These calls are answered by the connection itself.
+  // Sent to any port, including a data thread's. These calls are answered by the connection itself.
   probe(): null
   /**
-   * From a client: one `appendAll` per partition, where the batches of part `n` occupy `lengths[n]` bytes. Each result is an answer with id
-   * `n`. Early results are sent in `parts` messages, and the call's answer contains the rest.
+   * Sent by a client: one `appendAll` per partition, where the batches of part `n` occupy `lengths[n]` bytes. Each result is an answer with
+   * id `n`. Early results are sent in `parts` messages, and the call's answer contains the rest.
    */
   appendMany(partitions: string[], firsts: boolean[][], lengths: number[], batches: Uint8Array): AnswerMessage[]
 
-  // From a node that is joining or has a new address.
+  // Sent by a node that is joining or has a new address.
   places(known: Places): Places
   join(joining: Hello & Address): Joined
 
-  // To the Raft leader.
+  // Sent to the Raft leader.
   /** Proposes a change to the registers. */
   propose(data: Uint8Array): Proposed
   /** Returns null if this peer is not the leader. */
   readIndex(): number | null
   changeMembers(change: MembersChange): Proposed
 
-  // To a partition leader.
+  // Sent to a partition leader.
   copyStatus(partition: string): ReplicaStatus
   /** The offsets to report to Kafka clients. Returns null if this node has no Kafka port, or does not know them yet. */
   kafkaOffsets(topic: string, partition: number): { first: number; recordsEnd: number; end: number } | null
 
-  // To any replica.
+  // Sent to any replica.
   /** Returns null if this node has no replica of the partition. */
   copyHere(partition: string): ReplicaStatus | null
   /** Returns null if the replica has no records at that offset. */
   read(partition: string, from: number, bytesMax?: number): Batches | null
 
-  // From a client to any node.
+  // Sent by a client to any node.
   /** This node's view of the members. Answered immediately, even without a majority. */
   nodes(): KnownNode[]
   topicConfigs(): TopicConfig[]
@@ -113,7 +113,7 @@ export interface NodeCalls {
   /** Does nothing if the topic was not created at `createdMs`. */
   deleteTopic(topic: string, createdMs: number): null
 
-  // From a client to a partition leader. Other nodes reject with `ASK_TIMEOUT`.
+  // Sent by a client to a partition leader. Other nodes reject these calls with `ASK_TIMEOUT`.
   /** Returns the batch's offset once the batch is committed. */
   append(partition: string, batch: ClientBatch): number
   /** Appends concatenated batches, each with its `isFirst` flag. Returns once every batch is committed or refused. */
@@ -134,37 +134,37 @@ export interface NodeCalls {
   /** `ends` and `read` in one call, for a reader at the end of the partition. */
   follow(partition: string, from: number, bytesMax: number): Followed
 
-  // From a backup.
-  /** To any node: delays appends, `GET`s and trims for `ms`. Pass 0 to release the hold with that id. See `WriteHold`. */
+  // Sent by a backup.
+  /** Sent to any node. Delays appends, `GET`s and trims for `ms`. Pass 0 to release the hold with that id. See `WriteHold`. */
   holdWrites(id: number, ms: number): null
-  /** To a partition leader: the producer table as of that offset, encoded as a `.producers` file. Returns null if the offset was trimmed. */
+  /** Sent to a partition leader. Returns the producer table at that offset, encoded as a `.producers` file; null if the offset was trimmed. */
   producersAt(partition: string, offset: number): Uint8Array | null
-  /** To a partition leader: the offset below which compaction may have removed tombstones. */
+  /** Sent to a partition leader. Returns the offset below which compaction may have removed tombstones. */
   purged(partition: string): number
 
-  // From a client to the leader of the cursor partition. Other nodes reject with `ASK_TIMEOUT`.
-  /** A member's heartbeat. Returns once its assignment differs from the one it sent, or after 1 s. Returns null until it joins its group. */
+  // Sent by a client to the leader of the cursor partition. Other nodes reject these calls with `ASK_TIMEOUT`.
+  /** A member's heartbeat. Returns once the assignment differs from the one sent, or after 1 s. Returns null until the member has joined. */
   attend(member: DistantMember): Attendance | null
   leave(member: number): null
   groups(topic: string | null): GroupCursors[]
   /** Resets or deletes cursors, or pauses or resumes a group. Idempotent. Returns false while a new coordinator waits for earlier members. */
   changeGroup(change: GroupChange): boolean
 
-  // From a client to any node, which forwards to the leader of `SCHEDULE_TOPIC` with the calls that end in `Here`. All are idempotent.
+  // Sent by a client to any node, which forwards them to the leader of `SCHEDULE_TOPIC` as the calls ending in `Here`. All are idempotent.
   schedule(request: ScheduleRequest): ScheduleReply
   scheduleHere(request: ScheduleRequest): ScheduleReply
   /** Returns null if nothing was ever scheduled in the cluster. */
   scheduledCount(topic: string, createdMs: number): number | null
-  /** To any node: the history of each of the topic's partitions, as of the call. */
+  /** Sent to any node. Returns the history of each of the topic's partitions, as of the call. */
   histories(topic: string, createdMs: number): History[]
   scheduledCountHere(topic: string, createdMs: number): number
   scheduledRecords(query: PendingQuery): PendingReply
   scheduledRecordsHere(query: PendingQuery): PendingReply
 
   shortenCursors(): number
-  /** From a node, on behalf of its clients' `GET`s. */
+  /** Sent by a node on behalf of its clients' `GET` requests. */
   take(partition: string, request: TakeRequest): Taken
-  /** From a rescue: rewinds every group whose cursor in the partition is past `to`. */
+  /** Sent during a rescue. Rewinds every group whose cursor in the partition is past `to`. */
   rewindGroups(topic: string, partition: number, to: number): null
 }
 
@@ -293,13 +293,13 @@ export interface Rescue {
   node: number
   /** The end of that replica, where the next lease begins. */
   end: number
-  /** The answering nodes know that all records below this offset were acknowledged. Later ones may have been too. */
+  /** The nodes that answered know that all records below this offset were acknowledged. Later records may have been acknowledged too. */
   acknowledged: number
   /** Nodes that did not answer, and may have more records. */
   silent: readonly number[]
   /** Nodes whose replicas cannot be used. */
   damaged: readonly number[]
-  /** Older records may be lost too: they were copied forward and then trimmed, and the replica may have neither originals nor copies. */
+  /** Older records may be lost too: they were copied to the end of the log and trimmed, and the replica may lack both originals and copies. */
   mayLoseOlder?: true
   /** Nodes that contribute to `mayLoseOlder` because they run an earlier version. */
   outdated?: readonly number[]
