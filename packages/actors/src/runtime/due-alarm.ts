@@ -2,7 +2,7 @@ import type { Clock, Timer } from '@walrus-log/core'
 import { after } from './timers.js'
 
 export type DueClock = Pick<Clock, 'dateMs' | 'after'> & {
-  /** The longest time that a set alarm sleeps between checks. It can be infinite for a virtual clock that never jumps. */
+  /** The maximum interval at which an active alarm checks the clock. It can be infinite for a virtual clock that never jumps. */
   readonly recheckMs?: number | undefined
 }
 
@@ -14,8 +14,8 @@ export const thisClock: DueClock = { dateMs: () => Date.now(), after }
 /**
  * Rings once when the wall clock reaches a given time: never early, and never inside `set`. An alarm that is not set has no timer.
  *
- * The owner calls `set(index.nextMs)` after each change to a `DueIndex`. When the alarm rings, the owner takes the due items and sets it
- * again.
+ * The owner calls `set(index.nextMs)` after each change to a `DueIndex`. When the alarm rings, the owner takes the due items and sets the
+ * alarm again.
  */
 export class DueAlarm {
   readonly #clock: DueClock

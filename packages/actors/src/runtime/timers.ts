@@ -42,7 +42,7 @@ export function replaceTimers(next: Timers): Timers {
   return previous
 }
 
-// `node:test` and Sinon also replace the exports of `node:timers`, which makes the real timers unreachable.
+// Warn if the timers are already faked. `node:test` and Sinon also replace `node:timers`, so the real ones are unreachable.
 if ('clock' in setImmediate || setImmediate.name.startsWith('bound #')) {
   const words =
     'walrus-log was imported under fake timers, so its calls may never settle; import it before you fake them'

@@ -12,7 +12,7 @@ type Walrus = ContextParts['walrus']
 
 /** The handler of an actor that is subscribed to a topic, unless `method` names another. */
 export interface Subscriber<Value = unknown> {
-  /** Receives records in order. They count as handled when it returns, or its promise resolves. */
+  /** Receives records in order. They count as handled when the handler returns, or when its promise resolves. */
   onRecords(records: readonly SubscribedRecord<Value>[]): unknown
 }
 

@@ -7,10 +7,7 @@ import * as z from '../runtime/schema.js'
 export type SubscribeOptions = {
   /** The consumer group. Its cursors survive restarts. */
   group: string
-  /**
-   * The handler that receives the arrays of records. They count as handled when it returns, or its promise resolves. Default:
-   * `onRecords`.
-   */
+  /** The handler that receives each array of records. The records count as handled when it returns or its promise resolves. Default: `onRecords`. */
   method?: string | undefined
   /** Limit on records per message. Default: 100. */
   batch?: number | undefined

@@ -53,7 +53,7 @@ export interface SubscriptionParts<Value> {
 
 /** Limit on the key and value bytes in a message with more than one record. It is a quarter of an actor's mailbox. */
 const MESSAGE_BYTES_MAX = 64 * 1024
-/** How many rounds of messages are read at once. All are answered before the next read. */
+/** One read fetches enough records to fill the in-flight window this many times. All are answered before the next read. */
 const WINDOW_ROUNDS = 8
 /** Delay before resending failed messages. It doubles until a message is answered. */
 const PAUSE_MS = 20
@@ -218,7 +218,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
       const seen = this.#changes
       if (this.#end === undefined) await this.#sendSome(window, messages)
       else if (this.#end.reason !== 'stopped' || window.inFlight === 0 || this.#isCutOff) break
-      // A record that keeps failing would keep the group from pausing, and so block the reset that is meant to skip that record.
+      // Stop retrying if the group is pausing. Otherwise a failing record would block the pause, and the reset meant to skip it.
       if (window.isStuck && this.#consumer.holdsUpPause) break
       if (window.isStuck && this.#end === undefined) await this.#rewind(window, messages)
       else if (!window.isDone && this.#changes === seen) await this.#change()

@@ -72,9 +72,9 @@ export class ActorSystem {
     ...options: SpawnArguments<ArgsOf<Module>>
   ): Promise<ActorRef<ProtocolOf<Module>>>
   /**
-   * Starts an actor in this thread, at once. It ends when this thread leaves the system. `find` looks it up by its `name`. If
-   * another actor has that name, this throws `INVALID_ARGUMENT` in the thread that started the system; in other threads the
-   * new actor ends.
+   * Starts an actor in this thread, at once. It ends when this thread leaves the system. `find` looks it up by its `name`. If another actor
+   * already has that name, the call throws `INVALID_ARGUMENT` in the thread that started the system. In any other thread, the new actor
+   * ends instead.
    */
   spawn<P extends object, Args>(definition: ActorDefinition<P, Args>, ...options: SpawnArguments<Args>): ActorRef<P>
   spawn(
@@ -142,11 +142,11 @@ export class ActorSystem {
   }
 
   /**
-   * In the thread that started the system: stops all actors after the messages in their mailboxes, children first, and ends
+   * In the thread that started the system: lets all actors handle the messages in their mailboxes, stops them (children first), and ends
    * all threads. In an attached thread: stops this thread's actors, and detaches.
    *
-   * Rejects with `STOP_TIMEOUT` if actors have not stopped within `deadlineMs` (default 10,000). `error.actors` names them,
-   * and they are ended anyway.
+   * Rejects with `STOP_TIMEOUT` if actors have not stopped within `deadlineMs` (default 10,000). `error.actors` names them, and they are
+   * ended anyway.
    */
   async close(options: CloseOptions = {}): Promise<void> {
     await this.#role.close(options)

@@ -149,8 +149,8 @@ export class PartitionFiles {
   }
 
   /**
-   * Call it before `close`. If a checkpoint's sync has just failed, a later sync proves nothing. The partition then keeps its ticket, so
-   * that the write-ahead log is replayed for it.
+   * Call this before `close`. Abandons the log if a checkpoint's sync has just failed, because a later sync could succeed despite lost
+   * data. The partition then keeps its ticket, so that the write-ahead log is replayed for it.
    */
   abandonIfInDoubt(): void {
     if (!this.hasTicket) return

@@ -84,7 +84,7 @@ export class PartitionProgress {
 
   /**
    * Publishes a new first offset to other processes, if the host has asked for that. Returns whether the caller now holds the sync state.
-   * Never waits: a sync thread that holds the state calls the writer again after releasing it.
+   * Never waits: if the sync thread holds the state, it notifies the writer after releasing it.
    */
   maybePublish(): boolean {
     if (!this.#shared.isPublishWanted || !this.#shared.tryHold()) return false

@@ -35,7 +35,7 @@ export class PartitionWal implements WalOwner {
     this.#files = files
   }
 
-  /** Asks the write-ahead log for a sync, and returns whether it will try in its next turn. A successful sync clears `syncNeeded`. */
+  /** Asks the write-ahead log for a sync. Returns whether the log will attempt it in its next turn. A successful sync clears `syncNeeded`. */
   requestSync(): boolean {
     const { log, hasUnsealed } = this.#files
     const member = log?.wal

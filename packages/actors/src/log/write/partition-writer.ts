@@ -112,7 +112,7 @@ export class PartitionWriter {
       log = this.#files.open(resume ? (region, at) => found.add(region, at) : undefined)
     } catch (error) {
       if (!resume) throw error
-      // An earlier sync of the dead writer's data may have failed. A second sync would report success even if data was lost.
+      // Handle this like a failed sync: the dead writer's sync may have failed, and a retry would succeed even if data was lost.
       this.#failures.failResumed(error)
       return
     }

@@ -131,7 +131,7 @@ export class WriteFailures {
   tryAgain(): void {
     const syncError = this.#holdAfterSync()
     this.#cutAndOpen()
-    // The acknowledged point may now be in another file, and the next truncation must go back to that file.
+    // Publish the acknowledged point again: it may now be in another file, to which the next truncation must go back.
     this.#progress.acknowledgeAll()
     this.#shared.release()
     if (syncError !== undefined) this.reportSyncFailed(syncError)

@@ -224,7 +224,7 @@ export class WriterLoop {
     if (!partition.syncNeeded) this.#written.add(partition)
     else if (partition.requestSharedSync()) this.#sharing.add(partition)
     else if (syncsItself(false, partition.unsyncedBytes, partition.hasUnsealed)) this.#written.add(partition)
-    // The sync thread can begin while the other partitions are written.
+    // Settle at once, so that the sync thread can begin while the other partitions are being written.
     else this.#settle(partition)
   }
 
@@ -267,8 +267,8 @@ export class WriterLoop {
   }
 
   /**
-   * Syncs or acknowledges a partition. The caller must hold its sync state. Always call this after holding that state, because the sync
-   * thread may have failed to acquire it in the meantime and left the new data to this thread.
+   * Syncs or acknowledges a partition. The caller must hold its sync state. Code that acquires the state must always end with this call,
+   * because the sync thread may have failed to acquire it in the meantime and left the new data to this thread.
    */
   #settleHeld(partition: PartitionWriter): void {
     if (partition.syncNeeded) {

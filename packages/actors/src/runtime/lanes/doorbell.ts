@@ -46,8 +46,8 @@ export function releaseRings(): void {
 
 /**
  * Rings the owner unless it is blocked on something other than `what`. The owner stores what it waits for at `wantedAt` (0 for anything),
- * announces that it sleeps, and checks once more. A sender that reads a different value can therefore skip the ring: if the word changes
- * later, the owner's check follows the sender's publication.
+ * announces that it is going to sleep, and checks for work once more. A sender that reads a different value can therefore skip the ring: if
+ * the owner changes that value later, its final check will see the sender's data.
  */
 export function ringIfWanted(words: Int32Array, at: number, wantedAt: number, what: number): void {
   if (Atomics.load(words, at) !== DOORBELL_SLEEPING) return
@@ -61,9 +61,9 @@ export function isSleeping(words: Int32Array, at: number): boolean {
 }
 
 /**
- * Spins for about 125 µs, checking for work. A thread that has just replied often gets the next request at once, and waking it is slow. The
- * spin must last until the caller has woken up and sent again (30 to 50 µs each). A shorter spin would only delay a caller on the same
- * core. Only for threads that may block.
+ * Spins for about 125 µs, checking for work, because a thread that has just replied often gets the next request at once, and waking from
+ * sleep is slow. The spin must outlast the caller's wake-up and its next send, which take 30 to 50 µs each. A shorter spin would miss the
+ * request, and only delay a caller on the same core. Only for threads that may block.
  */
 export function spinForWork(hasWork: () => boolean): boolean {
   assert(!isMainThread, 'the main thread never blocks')
@@ -166,7 +166,7 @@ export class EventedDoorbell {
 
   /** Polls `waiter` now and at each ring, until `poll` returns false. */
   add(waiter: Waiter): void {
-    // No more rings will come, so this is the last chance to settle.
+    // A closed doorbell never rings again, so poll the waiter once to let it settle.
     if (this.#isClosed) return void waiter.poll()
     this.#waiters.add(waiter)
     if (!this.#isArmed) return this.#arm()

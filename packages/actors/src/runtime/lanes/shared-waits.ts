@@ -4,8 +4,8 @@ import { waitWhile } from './doorbell.js'
  * One thread's waits on words that other threads change. All callers that wait on a word share one `waitAsync`, because it cannot be
  * cancelled: each caller that gave up would otherwise leak a wait until the word changes.
  *
- * A caller may join a wait that was armed with an older value, which only a notification ends. A thread that changes a word must therefore
- * notify as long as any thread waits on it.
+ * A caller may join a wait that was armed with an older value, and only a notification can end such a wait. A thread that changes a word
+ * must therefore send a notification whenever the word has waiters.
  */
 export class SharedWaits {
   readonly #words: Int32Array

@@ -86,7 +86,7 @@ export const WRITER_LANE_GROUPS_AT = WRITER_LATENCIES_AT + LATENCY_WORDS
  */
 export const WRITER_ATTENTION_AT = WRITER_LANE_GROUPS_AT + READY_WORDS
 // The words of each sync thread, within its writer's slot.
-/** The maximum number of sync threads per writer. File systems merge concurrent syncs into one commit, so a third gains nothing. */
+/** The maximum number of sync threads per writer. File systems merge concurrent syncs into one commit, so a third thread would gain nothing. */
 export const SYNC_THREADS_MAX = 2
 /** The sync thread sets it to SLEEPING. The writer sets it to AWAKE. */
 export const SYNC_DOORBELL_AT = 0
@@ -227,7 +227,7 @@ export const LANE_PUBLISHED_AT = LINE_WORDS + 1
 /** Written by the writer thread: the end of the consumed data, and the number of batches written or rejected. */
 export const LANE_HEAD_AT = 2 * LINE_WORDS
 export const LANE_WRITTEN_AT = 2 * LINE_WORDS + 1
-/** The next values of head and written, and a flag that is 1 during their update, so that a restarted writer can redo it. */
+/** The next values of `HEAD` and `WRITTEN`, and a flag that is 1 while both are updated, so that a restarted writer can redo the update. */
 export const LANE_NEXT_HEAD_AT = 2 * LINE_WORDS + 2
 export const LANE_NEXT_WRITTEN_AT = 2 * LINE_WORDS + 3
 export const LANE_MOVING_AT = 2 * LINE_WORDS + 4

@@ -85,7 +85,7 @@ export function startThread(entry: URL, options: ThreadOptions): StartedThread {
   const ended = new Promise<ThreadEnd>((resolve) => {
     worker.once('exit', (exitCode) => {
       try {
-        // Before `exit`, Node delivers the remaining messages of `parentPort` only, so drain this port here.
+        // Before `exit`, Node delivers only the messages left in `parentPort`, so the dedicated port has to be drained here.
         for (let left = receiveMessageOnPort(port); left !== undefined; left = receiveMessageOnPort(port))
           deliver(left.message)
       } finally {
@@ -96,7 +96,7 @@ export function startThread(entry: URL, options: ThreadOptions): StartedThread {
   })
   worker.on('error', fail)
   port.on('message', deliver).on('messageerror', (cause) => {
-    // The sender may be waiting for a reply that will never come.
+    // Treat this as a thread failure. Otherwise the sender might wait for a reply that will never come.
     fail(cause)
     void worker.terminate()
   })

@@ -11,8 +11,8 @@ export const propagation = { isOn: false }
 let storage: AsyncLocalStorage<Context> | undefined
 
 /**
- * Whether code may be running in a trace. This checks for a newly registered SDK, which is too slow to do for every message, so hot paths
- * read `propagation` instead. It is called only once per kernel run, and by calls that create a promise anyway.
+ * Whether code may be running in a trace. This function checks for a newly registered SDK, which is too slow to do for every message, so
+ * hot paths read `propagation` instead. It runs only once per kernel run, and in calls that create a promise anyway.
  */
 export function isTracing(): boolean {
   if (!propagation.isOn && findSdk() !== undefined) propagation.isOn = true

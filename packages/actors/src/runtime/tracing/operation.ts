@@ -44,7 +44,7 @@ export class Operation {
   /** Runs `work` synchronously in the span, and ends the span when the work settles. */
   run<Result>(work: () => Result): Promise<Awaited<Result>> {
     try {
-      // A thenable may begin its work only when it is awaited.
+      // Resolve the result inside the span's context, because a thenable may begin its work only when it is awaited.
       return this.follow(inContext(this.context, () => Promise.resolve(work())))
     } catch (error) {
       this.fail(error)

@@ -15,9 +15,9 @@ export interface Asker {
 /**
  * An asker that settles a promise.
  *
- * Objects that live as long as an ask are class instances, not literals. If a collection finds most objects of a literal alive, as in a
- * burst of asks, V8 allocates that literal in the old generation from then on. Dead objects there retain their references until the next
- * full collection, which slows down asks for the rest of the process.
+ * Objects that live as long as an ask are class instances, not literals. If most objects created by one literal survive a garbage
+ * collection, as in a burst of asks, V8 allocates them in the old generation from then on. Dead objects there retain their references until
+ * the next full collection, which slows down asks for the rest of the process.
  */
 export class PromiseAsker implements Asker {
   readonly resolve: (value: unknown) => void

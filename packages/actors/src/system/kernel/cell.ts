@@ -53,7 +53,7 @@ export class Extras {
   leftTo: number | undefined
   /** The remote parent's path. */
   parentPath = ''
-  /** The names of its named children. */
+  /** The names of the actor's named children. */
   names: Set<string> | undefined
   /** System turns, which run before any messages. */
   system: (() => unknown)[] | undefined
@@ -221,7 +221,7 @@ export class Cell {
     this.overlap = overlap
   }
 
-  /** Returns false if it was not in the list. */
+  /** Returns false if `overlap` was not in the list. */
   removeOverlap(overlap: Overlap): boolean {
     const { earlier, later } = overlap
     if (later !== null) later.earlier = earlier
@@ -261,13 +261,13 @@ export class RemoteChild {
   readonly options: FilledOptions
   /** Set once the child is spawned. */
   address: Address | undefined
-  /** The thread in which it runs or is being spawned. */
+  /** The thread in which the child runs or is being spawned. */
   thread: number | undefined
   isEscalated = false
   isRestartDue = false
-  /** Its thread has ended and has not been replaced yet. */
+  /** The child's thread has ended and has not been replaced yet. */
   isLost = false
-  /** How its thread ended. */
+  /** How the child's thread ended. */
   lostBy: End | undefined
   /** A spawn or respawn is in flight. */
   isArriving = false

@@ -46,7 +46,7 @@ export interface Spawn {
 export interface Timers {
   /** Calls the function once, after `delayMs`. */
   once(key: string, delayMs: number, call: () => unknown): void
-  /** Calls the function every `periodMs`. A call is skipped if it is still waiting for the actor when the next one is due. */
+  /** Calls the function every `periodMs`. A call is skipped if the previous one is still waiting in the actor's mailbox. */
   every(key: string, periodMs: number, call: () => unknown): void
   /** Cancels the timer of that key, if there is one. */
   cancel(key: string): void
@@ -86,17 +86,17 @@ export interface ActorContext<P extends object, Args> extends ContextParts {
   readonly parent: ActorRef<object> | undefined
   /** The current children. The list is a snapshot: read the property again to see changes. */
   readonly children: readonly ActorRef<object>[]
-  /** The name that it was spawned with, or a generated one. */
+  /** The name that the actor was spawned with, or a generated one. */
   readonly name: string
   /** The path from the root, such as `/bank/account`. */
   readonly path: string
   /** Starts a child. */
   readonly spawn: Spawn
-  /** Calls `onEnded` when that actor ends, or if it has already ended. */
+  /** Calls `onEnded` when the given actor ends, or if it has already ended. */
   watch(ref: ActorRef<object>): void
   /** Undoes `watch`. */
   unwatch(ref: ActorRef<object>): void
-  /** Stops this actor after the messages in its mailbox. */
+  /** Stops this actor once it has handled the messages in its mailbox. */
   stop(): void
   /** Stops another actor. Resolves when it has ended. */
   stop(ref: ActorRef<object>): Promise<End>
@@ -132,6 +132,6 @@ export interface ActorContext<P extends object, Args> extends ContextParts {
   readonly signal: AbortSignal
   /** Actors by name. `register` without a ref names this actor. */
   readonly registry: OwnRegistry
-  /** How its thread waits between turns. A blocking thread receives no results from the log or from other I/O. */
+  /** How the actor's thread waits between turns. A blocking thread receives no results from the log or from other I/O. */
   readonly loop: 'evented' | 'blocking'
 }

@@ -51,8 +51,8 @@ export interface Inbox {
   onMessage(message: Envelope, slot: number, life: number): void
   onControl(from: number, message: ControlMessage): void
   /**
-   * A thread has ended, with all its actors. `deadLetters` counts this thread's messages to it that no actor had begun. The number may
-   * later be reused by a different thread.
+   * Called when a thread has ended, with all its actors. `deadLetters` counts the messages from this thread that those actors had not begun
+   * to handle. The thread's number may later be reused.
    */
   onThreadEnded(thread: number, end: End, deadLetters: number): void
 }

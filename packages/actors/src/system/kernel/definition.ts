@@ -16,7 +16,7 @@ export type Handlers<P> = {
 export interface End {
   /** `'exited'` and `'out-of-memory'` mean that its thread ended. */
   reason: 'stopped' | 'failed' | 'killed' | 'exited' | 'out-of-memory'
-  /** The error that it failed with. */
+  /** The error that the actor failed with. */
   error?: Error | undefined
 }
 
@@ -32,15 +32,15 @@ export interface SpawnOptions<Args = unknown> {
   /** Passed to the actor as `context.args`. Copied if it runs in another thread. */
   args?: Args | undefined
   /**
-   * Whether its thread waits in the event loop, or blocks. A blocking thread answers sooner, but cannot use Node's sockets or
-   * timers. Default: `'evented'`, or the parent's loop if it stays in the parent's thread.
+   * Whether the actor's thread waits in the event loop, or blocks. A blocking thread answers sooner, but cannot use Node's sockets or
+   * timers. Default: `'evented'`, or the parent's loop if the actor stays in the parent's thread.
    */
   loop?: 'evented' | 'blocking' | undefined
-  /** Whether it gets a thread of its own, or shares one with other actors. */
+  /** Whether the actor gets a thread of its own, or shares one with other actors. */
   placement?: 'pinned' | 'shared' | undefined
-  /** With `placement: 'shared'`: place it in any shared thread, instead of its parent's. */
+  /** With `placement: 'shared'`, places the actor in any shared thread instead of its parent's thread. */
   spread?: boolean | undefined
-  /** The name of a thread that only actors with the same bulkhead share, so blocking it harms no others. Implies `placement: 'shared'`. */
+  /** The name of a thread reserved for actors with the same bulkhead, so that blocking it delays no other actors. Implies `placement: 'shared'`. */
   bulkhead?: string | undefined
   /**
    * Limit on the size of the waiting messages from each sending thread. A message that exceeds the limit is still accepted if the mailbox
@@ -49,7 +49,7 @@ export interface SpawnOptions<Args = unknown> {
   mailbox?: MailboxOptions | undefined
   /** Limit on stashed messages. Default: 1,000. */
   stashMax?: number | undefined
-  /** What happens when it fails. */
+  /** What happens when the actor fails. */
   supervision?: SupervisionOptions | undefined
 }
 

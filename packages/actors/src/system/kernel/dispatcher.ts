@@ -15,7 +15,7 @@ const TURN_MESSAGES = 64
 
 /** The maximum number of consecutive first turns of new actors, before another actor gets a turn. */
 const FIRST_TURNS = 16
-/** If more actors than this are waiting, they alternate with new actors. Otherwise the new actors' results would pile up unprocessed. */
+/** If more actors than this are waiting, they alternate with new actors, so that the new actors' results do not pile up unprocessed. */
 const WAITING_FEW = 16
 
 const HOOKS: ReadonlySet<string> = new Set(['onStart', 'onRestart', 'onStop', 'onEnded', 'onReceiveTimeout'])
@@ -129,7 +129,8 @@ export class Dispatcher {
       }
       if (cell.head === null) break
       if (handled >= checkAt) {
-        // Count every message in a router's batches, so that its children get the messages while they are still in the CPU cache.
+        // Count each message in a router's batches, so that the turn ends and the children get the messages while they are in the CPU
+        // cache.
         if (Math.max(handled, cell.handled - handledBefore) >= messagesMax || services.nowMs() >= untilMs) {
           this.#hasMore = true
           break

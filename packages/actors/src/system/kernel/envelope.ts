@@ -25,7 +25,7 @@ export class Envelope {
   readonly ask: number
   receipt: number
   readonly bytes: number
-  /** The trace in which it was sent. */
+  /** The trace in which the message was sent. */
   trace: TraceHeaders | undefined
 
   constructor(method: string, args: unknown[], from: number, ask: number, receipt: number, bytes: number) {

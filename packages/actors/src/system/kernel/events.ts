@@ -8,14 +8,14 @@ export type DeadLetterReason = (typeof DEAD_LETTER_REASONS)[number]
 interface OfActor<Type> {
   /** What happened to the actor. */
   type: Type
-  /** Its path, such as `/bank/account`. */
+  /** The actor's path, such as `/bank/account`. */
   path: string
-  /** Where it runs. */
+  /** Where the actor runs. */
   address: Address
 }
 
 interface Failed extends OfActor<'failed'> {
-  /** The error that it failed with. */
+  /** The error that the actor failed with. */
   error: Error
 }
 
@@ -26,7 +26,7 @@ interface Restarted extends OfActor<'restarted'> {
 }
 
 interface Ended extends OfActor<'ended'> {
-  /** Why it ended. */
+  /** Why the actor ended. */
   end: End
 }
 

@@ -223,7 +223,7 @@ export class Kernel implements Inbox, KernelParts {
     else this.#run(messagesMax)
   }
 
-  /** A run would otherwise inherit the trace of the code that requested it, which is unrelated to other messages, hooks and timers. */
+  /** Runs outside any trace. The run would otherwise pass the trace of the code that requested it to unrelated messages, hooks and timers. */
   #runOutsideTrace(messagesMax: number): void {
     outsideTrace(() => this.#run(messagesMax))
   }

@@ -67,7 +67,7 @@ export class LaterAnswer extends Promise<unknown> {
     this.#isDecided = true
     if (this.#asker !== undefined) return notifyLater(this, this.#asker)
     void super.then(undefined, async (error) => {
-      // Wait one microtask, because an `await` on the answer calls `then` only after that.
+      // Wait one microtask, because `await` calls the answer's `then` method one microtask late.
       await undefined
       if (!this.#isTaken) onLost(error)
     })

@@ -240,7 +240,7 @@ export class Lifecycle {
     started(error ?? stoppedError('onStart'), true)
   }
 
-  /** Leaves the outcome to a remote parent, which learns it from the reply to its spawn. After a failed respawn, the parent decides. */
+  /** Detaches from a remote parent, which learns the outcome from the reply to its spawn. After a failed respawn, the parent decides what follows. */
   #leaveToParent(cell: Cell): void {
     const { extras } = cell
     if (extras === null) return
@@ -277,7 +277,7 @@ export class Lifecycle {
     cell.end = end
     cell.state = STOPPING
     cell.isClosed = true
-    // On a plain stop, work is in flight only if the actor has failed. That work may be waiting for turns that will never come.
+    // On a plain stop, work is in flight only if the actor has failed. Abandon that work, as it may be waiting for turns that never come.
     this.#abandon(cell, (method) => (error === undefined ? stoppedError(method) : failedError(method, error)))
     this.#dropMailbox(cell)
     this.#abortStart(cell, error)

@@ -68,8 +68,8 @@ export interface ActorRef<P> {
    */
   readonly tell: Tell<P>
   /**
-   * Sends a message and resolves to its handler's answer. Rejects with `ASK_TIMEOUT`, `ACTOR_STOPPED` as soon as the actor has
-   * ended, `ACTOR_FAILED` (`cause` is the actor's error), `UNKNOWN_MESSAGE`, `MAILBOX_FULL`, or the signal's reason.
+   * Sends a message and resolves to its handler's answer. Rejects with `ASK_TIMEOUT`, `ACTOR_STOPPED` (as soon as the actor has ended),
+   * `ACTOR_FAILED` (`cause` is the actor's error), `UNKNOWN_MESSAGE`, `MAILBOX_FULL`, or the signal's reason.
    */
   readonly ask: Ask<P>
   /** Resolves when `tell` may succeed again, or the actor has ended. */

@@ -26,14 +26,14 @@ interface ByKey {
 
 /** The arguments of a router: existing actors, or a pool that it spawns. */
 export interface RouterArgs<P extends object> {
-  /** Existing actors, in any thread. One that ends receives no more messages. */
+  /** Existing actors, in any thread. An actor that has ended receives no more messages. */
   routees?: readonly ActorRef<P>[] | undefined
   /** Actors that the router spawns as its children, and that end with it. If one cannot start, the router ends as failed. */
   pool?: RouterPool | undefined
 }
 
 interface RouterPool {
-  /** The URL of their module, or their definition. */
+  /** The URL of the routees' module, or their definition. */
   // biome-ignore lint/suspicious/noExplicitAny: their arguments are passed in the options
   of: string | ActorDefinition<any, any>
   /** The number of actors. */
@@ -43,9 +43,9 @@ interface RouterPool {
 }
 
 /**
- * Defines an actor that forwards each message to one of several routees, which answers the sender. Use it like one of the
- * routees, from any thread. If the chosen routee is full, or is restarting in another thread, its messages wait at the router,
- * up to the limit of the router's own mailbox.
+ * Defines an actor that forwards each message to one of several routees. The routee answers the sender directly. Use the router as you
+ * would a routee, from any thread. If the chosen routee is full, or is restarting in another thread, its messages wait at the router, up to
+ * the limit of the router's own mailbox.
  */
 export function defineRouter<P extends object>(options: RouterOptions): ActorDefinition<P, RouterArgs<P>> {
   const { by } = options ?? {}

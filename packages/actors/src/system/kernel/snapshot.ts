@@ -8,21 +8,21 @@ import type { KernelParts } from './parts.js'
 export interface ActorSnapshot {
   /** The path from the root, such as `/bank/account`. The part before the last `/` is the parent's path. */
   path: string
-  /** Where it runs. */
+  /** Where the actor runs. */
   address: Address
-  /** Its current state. A suspended actor is waiting for its parent's decision. */
+  /** The actor's current state. A suspended actor is waiting for its parent's decision. */
   state: 'starting' | 'running' | 'suspended' | 'restarting' | 'stopping'
-  /** Messages waiting in its mailbox. */
+  /** The number of messages waiting in the actor's mailbox. */
   mailbox: number
-  /** Messages that it has stashed. */
+  /** The number of messages that the actor has stashed. */
   stashed: number
-  /** Messages that it has started to handle, over all its incarnations in this thread. */
+  /** The number of messages that the actor has started to handle, over all its incarnations in this thread. */
   handled: number
-  /** Its restarts, in all threads that it has run in. */
+  /** How often the actor has restarted, counting all threads that it has run in. */
   restarts: number
-  /** Milliseconds that its code has run, excluding time spent awaiting. */
+  /** How long the actor's code has run, in milliseconds, excluding time spent awaiting. */
   busyMs: number
-  /** The number of its children. */
+  /** The number of the actor's children. */
   children: number
   /** Present only for the shard of an open partition of entities. */
   reminders?: ShardReminders | undefined
@@ -37,17 +37,17 @@ interface LetterSums {
 
 /** One thread's actors, at one moment. */
 export interface KernelSnapshot {
-  /** Its number in the system. */
+  /** The thread's number in the system. */
   thread: number
   /** The actors, with parents listed before their children. */
   actors: ActorSnapshot[]
   /** The total number of actors, which may be more than are listed. */
   actorCount: number
-  /** Messages that its actors have started to handle. */
+  /** The number of messages that the thread's actors have started to handle. */
   handled: number
-  /** Milliseconds that its actors' code has run, excluding time spent awaiting. */
+  /** How long the code of the thread's actors has run, in milliseconds, excluding time spent awaiting. */
   busyMs: number
-  /** Unanswered asks sent by its actors. */
+  /** The number of unanswered asks sent by the thread's actors. */
   asksInFlight: number
   /** Messages that were not handled. */
   deadLetters: LetterSums

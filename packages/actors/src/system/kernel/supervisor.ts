@@ -97,7 +97,7 @@ export class Supervisor {
     }
   }
 
-  /** The child was killed but has not ended, so it is blocking its thread. Terminates the thread unless it is shared. */
+  /** Handles a killed child that has not ended, and so must be blocking its thread. Terminates the thread unless it is shared. */
   endBlocked(child: RemoteChild): void {
     child.isUnwanted = true
     if (!child.isLost) this.#kernel.services.releaseThread(child.thread!, true)
