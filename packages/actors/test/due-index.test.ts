@@ -4,7 +4,7 @@ import { DueIndex } from '#actors/runtime/due-index.js'
 import { VirtualClock } from '../../core/test/support/virtual-clock.js'
 import { check, fc } from './support/seeded.js'
 
-describe('the index of due items', () => {
+describe('DueIndex', () => {
   it('matches a sorted list after any sequence of set, delete, take and reload', () => {
     const id = fc.tuple(fc.nat(60), fc.nat(2)).map(([low, high]) => low + high * 2 ** 32)
     const step = fc.tuple(fc.constantFrom('set', 'set', 'set', 'delete', 'take', 'reload'), id, fc.nat(20))
@@ -43,7 +43,7 @@ describe('the index of due items', () => {
   })
 })
 
-describe('the alarm of due items', () => {
+describe('DueAlarm', () => {
   function setUp() {
     const clock = new VirtualClock()
     const rung: number[] = []

@@ -6,31 +6,31 @@ import type { SystemLetters } from './letter-counts.js'
 
 /** An actor with its children. */
 export interface ActorNode extends Omit<ActorSnapshot, 'children'> {
-  /** The last part of its path. */
+  /** The last part of the actor's path. */
   name: string
-  /** The number of its thread, or -1 for the log's own threads. */
+  /** The number of the actor's thread, or -1 for the log's own threads. */
   thread: number
-  /** The actors that it has spawned. */
+  /** The actors that this actor has spawned. */
   children: ActorNode[]
 }
 
 /** A thread of an actor system. */
 export interface ThreadSnapshot {
-  /** Its number in the system. */
+  /** The thread's number in the system. */
   thread: number
-  /** Its name in events and metrics. */
+  /** The thread's name in events and metrics. */
   name: string
-  /** `'opener'` started the system. `'attached'` is one of the application's own threads. */
+  /** `'opener'` is the thread that started the system. `'attached'` is one of the application's own threads. */
   kind: 'opener' | 'attached' | 'shared' | 'pinned'
-  /** Whether it waits in its event loop, or blocks. */
+  /** Whether the thread waits in its event loop, or blocks. */
   loop: 'evented' | 'blocking'
-  /** True if it did not answer in time. Its actors are then not listed, and its counters are 0. */
+  /** True if the thread did not answer in time. Its actors are then not listed, and its counters are 0. */
   isSilent: boolean
-  /** The number of its actors. */
+  /** The number of actors in the thread. */
   actors: number
-  /** Messages that its actors have started to handle. */
+  /** The number of messages that the thread's actors have started to handle. */
   handled: number
-  /** Milliseconds that its actors' code has run, excluding time spent awaiting. */
+  /** How long the code of the thread's actors has run, in milliseconds, excluding time spent awaiting. */
   busyMs: number
   /** Unanswered asks sent by this thread. */
   asksInFlight: number

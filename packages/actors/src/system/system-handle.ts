@@ -9,7 +9,7 @@ export interface ActorSystemHandle {
   kind: 'walrus-actor-system-handle'
   /** Identifies the system within the process. */
   system: number
-  /** The thread that started it, as `worker_threads.threadId`. */
+  /** The `worker_threads.threadId` of the thread that started the system. */
   opener: number
   /**
    * The memory that all threads of the system share.

@@ -27,7 +27,7 @@ export class EventLoop {
   #count: number | undefined
   readonly #eventsMax: number
 
-  /** `eventsMax`: this many events at one instant are treated as an endless loop. */
+  /** `eventsMax` is the number of events at one instant that counts as an endless loop. */
   constructor(eventsMax: number) {
     this.#eventsMax = eventsMax
   }
@@ -96,7 +96,7 @@ export class EventLoop {
       try {
         this.#events.shift()!.action()
       } catch (error) {
-        // Rethrow it as an uncaught exception, as a real timer would.
+        // Rethrow the error as an uncaught exception, as a real timer would.
         setRealImmediate(() => {
           throw error
         })

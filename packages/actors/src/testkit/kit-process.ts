@@ -76,7 +76,7 @@ export class KitProcess {
     return { control: near, ended, addSyncThread: () => false }
   }
 
-  /** Wraps the destination. After a kill it stores nothing, and new records do not wake the process. Acknowledgements are delayed. */
+  /** Wraps the destination to delay acknowledgements. After a kill, the wrapper stores nothing, and new records do not wake the process. */
   #connect(destination: Destination): Destination {
     const { random, after } = this.#thread
     const append: Destination['append'] = async (place, batch) => {

@@ -206,7 +206,7 @@ export class SimulatedThread implements KernelServices, Outbox {
     for (const credit of this.#credits.values()) if (credit.thread === thread) this.#wake(credit)
   }
 
-  /** Called when the given thread has ended. Returns how many messages from this thread it had not started to handle. */
+  /** Called when `thread` has ended. Returns the number of this thread's messages that its actors had not started to handle. */
   dropCredits(thread: number): number {
     let messages = 0
     for (const [key, credit] of this.#credits) {

@@ -14,11 +14,11 @@ export interface TestRecord {
 
 /** An append that the log has not answered yet. The test chooses the order of the answers. */
 export interface TestAppend {
-  /** The values of its records. */
+  /** The values of the append's records. */
   readonly values: readonly unknown[]
-  /** Whether it holds a snapshot rather than events. */
+  /** Whether the append holds a snapshot rather than events. */
   readonly isSnapshot: boolean
-  /** The sequence number of its first record. */
+  /** The sequence number of the append's first record. */
   readonly sequence: number
   /** Makes all the records durable, and acknowledges the append. */
   complete(): void

@@ -96,7 +96,7 @@ export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measu
   for (const { thread, name, actors, busyMs, asksInFlight, isSilent } of snapshot.threads) {
     const labels = { thread, name }
     add('walrus_actor_thread_silent', isSilent ? 1 : 0, labels)
-    // Omit the other metrics of a thread that does not answer. A counter that dropped to 0 and recovered would be counted twice.
+    // Omit the other metrics of a silent thread. Reporting 0 would look like a counter reset, and the old total would be counted twice.
     if (isSilent) continue
     add('walrus_actors', actors, labels)
     add('walrus_actor_thread_busy_seconds_total', busyMs / 1000, labels)

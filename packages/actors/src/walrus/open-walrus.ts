@@ -243,7 +243,7 @@ export class OpenWalrus extends Walrus {
     const { control } = this.#client
     const name = topic instanceof Topic ? topic.name : topic
     const signal = signalOf(options)
-    // Check that the topic exists only if it was given by name, because listing topics reads their settings.
+    // Skip the existence check for a `Topic` object, because listing the topics reads all their settings.
     if (!(topic instanceof Topic)) {
       const configs = await unlessAborted(signal, control.topics(name))
       if (!configs.some((config) => config.name === name)) throw unknownTopicError(name)

@@ -57,14 +57,14 @@ export abstract class Walrus {
   abstract readonly isReadOnly: boolean
 
   /**
-   * Opens the log in `directory`, creating it if necessary, and holds its lock until `close`. The directory defaults to
-   * `WALRUS_DATA_DIR`, then `./data`; the namespace to `WALRUS_INSTANCE_KEY`, then `default`. With `readOnly` it takes no lock
-   * and creates nothing, so it works while another process writes.
+   * Opens the log in `directory`, creating it if necessary, and holds its lock until `close`. The directory defaults to `WALRUS_DATA_DIR`,
+   * then `./data`. The namespace defaults to `WALRUS_INSTANCE_KEY`, then `default`. With `readOnly`, the call takes no lock and creates
+   * nothing, so it works while another process writes.
    *
-   * `directory` may be `s3://bucket/prefix`. The log is then kept in that object store alone, and its files in a temporary directory.
+   * `directory` may be `s3://bucket/prefix`. The log is then stored only in that object store, and its local files are temporary.
    *
-   * Rejects with `LOCKED` (see `error.pid`) if another process still holds the lock after `lockWaitMs`, or with
-   * `INVALID_ARGUMENT` (see `error.field`).
+   * Rejects with `LOCKED` (see `error.pid`) if another process still holds the lock after `lockWaitMs`, or with `INVALID_ARGUMENT` (see
+   * `error.field`).
    */
   static async open(directory?: string, options: OpenOptions = {}): Promise<Walrus> {
     // Deno's `receiveMessageOnPort` does not accept a `BroadcastChannel`, and the file lock addon crashes Deno.
@@ -86,8 +86,8 @@ export abstract class Walrus {
 
   /**
    * Opens a topic, and creates it if necessary unless `create` is false. Rejects with `TOPIC_MISMATCH` if it exists with a different codec
-   * or partition count. A count from before `topic.alter` added partitions is accepted. Values have the codec's type, unless you name one:
-   * `topic<Trip>(…)`.
+   * or partition count. If `topic.alter` has added partitions, an earlier count is also accepted. Values have the codec's type, unless you
+   * specify one: `topic<Trip>(…)`.
    */
   abstract topic<Name extends keyof CodecValues>(
     name: string,
@@ -198,8 +198,8 @@ export abstract class Walrus {
   abstract storedEntities(topic: string): Promise<StoredEntities>
 
   /**
-   * Delivers each record of a consumer group to the entity of its key. `onRecords` receives it as an array of one. A record
-   * that has produced an event is not handled again. A failing record delays only its own key.
+   * Delivers each record of a consumer group to the entity for its key. `onRecords` receives an array with that one record. A record that
+   * has produced an event is not handled again. A failing record delays only its own key.
    */
   abstract subscribe<Value, P extends object>(
     topic: string | Topic<Value>,

@@ -121,7 +121,7 @@ test('only the messages that crash the process are refused', { timeout: 0 }, asy
   expect(failed).toEqual([])
 })
 
-test("a subscription's record is refused after four crashes, and each retry causes one more crash", async () => {
+test("a subscription's record is refused after it has crashed the process four times, and a later retry is refused after one more crash", async () => {
   const { send, outcome, seen } = crashingType()
   const attempt = () => outcome(send(['source', 7], 'a', 'explode', 0))
   expect([await attempt(), seen.crashes]).toEqual(['HANDLER_CRASHED', 4])
@@ -138,7 +138,7 @@ test('a key is excluded from checkpoints if replaying its events crashes the pro
   expect([seen.crashes, await outcome(ask('b', 'all'))]).toEqual([4, ['sound']])
 })
 
-test('a slow message survives three kills in a row', async () => {
+test('a slow message is still handled after the process is killed three times while handling it', async () => {
   const { ask, pass, kill, outcome } = crashingType()
   const answer = ask('a', 'addAfter', 3_000, 'slow')
   for (let kills = 0; kills < 3; kills++) {
@@ -148,7 +148,7 @@ test('a slow message survives three kills in a row', async () => {
   expect([await outcome(answer), await outcome(ask('a', 'all'))]).toEqual([undefined, ['slow']])
 })
 
-test('a message is not blamed if its partition keeps failing', async () => {
+test("a message is not refused as the cause of crashes when it is the partition's storage that keeps failing", async () => {
   const { log, ask, pass, outcome } = crashingType()
   await outcome(ask('a', 'add', 'first'))
   const answer = ask('a', 'addAfter', 200, 'second')
@@ -171,7 +171,7 @@ test('a healthy shard writes its crash marks once and removes them once, however
   expect(marks()).toEqual([true, false])
 })
 
-test("a deletion keeps a message's id if the reply was lost, because the sender is about to resend the message", () => {
+test('deleting an entity keeps the ids of its recent messages, which a sender may still resend, and forgets older ids', () => {
   const memory = new EntityState([])
   memory.noteEvents({ id: 'old' }, [], ['old'], 0)
   memory.noteEvents({ id: 'recent' }, [], ['old', 'recent'], 3_600_000)

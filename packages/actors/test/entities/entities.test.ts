@@ -159,7 +159,7 @@ test('asks wait for mailbox space, and a paused entity does not block other enti
 })
 
 test.each(['the same thread', 'another thread'])(
-  'messages sent together to %s succeed or fail independently, and arguments and replies are copied',
+  'messages sent together to an entity in %s succeed or fail independently, and arguments and replies are copied',
   async (where) => {
     const definition = where === 'another thread' ? CUSTOMER : (await import('../workers/entity-customer.js')).default
     const customers = (await shared().entities(definition as URL, small())) as unknown as Customers
@@ -238,7 +238,7 @@ describe('a message with an id', () => {
     expect(await after.sum()).toBe(1_111)
   })
 
-  test('is forgotten after idsMax later ids, and is handled on retry if it failed without an event', async () => {
+  test('is forgotten once idsMax newer ids have arrived, and is handled again on retry if it failed without persisting an event', async () => {
     const { definition, calls } = tallyOf()
     const { ask } = (await shared().entities(definition, small({ idsMax: 2 }))).get('a')
     await expectRefusal(ask.with({ id: '1' }).fail(), 'ACTOR_FAILED')
@@ -247,7 +247,7 @@ describe('a message with an id', () => {
   })
 })
 
-describe('a failure affects only one entity', () => {
+describe('failure isolation between entities', () => {
   test('if a handler throws or an event cannot be stored, the entity continues from its durable state', async () => {
     const { definition } = tallyOf({ apply: (sum, n) => sum + (typeof n === 'number' ? n : 1_000) })
     const tallies = await shared().entities(definition, small())
@@ -272,7 +272,7 @@ describe('a failure affects only one entity', () => {
     await expectRefusal((a as unknown as { nothing(): Promise<void> }).nothing(), 'UNKNOWN_MESSAGE')
   })
 
-  test('if the entity cannot start, a later message starts it', async () => {
+  test('if an entity fails to start, a later message starts it again', async () => {
     let isBroken = true
     const { definition } = tallyOf({
       commands: ({ name }, { state }) => {
@@ -395,7 +395,7 @@ describe('opening an entity type', () => {
     expect(await (await crashed.entities(definition, SMALL)).get('a').ask.sum()).toBe(1)
   })
 
-  test('does not mistake new events for old ones if the states are ahead of the events', async () => {
+  test('does not skip new events as already applied if the events topic was deleted but the stored states remain', async () => {
     const { definition } = tallyOf()
     const walrus = await openLog()
     const tallies = await walrus.entities(definition, SMALL)

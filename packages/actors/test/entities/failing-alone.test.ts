@@ -4,7 +4,7 @@ import { Link } from '../journal/simulation/simulated-kind-log.js'
 
 import { setUp } from './simulated-lists.js'
 
-test('an entity is not paused when its handler throws, however often', async () => {
+test('an entity is never paused, no matter how often its handler throws', async () => {
   const { ask, start, answer } = setUp(false)
   await start()
   const refused = Array.from({ length: 20 }, () => ask('key', 'refuse').catch(({ cause }) => cause.name))
@@ -32,7 +32,7 @@ test('a message that exceeds the limit on running handlers is refused, and the e
   })
 })
 
-test('a slow key that reaches the limit on tells does not block tells to other keys', async () => {
+test('a slow entity with the maximum number of pending tells does not block tells to other entities', async () => {
   const { senders, tell, go, start, answer } = setUp(false)
   await start()
   let taken = 0
@@ -47,26 +47,29 @@ test('a slow key that reaches the limit on tells does not block tells to other k
 test.each([
   ['on one host', false],
   ['on a cluster', true],
-])('%s, stopping shards serve the asks of their running handlers, and lose no message', async (_where, isShared) => {
-  const { system, ask, go, run, pass, start, answer } = setUp(isShared, { partitions: 2 })
-  const runner = await start()
-  const keys = ['a', 'b', 'c', 'd']
-  const payments = Promise.all(keys.map((key) => ask('payer', 'payLater', key)))
-  await run()
-  const stopped = system.kernel(0).stop(runner)
-  await pass(1000)
-  const meanwhile = ask('e', 'add', 'meanwhile')
-  go()
-  expect(await answer(payments)).toEqual(keys.map(() => 'paid'))
-  await pass(100)
-  expect(await answer(stopped)).toEqual({ reason: 'stopped' })
-  await start()
-  await answer(meanwhile)
-  const lists = await answer(Promise.all([...keys, 'e'].map((key) => ask(key, 'all'))))
-  expect(lists).toEqual([...keys.map(() => ['received']), ['meanwhile']])
-})
+])(
+  '%s, a shard that is stopping still serves the asks sent by its running handlers, and loses no message',
+  async (_where, isShared) => {
+    const { system, ask, go, run, pass, start, answer } = setUp(isShared, { partitions: 2 })
+    const runner = await start()
+    const keys = ['a', 'b', 'c', 'd']
+    const payments = Promise.all(keys.map((key) => ask('payer', 'payLater', key)))
+    await run()
+    const stopped = system.kernel(0).stop(runner)
+    await pass(1000)
+    const meanwhile = ask('e', 'add', 'meanwhile')
+    go()
+    expect(await answer(payments)).toEqual(keys.map(() => 'paid'))
+    await pass(100)
+    expect(await answer(stopped)).toEqual({ reason: 'stopped' })
+    await start()
+    await answer(meanwhile)
+    const lists = await answer(Promise.all([...keys, 'e'].map((key) => ask(key, 'all'))))
+    expect(lists).toEqual([...keys.map(() => ['received']), ['meanwhile']])
+  },
+)
 
-test('a shard serves the asks of its running handlers before it moves', async () => {
+test('a shard serves the asks sent by its running handlers before it moves', async () => {
   const { ask, go, run, pass, start, answer } = setUp(true, { partitions: 2 })
   await start()
   const payments = Promise.all(['a', 'b', 'c', 'd'].map((key) => ask(key, 'payLater', key)))
@@ -92,7 +95,7 @@ test('tells survive an outage, and are handled once and in order', async () => {
   expect(await answer(ask('key', 'all'))).toEqual(values)
 })
 
-test("tells wait if their entities' states cannot be read during an outage", async () => {
+test("tells wait while an outage prevents their entity's state from being read", async () => {
   const { log, ask, tell, pass, start, answer } = setUp(true, { idleMs: 100 })
   await start()
   const keys = Array.from({ length: 10 }, (_, index) => `key ${index}`)
@@ -128,7 +131,7 @@ test('an ask is rejected with NO_QUORUM only if it was not handled', async () =>
   expect(await answer(ask('key', 'all'))).toEqual(results.filter((outcome) => outcome !== 'NO_QUORUM'))
 })
 
-test('a sender reaches a shard with a lower epoch after the answers topic was truncated', async () => {
+test('a sender can still reach a shard whose epoch went down because the answers topic was truncated', async () => {
   const { log, system, ask, pass, start, answer } = setUp(true)
   log.partitions[0].answers.next = 1000
   const runner = await start()

@@ -56,7 +56,7 @@ describe.each([false, true])('non-reentrant entities (shared log: %s)', (isShare
     expect(await outcome(asks[2])).toEqual([1, 2])
   })
 
-  test('the ask that closes a cycle is not handled, and its error lists the cycle', async () => {
+  test('an ask that would complete a cycle is not handled, and its error lists the cycle', async () => {
     const { ask, outcome, go } = await setUp(isShared)
     go()
     expect(await outcome(ask('a', 'relay', 'b', 'relay', 'a', 'add', 1))).toMatch(
@@ -94,7 +94,7 @@ describe.each([false, true])('non-reentrant entities (shared log: %s)', (isShare
     expect(await outcome(asked)).toBe('DEADLOCK')
   })
 
-  test('an ask that waits for a slow command is not a cycle, even if that command caused it', async () => {
+  test('an ask that waits for a slow command is not reported as a cycle, even if that command triggered the ask', async () => {
     const { ask, outcome, go } = await setUp(isShared)
     const slow = ask('a', 'forkAndWait', 'b', 'a')
     expect(await outcome(slow, 3_000)).toBe('no answer yet')
@@ -102,13 +102,13 @@ describe.each([false, true])('non-reentrant entities (shared log: %s)', (isShare
     expect(await outcome(ask('a', 'all'))).toEqual(['forked'])
   })
 
-  test('the timeout error of an ask mentions that its sender is not reentrant', async () => {
+  test('when an ask times out, the error mentions that the asking entity is not reentrant', async () => {
     const { ask, outcome } = await setUp(isShared)
     expect(await outcome(ask('a', 'impatient', 'b'))).toMatch(/^ASK_TIMEOUT: .*reentrant: false/)
   })
 })
 
-test('reminders and subscription records also wait for a non-reentrant command', async () => {
+test('reminders and subscription records wait until the running command of a non-reentrant entity has finished', async () => {
   await withTestKit(async (kit) => {
     const { walrus } = kit
     const calls: string[] = []

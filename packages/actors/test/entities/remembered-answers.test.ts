@@ -7,7 +7,7 @@ import { below, randomOf } from '../../../core/test/support/random.js'
 
 const ANSWER = Uint8Array.of(1)
 
-test('an id is kept while it is within idsMax or idsMs, even after the state is stored and restored', () => {
+test('a message id is remembered while either idsMax or idsMs covers it, even after the state is stored and restored', () => {
   const random = randomOf(1)
   const limits = { idsMax: 3, idsMs: 10_000 }
   let answers = new RememberedAnswers()
@@ -27,7 +27,7 @@ test('an id is kept while it is within idsMax or idsMs, even after the state is 
   }
 })
 
-test('ids within idsMs are kept only up to the byte limit, but ids within idsMax are always kept', () => {
+test('the byte limit evicts message ids that only idsMs covers, but never the newest idsMax ids', () => {
   const quarter = new Uint8Array(IDS_BYTES_MAX / 4)
   for (const [idsMax, kept] of [
     [1, 3],
@@ -39,7 +39,7 @@ test('ids within idsMs are kept only up to the byte limit, but ids within idsMax
   }
 })
 
-test('a timestamp is stored at most once per second, and never if idsMs is 0', () => {
+test('remembered answers store at most one timestamp per second, and none if idsMs is 0', () => {
   for (const [idsMs, lengths] of [
     [0, [2, 2, 2]],
     [1, [3, 2, 3]],
@@ -60,7 +60,7 @@ test('a stored state leaves out the ids that have expired since the last answer'
   expect(['a', 'b'].map((id) => storedAt(6_000).answerOf(id) !== undefined)).toEqual([false, true])
 })
 
-test('idsMs also keeps the id of a message that failed after persisting its events', () => {
+test('the id of a message that failed after persisting its events is also kept for idsMs', () => {
   const memory = new EntityState(0)
   const fail = (id: string, timeMs: number): void => {
     memory.noteEvents({ id }, [ANSWER], 0, timeMs)

@@ -90,7 +90,7 @@ test('readers and consumers of the events see no control record', async () => {
   expect((await events.stats()).groups).toMatchObject([{ lag: 0 }])
 })
 
-test('checkpoints lock out earlier releases only once a reminder has been set', async () => {
+test('checkpoints stay readable by earlier releases until a reminder has been set', async () => {
   const walrus = await openLog()
   const { open } = diaryOf()
   const checkpoint = async () => {

@@ -68,7 +68,7 @@ test('a failed subscription emits a warning with the cause', () =>
   }))
 
 describe('a reminder', () => {
-  test('activates its passivated entity when it is due, but a restart alone does not', () =>
+  test('activates its passivated entity only when it is due, and not when the log restarts', () =>
     withTestKit(async (kit) => {
       const { open, seen } = diaryOf()
       const diaries = await open(kit.walrus)
@@ -85,7 +85,7 @@ describe('a reminder', () => {
       ])
     }))
 
-  test('can be replaced and cancelled by name, and activates no entity after a crash once it is cancelled', () =>
+  test('can be replaced or cancelled by name, and once cancelled does not activate its entity, even after a crash', () =>
     withTestKit(async (kit) => {
       const { open, seen, rung } = diaryOf()
       const diaries = await open(kit.walrus)
@@ -131,7 +131,7 @@ describe('a reminder', () => {
       expect(rung()).toEqual(['z'])
     }))
 
-  test('is not set by a slow command if a later one has cancelled it', () =>
+  test('is not set by a slow command if a later command has cancelled it', () =>
     withTestKit(async (kit) => {
       const { open, rung } = diaryOf({ wait: () => kit.sleep(100) })
       const { tell } = (await open(kit.walrus)).get('a')
@@ -141,7 +141,7 @@ describe('a reminder', () => {
       expect(rung()).toEqual([])
     }))
 
-  test('runs in due order after an outage, and missed periods are merged into one run', () =>
+  test('runs in order of due time after an outage, and runs only once for all the periods that it missed', () =>
     withTestKit(async (kit) => {
       const { open, seen, rung } = diaryOf()
       const { ask } = (await open(kit.walrus)).get('a')
@@ -165,7 +165,7 @@ describe('a reminder', () => {
     }))
 
   test.each(['restart', 'crash', 'no restart', 'passivation'] as const)(
-    'that ran or failed while the clock was ahead runs again within its period (%s)',
+    'runs again within its period if it last ran or failed while the clock was ahead (%s)',
     (end) =>
       withTestKit(async (kit) => {
         muteWarnings()
@@ -189,7 +189,7 @@ describe('a reminder', () => {
       }),
   )
 
-  test('that crashes the process is postponed for an hour, and its next attempt causes only one more crash', () =>
+  test('is postponed for an hour if it keeps crashing the process, and its next attempt causes only one more crash', () =>
     withTestKit(async (kit) => {
       const warnings = muteWarnings()
       let hasCrashed = false
@@ -218,7 +218,7 @@ describe('a reminder', () => {
       expect([await crashesIn(HOUR_MS - 60_000), await crashesIn(120_000)]).toEqual([0, 1])
     }))
 
-  test('that is set after an await is stored with the preceding events', () =>
+  test('is stored together with the preceding events if it is set after an await', () =>
     withTestKit(async (kit) => {
       const definition = defineJournaledActor<{ hold(): void; release(): void }, number, number>({
         initial: 0,
@@ -241,7 +241,7 @@ describe('a reminder', () => {
       expect(headers).toMatchObject([{ reminders: expect.any(Uint8Array) }])
     }))
 
-  test('whose handler throws is retried with a backoff that survives a crash', () =>
+  test('is retried if its handler throws, with a backoff that survives a crash', () =>
     withTestKit(async (kit) => {
       const warnings = muteWarnings()
       const { open, seen } = diaryOf()
@@ -259,7 +259,7 @@ describe('a reminder', () => {
       expect(await diaries.get('a').ask.notes()).toEqual(['set x', 'x'])
     }))
 
-  test('whose method no longer exists stays pending, and does not block other reminders', () =>
+  test('stays pending if its method no longer exists, and does not block other reminders', () =>
     withTestKit(async (kit) => {
       const warnings = muteWarnings()
       const { open, rung } = diaryOf()
@@ -310,14 +310,14 @@ describe('a reminder', () => {
       expect(rung()).toEqual([])
     }))
 
-  test("accepts only the entity's messages at compile time", () => {
+  test("must name one of the entity's messages, which the compiler checks", () => {
     type Messages = ReturnType<Reminders<Diary>['remind']>
     expectTypeOf<Messages['ring']>().toEqualTypeOf<(note: string) => void>()
     expectTypeOf<Messages>().not.toHaveProperty('gone')
   })
 })
 
-describe('a deletion', () => {
+describe('deleting an entity', () => {
   test.each(['crash', 'restart'] as const)(
     'removes the state, the ids and the reminders, and they stay removed after a %s',
     (end) =>
@@ -360,7 +360,7 @@ describe('a deletion', () => {
       expect(await diaries.get('a').ask.notes()).toEqual([])
     }))
 
-  test('removes an entity that cannot be loaded', () =>
+  test('succeeds even if the entity cannot be loaded', () =>
     withTestKit(async (kit) => {
       const { open, seen } = diaryOf()
       const diaries = await open(kit.walrus)
@@ -373,7 +373,7 @@ describe('a deletion', () => {
     }))
 
   test.each(['settle', 'restart'] as const)(
-    'of a subscribed key leaves no stored state after keepDeletedMs (%s)',
+    'leaves no stored state after keepDeletedMs, even if the entity received records from a subscription (%s)',
     (then) =>
       withTestKit(async (kit) => {
         const { open } = diaryOf()
@@ -399,7 +399,7 @@ describe('a deletion', () => {
       }),
   )
 
-  test("does not let a subscription's records be handled again", () =>
+  test('does not cause redelivered subscription records to be handled again', () =>
     withTestKit(async (kit) => {
       const { open } = diaryOf()
       const deliver = async (note: string): Promise<void> => {

@@ -186,7 +186,7 @@ describe('while the entity type is not running', () => {
     }
   })
 
-  test('a deletion takes effect even if the states are ahead of the events', async () => {
+  test('a deletion takes effect even if the events topic was rolled back and the stored states are newer', async () => {
     const { open, walrus, directory } = await stopped()
     await walrus.close()
     const [events, saved] = [path.join(directory, 'default', 'diaries'), temporaryDirectory()]
@@ -208,7 +208,7 @@ describe('while the entity type is not running', () => {
     ])
   })
 
-  test("the first deletion locks out earlier releases, regardless of the definition's version", async () => {
+  test("the first deletion makes the entities unreadable by earlier releases, regardless of the definition's version", async () => {
     const walrus = await openLog()
     const definition = defineJournaledActor<{ add(): void }, number, number>({
       version: 2,
@@ -249,8 +249,8 @@ describe('while the entity type is not running', () => {
   })
 })
 
-describe('in the test kit', () => {
-  test('an early run that fails is retried with the backoff, and later calls are on time after a restart', () =>
+describe('reminder repairs in the test kit', () => {
+  test('a reminder that is run early and fails is retried with the backoff, and its later runs are on time after a restart', () =>
     withTestKit(async (kit) => {
       muteWarnings()
       const { open, seen } = diaryOf()

@@ -53,7 +53,7 @@ test('in a cluster, only the record that was running in every crash becomes a de
 test.each([
   ['entities', 1],
   ['an actor', 2],
-])('a subscription of %s stops at its deadline, and does not commit unanswered records', (kind, lag) =>
+])('a subscription that delivers to %s stops at its deadline, and does not commit unanswered records', (kind, lag) =>
   withTestKit(async (kit) => {
     const { topic, onRecords, entities } = await jobsOf(kit)
     const { walrus } = kit

@@ -36,7 +36,7 @@ test('released records are trimmed after a minute, or once enough bytes have bee
   expect([release(60, 60_003, before), delay.isDue]).toEqual([60, true])
 })
 
-test('a checkpoint after a long burst trims all but the last keepBytes, and never past its own offset', () => {
+test("a checkpoint after a long burst trims all but the last keepBytes, and never trims past the checkpoint's offset", () => {
   const trimmedBy = (offset: number): number => {
     const delay = new TrimDelay(800)
     for (let end = 1; end <= 50; end++) delay.add(null, new Uint8Array(100), end)
@@ -49,7 +49,7 @@ test.each([
   { large: 'inbox', small: 'answers', call: ['ignore', 'x'.repeat(LARGE)] },
   { large: 'answers', small: 'inbox', call: ['text', LARGE] },
 ] as const)(
-  'large records in $large are trimmed by size, and the small records in $small are kept',
+  'large records in the $large topic are trimmed by size, and small records in the $small topic are kept',
   async ({ large, small, call }) => {
     const { log, ask, start, answer } = setUp(true, { keepBytes: KEEP_BYTES })
     const [partition] = log.partitions
@@ -63,7 +63,7 @@ test.each([
   },
 )
 
-test("the size of a dead shard's replies counts towards the next checkpoint", async () => {
+test('replies written by a shard that has died still count towards the bytes that trigger the next checkpoint', async () => {
   const { log, ask, start, answer } = setUp(true, { keepBytes: KEEP_BYTES })
   for (let shard = 0; shard < 3; shard++) {
     const link = new Link()

@@ -90,7 +90,7 @@ describe.each([false, true])('entity versions (shared log: %s)', (isShared) => {
     [throwing, /offset \d+ .* migrate.state from version 1 to 2 threw RangeError: no currency/],
     [() => undefined, /migrate.state from version 1 to 2 returned undefined/],
     [async () => 1, /must be synchronous/],
-  ])('a migration that fails writes nothing, and can be rolled back', async (state, pattern) => {
+  ])('a failed migration writes nothing, and can be rolled back', async (state, pattern) => {
     const { start, ask, outcome, log } = simulatedType(isShared)
     const old = await start(euros)
     await outcome(ask('ada', 'add', 1))
@@ -111,7 +111,7 @@ describe.each([false, true])('entity versions (shared log: %s)', (isShared) => {
   })
 })
 
-test('on one host, an old definition is refused until it gets a higher version, even without stored states', async () => {
+test('on one host, an old definition is refused even if the stored states are gone, and is accepted once it has a higher version', async () => {
   const { start, ask, outcome, log } = simulatedType(false)
   const next = await start(cents)
   await outcome(ask('ada', 'add', 1))

@@ -49,14 +49,14 @@ test('a read-only log lists groups and allows dry runs, but refuses to change a 
   expect(await seen.consumer('deleted').read()).toHaveLength(3)
 })
 
-test('an attached thread resets and deletes groups', async () => {
+test('an attached thread can reset and delete groups', async () => {
   const { walrus, topic } = await handledLog()
   const worker = new Worker(workerUrl('group-admin'), { workerData: walrus.handle() })
   expect(await once(worker, 'exit')).toEqual([0])
   expect(await lagsOf(topic)).toEqual([['reset', 3]])
 })
 
-test('a reset is written as one batch, even if a commit of as many cursors would be split', async () => {
+test('a reset is written as one batch, even if it has so many cursors that a commit would be split', async () => {
   const walrus = await openLog()
   const topic = await walrus.topic('t', { partitions: 260 })
   await handleAll(topic, 'g')

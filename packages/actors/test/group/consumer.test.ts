@@ -228,7 +228,7 @@ describe('a consumer', () => {
     await expectRefusal(topic.consumer('beyond', { from: 8 }).read(), 'OFFSET_OUT_OF_RANGE', { first: 0, next: 7 })
   })
 
-  test('that joined at the end stores that position even if it delivered nothing', async () => {
+  test('stores its starting position if it joins at the end, even if it delivers nothing', async () => {
     const topic = await newTopic(3)
     const first = topic.consumer('g', { from: 'end' })
     await first.lag()
@@ -237,7 +237,7 @@ describe('a consumer', () => {
     expect(valuesOf(await topic.consumer('g', { from: 'end' }).read())).toEqual(range(3, 5))
   })
 
-  test('that starts at the end receives the records appended while it joins', async () => {
+  test('receives the records appended while it is joining, even if it starts at the end', async () => {
     const topic = await newTopic(3)
     const consumer = topic.consumer('g', { from: 'end' })
     await append(topic, 3, 2)
@@ -252,7 +252,7 @@ describe('a consumer', () => {
     expect(await consumer.lag()).toBe(3)
   })
 
-  test('that is waiting for records continues from the target of a seek', async () => {
+  test('continues from the new position if seek is called while it is waiting for records', async () => {
     const topic = await newTopic(3)
     const consumer = topic.consumer('g')
     const records = consumer[Symbol.asyncIterator]()
@@ -310,7 +310,7 @@ describe('a consumer', () => {
     expect(values).toHaveLength(7)
   })
 
-  test('with checkpoint manual redelivers exactly the uncommitted records', async () => {
+  test('with manual checkpoints redelivers exactly the uncommitted records', async () => {
     const topic = await newTopic(6)
     const first = topic.consumer('g', { checkpoint: 'manual' })
     await first.read(2)
@@ -340,7 +340,7 @@ describe('a consumer', () => {
     expect(valuesOf(await consumer.read(1))).toEqual(['1'])
   })
 
-  test('with wait: true waits until a record arrives, it is closed, or the signal aborts', async () => {
+  test('waits in read({ wait: true }) until a record arrives, the consumer is closed, or the signal aborts', async () => {
     const topic = await newTopic(0)
     const consumer = topic.consumer('g', { checkpoint: { every: 10 } })
     const waiting = consumer.read({ max: 2, wait: true })
@@ -418,7 +418,7 @@ describe('a consumer', () => {
 })
 
 test.each([1, 3])(
-  'a retry loop that puts back failed records handles each record once (%i partitions)',
+  'a retry loop that puts back failed records handles each record once (partitions: %i)',
   async (partitions) => {
     const topic = await newTopic(30, partitions)
     const done: string[] = []
@@ -466,26 +466,29 @@ describe('leaving a consumer loop', () => {
     return values
   }
 
-  test.each(['break', 'return', 'throw'] as const)('with %s redelivers the record in flight', async (how) => {
-    const topic = await newTopic(5)
-    const consumer = topic.consumer('g')
-    const leave = async (until: string): Promise<string[]> => {
-      const left = handle(consumer, until, how)
-      return how === 'throw' ? Reflect.get(await errorOf(left), 'values') : left
-    }
-    expect(await leave('2')).toEqual(range(0, 3))
-    expect(await leave('2')).toEqual(['2'])
-    expect(await leave('3')).toEqual(range(2, 4))
-    // The next call gets the record, even if that call is `peek` or `read`.
-    expect(await consumer.lag()).toBe(2)
-    expect(valuesOf(await consumer.peek())).toEqual(range(3, 5))
-    expect(valuesOf(await consumer.read(1))).toEqual(['3'])
-    expect(await leave('4')).toEqual(['4'])
-    await consumer.close()
-    expect(valuesOf(await topic.consumer('g').read())).toEqual(['4'])
-  })
+  test.each(['break', 'return', 'throw'] as const)(
+    'with a %s statement causes the record in flight to be redelivered',
+    async (how) => {
+      const topic = await newTopic(5)
+      const consumer = topic.consumer('g')
+      const leave = async (until: string): Promise<string[]> => {
+        const left = handle(consumer, until, how)
+        return how === 'throw' ? Reflect.get(await errorOf(left), 'values') : left
+      }
+      expect(await leave('2')).toEqual(range(0, 3))
+      expect(await leave('2')).toEqual(['2'])
+      expect(await leave('3')).toEqual(range(2, 4))
+      // The next call gets the record, even if that call is `peek` or `read`.
+      expect(await consumer.lag()).toBe(2)
+      expect(valuesOf(await consumer.peek())).toEqual(range(3, 5))
+      expect(valuesOf(await consumer.read(1))).toEqual(['3'])
+      expect(await leave('4')).toEqual(['4'])
+      await consumer.close()
+      expect(valuesOf(await topic.consumer('g').read())).toEqual(['4'])
+    },
+  )
 
-  test('leaves the record in flight, and a later commit marks it as handled', async () => {
+  test('keeps the current record in flight, so that a later commit marks it as handled', async () => {
     const topic = await newTopic(5)
     const consumer = topic.consumer('g')
     await handle(consumer, '2', 'break')
@@ -570,7 +573,7 @@ describe('leaving a consumer loop', () => {
 })
 
 describe('ending a consumer', () => {
-  test('rejects its calls with UNKNOWN_TOPIC if its topic is deleted, and with CLOSED if its log is closed', async () => {
+  test('by deleting its topic makes its calls reject with UNKNOWN_TOPIC, and by closing its log with CLOSED', async () => {
     const walrus = await openLog()
     const [doomed, kept] = [await walrus.topic('doomed'), await walrus.topic('kept')]
     const [first, second] = [doomed.consumer('g'), kept.consumer('g')]
@@ -608,7 +611,7 @@ describe('ending a consumer', () => {
       end: (abort: AbortController, consumer: Consumer<string>) => [abort.abort(), consumer.close()],
     },
     { first: 'close', end: (abort: AbortController, consumer: Consumer<string>) => [consumer.close(), abort.abort()] },
-  ])('by its signal and close together releases its partitions ($first first)', async ({ end }) => {
+  ])('with both an abort and a close releases its partitions (first: $first)', async ({ end }) => {
     const topic = await newTopic(3)
     const abort = new AbortController()
     const consumer = topic.consumer('g', { signal: abort.signal })
@@ -709,7 +712,7 @@ describe('ending a consumer', () => {
 })
 
 describe('a reassigned partition', () => {
-  test('is read immediately by a consumer that was about to wait', async () => {
+  test('is read at once by its new consumer, even if that consumer was about to wait for records', async () => {
     const topic = await filled(await openLog(undefined, {}, OwnModules), 2, 2)
     const first = topic.consumer('g')
     await first.lag()
@@ -717,7 +720,7 @@ describe('a reassigned partition', () => {
     while ((await second.lag()) < 1) await turn()
     const records = first[Symbol.asyncIterator]()
     expect(await take(records, 1)).toEqual(['0'])
-    // The first consumer asks for more records. Delay its commit until it learns that the second has released its partition.
+    // The first consumer asks for more records. Delay its commit until it learns that the second consumer has released a partition.
     let release = (): void => {}
     const isHeld = new Promise<void>((resolve) => {
       release = resolve
@@ -737,7 +740,7 @@ describe('a reassigned partition', () => {
     expect(await next).toEqual(['1'])
   })
 
-  test('allows a seek only from the consumer that owns it', async () => {
+  test('can be repositioned with seek only by the consumer that owns it', async () => {
     const topic = await newTopic(4, 2)
     const first = topic.consumer('g')
     await first.lag()
@@ -750,7 +753,7 @@ describe('a reassigned partition', () => {
     expect(valuesOf(await second.read())).toEqual(['1', '3'])
   })
 
-  test("is released when the consumer leaves a loop that had one of the partition's records in flight", async () => {
+  test("is released when its old consumer leaves a loop that had one of the partition's records in flight", async () => {
     const topic = await newTopic(2, 2)
     const first = topic.consumer('g')
     const others: Consumer<string>[] = []
@@ -824,7 +827,7 @@ describe('the cursor log', () => {
     expect((await again.stats()).groups).toEqual(groups.map((group) => ({ ...group, members: 0 })))
   })
 
-  test('emits an event and rewinds a cursor that is past the end of the data, before anything is appended', async () => {
+  test('rewinds a cursor that is past the end of the data and emits an event, before anything new is appended', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus, 0)

@@ -59,8 +59,8 @@ export class RemoteConnection {
   /** The objects exposed to the other side, by channel. */
   readonly #exposed = new Map<number, object>()
   /**
-   * The asker uses odd numbers and the answerer even ones. They start at a random value, so that proxies left from an earlier incarnation
-   * match no channel.
+   * The next channel number: odd on the asking side, and even on the answering side. The numbers start at a random value, so that proxies
+   * left from an earlier incarnation match no channel.
    */
   #channelNext: number
   #isClosed = false
@@ -204,7 +204,7 @@ function thrown(error: Error): WireMessage {
   return { type: 'HANDLER', name: 'throw', value: { isError: false, value: error } } as WireMessage
 }
 
-/** Handles `new` as comlink does, but with our own `proxy`. The one in comlink needs ports, which lanes cannot carry. */
+/** Handles `new` as comlink does, but with our own `proxy`. comlink's `proxy` needs ports, which lanes cannot carry. */
 function construct(exposed: object, { path = [], argumentList = [] }: WireMessage): WireMessage {
   try {
     const Class = path.reduce((value, name) => value[name], exposed as Record<string, never>) as unknown as Constructor

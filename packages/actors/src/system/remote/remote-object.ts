@@ -13,7 +13,7 @@ import type { WireMessage } from './wire-message.js'
 /** The messages between the actor that holds an object and the actor that represents the object's user. */
 interface Peer {
   /**
-   * Carries comlink's messages. The compiler recognizes the ref of a remote object by it.
+   * Carries comlink's messages. The compiler uses this method to recognize the ref of a remote object.
    *
    * @ignore
    */
@@ -34,8 +34,8 @@ export interface RemoteProtocol<Target> extends Peer {
 const CALL = { timeout: Number.POSITIVE_INFINITY }
 
 /**
- * Defines an actor that holds an object, class or function for other threads to use through `wrapRemote`. `setUp` creates it
- * at the start of each incarnation. Async calls may overlap.
+ * Defines an actor that holds an object, class or function for other threads to use through `wrapRemote`. `setUp` creates that value at the
+ * start of each incarnation. Async calls may overlap.
  */
 export function defineRemote<Target extends object, Args = undefined>(
   setUp: (context: ActorContext<RemoteProtocol<Target>, Args>) => Target,
@@ -80,18 +80,18 @@ export interface Spawner {
 
 /** A remote object, and the means to release it. */
 export interface Wrapped<Target> {
-  /** Its methods return promises. */
+  /** The remote object. Its methods return promises. */
   readonly remote: Remote<Target>
   /** Releases the object, and everything that was passed through `proxy`. */
   close(): void
 }
 
 /**
- * Returns the object of an actor from `defineRemote` as a comlink remote object. Its methods return promises. Values marked by
- * `proxy` stay in their thread and are called there.
+ * Returns a comlink remote object for the value that a `defineRemote` actor holds. Its methods return promises. Values marked by `proxy`
+ * stay in their thread and are called there.
  *
- * Calls reject with `ACTOR_STOPPED` or `ACTOR_FAILED` when the actor ends. The object's own errors keep their name, message,
- * stack, `code`, string and number fields, and `cause`.
+ * Calls reject with `ACTOR_STOPPED` or `ACTOR_FAILED` when the actor ends. The object's own errors keep their name, message, stack, `code`,
+ * string and number fields, and `cause`.
  */
 export function wrapRemote<Target>(spawner: Spawner, ref: ActorRef<RemoteProtocol<Target>>): Wrapped<Target> {
   checkRef('wrapRemote', ref)

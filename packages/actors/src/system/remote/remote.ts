@@ -52,9 +52,8 @@ shared[PROXIED_KEY] ??= new WeakSet()
 const proxied = shared[PROXIED_KEY]
 
 /**
- * Marks an object or function that stays in its thread. When it is an argument or the result of a remote call, the other side
- * receives a remote object for it, which is valid as long as the connection. (comlink's own `proxy` needs ports, which lanes
- * cannot carry.)
+ * Marks an object or function that stays in its thread. When it is an argument or the result of a remote call, the other side receives a
+ * remote object for it, which is valid until the connection closes. (comlink's own `proxy` needs ports, which lanes cannot carry.)
  */
 export function proxy<Value extends object>(value: Value): Value & Proxied {
   if (typeof value !== 'function') checkObject('proxy', 'value', value)

@@ -89,7 +89,7 @@ function exitAfterFlush(): void {
   const provider = findSdk()?.trace.getDelegate?.()
   if (provider?.forceFlush === undefined) exit()
   setTimeout(exit, FLUSH_MS_MAX)
-  // The SDK reports its own failures.
+  // Exit even if the flush fails. The SDK reports its own failures.
   Promise.resolve()
     .then(() => provider?.forceFlush?.())
     .then(exit, exit)

@@ -10,9 +10,9 @@ const SLEEP_SHARE = 0.05 * STEPS_PER_MS
 const SHORT_SLEEP_MS = 0.3
 
 /**
- * Decides whether an idle thread polls for work before it sleeps, and for how long. A wake-up is expensive for both sides. Linux also keeps
- * two threads that wake each other in turn on one core, even if another is idle, which slows down their messages. It migrates one of them
- * only if both stay runnable for a while.
+ * Decides whether an idle thread polls for work before it sleeps, and for how long. A wake-up is expensive for both sides. Also, if two
+ * threads take turns waking each other, Linux keeps them on one core even if another is idle, which slows down their messages. It migrates
+ * one of them only if both stay runnable for a while.
  *
  * So a thread starts polling after its first short sleep, like KVM's `halt_poll_ns`, and stops once polling finds nothing. The budget is in
  * steps instead of time, because a thread that shares a core with its peer spends most of the time descheduled. The caller supplies all

@@ -3,14 +3,14 @@ import type { End } from '../kernel/definition.js'
 interface OfThread<Type> {
   /** What happened to the thread. */
   type: Type
-  /** Its number in the system. */
+  /** The thread's number in the system. */
   thread: number
-  /** Its name in `inspect()` and in metrics. */
+  /** The thread's name in `inspect()` and in metrics. */
   name: string
 }
 
 interface ThreadEnded extends OfThread<'thread-ended'> {
-  /** How it ended. */
+  /** How the thread ended. */
   end: End
 }
 

@@ -44,7 +44,7 @@ export interface ThreadHostOptions {
   onEvent?: (event: ThreadEvent) => void
 }
 
-/** With a small young generation, a thread with very many actors spends most of its time in garbage collection. */
+/** Shared threads get a large young generation. With a small one, a thread with many actors spends most of its time in garbage collection. */
 const SHARED_LIMITS: ResourceLimits = { maxYoungGenerationSizeMb: 64 }
 
 /** The state of a thread number that is in use. */

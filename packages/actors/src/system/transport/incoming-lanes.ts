@@ -78,7 +78,7 @@ export class IncomingLanes {
   /** Delivers everything that an ended thread had sent. */
   endSender(thread: number, life: number): void {
     this.#lane(thread)?.endSender(life)
-    // The rest of the lane may hold a successor's messages.
+    // Mark the lane to be read again, because the rest of it may hold a successor's messages.
     this.#left[thread >>> 5] |= 1 << (thread & 31)
   }
 

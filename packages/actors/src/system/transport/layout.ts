@@ -6,7 +6,7 @@ import { ARENA_CHUNKS_MAX, LINE_WORDS } from '../../runtime/memory/layout.js'
  * `docs/internals/memory-model.md` explains why each access is safe.
  */
 
-/** Thread 0 opened the system, and starts, watches and replaces all others. */
+/** The maximum number of threads. Thread 0 is the one that opened the system; it starts, watches and replaces all others. */
 export const THREADS_MAX = 256
 /** The size of a bitmap with one bit per thread. */
 export const THREAD_BIT_WORDS = THREADS_MAX / 32
@@ -36,7 +36,7 @@ export const THREAD_ENDED = 3
 export const THREAD_DONE = 4
 /** The number is claimed, but its incarnation is not incremented yet. */
 export const THREAD_TAKEN = 5
-/** The incarnation: counts the threads that have had this number, from 1. Incremented before each one starts. */
+/** The incarnation, which counts the threads that have had this number, starting at 1. Incremented before each thread starts. */
 export const THREAD_LIFE_AT = 1
 /** 0 evented, 1 blocking. Written by thread 0. */
 export const THREAD_LOOP_AT = 2
@@ -46,7 +46,7 @@ export const LOOP_BLOCKING = 1
 export const THREAD_DOORBELL_AT = LINE_WORDS
 /** Counts the loop's turns. Written non-atomically by the thread, and sampled by thread 0. */
 export const THREAD_HEARTBEAT_AT = 2 * LINE_WORDS
-/** The thread's dead letters, one word per reason. Written non-atomically by the thread, and by thread 0 after it has ended. */
+/** The thread's dead-letter counts, one word per reason. Written non-atomically by the thread, and by thread 0 once the thread has ended. */
 export const THREAD_LETTERS_AT = THREAD_HEARTBEAT_AT + 1
 /** One bit per sending thread. Set by the sender after it publishes to this thread, and cleared by this thread. */
 export const THREAD_READY_AT = 3 * LINE_WORDS

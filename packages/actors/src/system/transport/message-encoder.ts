@@ -150,7 +150,7 @@ export class MessageEncoder {
     try {
       packed = this.#packr.pack(values, REUSE_BUFFER | RESET_BUFFER) as PackedBuffer
     } catch (cause) {
-      // The decoder will never see the structures that were defined before the error.
+      // Reset, because the decoder will never see the structures that were defined before the error.
       this.reset()
       throw new WalrusError('INVALID_ARGUMENT', 'an argument cannot be packed; see the cause', {
         field: this.#root,

@@ -23,7 +23,7 @@ const KIND_TEXT = 5
 const TEXT_MAX = 63
 const OBJECT_BYTES_MAX = HEAD_BYTES + (KINDS_BITS / KIND_BITS) * (TEXT_MAX + 1)
 const KEYS_SHIFT = 16
-/** The maximum size of an encoder's trie of keys. When it is full, the encoder clears it and resends the shapes that recur. */
+/** The maximum size of an encoder's trie of keys. The encoder clears a full trie, and resends each shape when it is next used. */
 const STEPS_MAX = 1024
 
 const objectPrototype = Object.prototype
@@ -33,7 +33,7 @@ const isOwn = objectPrototype.hasOwnProperty
 class Step {
   readonly from: Step | null
   readonly by: string
-  /** The first key seen after this node; `next` is its child node. Most nodes have only one child. The initial value matches no valid key. */
+  /** The key of the first child, which is in `next`. Most nodes have only one child. The initial value matches no valid key. */
   key = '__proto__'
   next: Step | null = null
   others: Map<string, Step> | null = null
@@ -194,7 +194,7 @@ function readMember(): unknown {
     const value = source.f64[position >>> 3]
     position += 8
     const integer = value | 0
-    // Small integers need no allocation.
+    // Return a whole number as a small integer, which needs no allocation.
     return integer === value && integer !== 0 ? integer : value
   }
   return kind === KIND_TEXT ? readText() : CONSTANTS[kind]

@@ -230,7 +230,7 @@ export class OutLane {
     this.#wait(KIND_FRESH << KIND_SHIFT, 0, life, 0, 0, EMPTY)
   }
 
-  /** Writes the encoded message as an entry. If there is no room, the message is queued if `isKept` is set; otherwise returns false. */
+  /** Writes the encoded message as an entry. If there is no room, queues the message if `isKept` is set, and otherwise returns false. */
   #put(kind: number, slot: number, life: number, receipt: number, ask: number, isKept: boolean): boolean {
     const name = this.#name
     const payloadBytes = this.#encoder.bytes + (name === undefined ? 0 : name.length)
@@ -408,7 +408,7 @@ export class OutLane {
     cancelWantHead(this.#memory.words, this.#at)
   }
 
-  /** Called when the receiver has ended. Frees its unconsumed arena runs, and returns the number of messages that were never started. */
+  /** Called when the receiver has ended. Frees its unconsumed arena runs, and returns the number of messages that it never began to handle. */
   end(): number {
     this.publish()
     this.#waiting.length = 0
