@@ -42,7 +42,7 @@ export class SimulatedBank {
   /** The running application of each seat. */
   readonly seats = new Map<number, Seat>()
   readonly acknowledged: Acknowledgement[] = []
-  /** Deposits that were booked before an operator discarded their partition. */
+  /** Deposits that were booked before an operator discarded the partition that held them. */
   depositsDiscarded: Books['deposits'] = []
   /** How long the receipt consumer's handler takes per call. */
   workMs: (seat: number) => number = () => 0
@@ -131,7 +131,7 @@ export class SimulatedBank {
     if (this.seats.get(seat.number) === seat) this.seats.delete(seat.number)
   }
 
-  /** SIGTERM. Resolves when the process has ended. */
+  /** Stops the application as SIGTERM would. Resolves when the process has ended. */
   async stop(seat: Seat): Promise<void> {
     seat.isStopping = true
     await seat.process.run(async (walrus) => {

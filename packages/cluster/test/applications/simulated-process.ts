@@ -78,7 +78,7 @@ export class SimulatedProcess {
     })
   }
 
-  /** SIGKILL, or the exit after `close`. After a power loss, the nodes still see its connections as open. */
+  /** Simulates SIGKILL, or the exit after `close`. With `hasPower` false, the nodes still see the process's connections as open. */
   kill(hasPower = true): void {
     for (const thread of [this.connected.program, this.connected.forwarder]) {
       thread.isOver = true

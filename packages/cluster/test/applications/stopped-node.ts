@@ -29,7 +29,7 @@ export function verifyByHand(world: World, node: WorldNode): string[] {
   return findings.map(({ file, what }) => `${file}: ${what}`)
 }
 
-/** Whether the folder fails the check that `Walrus.open` and all other writing commands run first. */
+/** Whether the folder fails the initial check of `Walrus.open` and of every command that writes. */
 export function isRefusedAsLog(node: WorldNode): boolean {
   try {
     requireNoNodeFolder(node.disk, folderOf(node))

@@ -52,7 +52,7 @@ async function leaderOf(world: World, topic: string): Promise<WorldNode> {
 }
 
 describe('the bank', () => {
-  test('keeps its balances when the states of idle accounts are resent and acknowledged without offsets', () => {
+  test('keeps its balances when the states of idle accounts are resent after the leader has forgotten their offsets', () => {
     const entities = { idleMs: 1000, awakeMax: 100, replayMax: 1000 }
     return onBank({ accounts: 60, paddingBytes: 2000, entities }, async (bank, world) => {
       // Five accounts are passivated first. The other accounts then write so many states that the leader forgets the first five offsets.
@@ -72,7 +72,7 @@ describe('the bank', () => {
     })
   })
 
-  test('writes receipts for a partition after a new coordinator has cancelled its revocation', () =>
+  test('keeps writing receipts for a partition that was being revoked when a new coordinator took over', () =>
     onBank({ partitions: 2 }, async (bank, world) => {
       bank.workMs = () => 20_000
       await trade(bank, 3)
@@ -90,7 +90,7 @@ describe('the bank', () => {
       await bank.finish()
     }))
 
-  test('keeps its consumers through an outage in which partitions cannot be granted', () =>
+  test('keeps its consumers running through an outage in which partitions cannot be assigned', () =>
     onBank({ copies: 1 }, async (bank, world) => {
       for (const seat of [1, 2]) bank.start(seat, 0)
       await bank.untilStarted()
@@ -143,7 +143,7 @@ describe('the bank', () => {
       backups.disk.removeTree(`${BACKUP_FOLDER}/deposits/0`)
       const adopted = await adoptBank(world.successor(), bank, backups, true)
       adopted.depositsDiscarded = deposits
-      // The producer returns first, and fills the partition beyond the old offsets.
+      // The producer starts before the consumers, and fills the partition beyond the old committed offsets.
       for (const prefix of ['new', 'newer']) await depositForAll(adopted, prefix)
       adopted.start(0, 0)
       expect(await adopted.finish()).toMatchObject({ deposits: deposits.length + 2 * BANK.accounts })
@@ -165,7 +165,7 @@ describe('the bank', () => {
       }
     }))
 
-  test("can be backed up even if a topic is trimmed past the backup's cut", () =>
+  test("can be backed up even if a topic is trimmed past the backup's end offset while the backup runs", () =>
     onBank({}, async (bank, world) => {
       const scratch = await bank.inspect('there are records', async (walrus) => {
         const topic = await walrus.topic('scratch', { codec: 'utf8' })
@@ -174,7 +174,7 @@ describe('the bank', () => {
       })
       const backups = new Backups(bank)
       backups.start()
-      // The backup writes its first file once it has taken the cut.
+      // The backup writes its first file once it has chosen its end offsets.
       await world.pass(10_000, () => backups.disk.exists(BACKUP_FOLDER) && backups.disk.list(BACKUP_FOLDER).length > 0)
       for (const node of world.nodes) world.net.cut.add(`${backups.host}>${node.host}`)
       await bank.inspect('the topic is trimmed', () => scratch.trim({ before: 'end' }))

@@ -83,7 +83,7 @@ function randomCluster(random: Random): { nodes: Nodes; partitions: PlannedParti
   return { nodes, partitions }
 }
 
-test('a plan preserves the number of replicas, uses only available nodes, and needs no further moves', () => {
+test('a plan preserves the number of replicas, uses only available nodes, and leaves the cluster balanced', () => {
   forSeeds((random) => {
     const { nodes, partitions } = randomCluster(random)
     const moves = planMoves(nodes, partitions)
@@ -113,7 +113,7 @@ test('replanning after each single move converges, with few extra moves', () => 
   })
 })
 
-test('without zones, the counts of replicas, leases and replicas per topic differ by at most one between nodes', () => {
+test('without zones, any two nodes differ by at most one in their total replicas, their leases and their replicas of each topic', () => {
   forSeeds((random) => {
     const nodes = nodesOf('-'.repeat(3 + below(random, 4)))
     const before = randomPartitions(random, nodes.size, () => 3)
@@ -156,7 +156,7 @@ test('a drain copies only the replicas of the draining node, and keeps them in t
   expect(moves[0].reason).toBe('drain')
 })
 
-test('leases move through an intermediate node if the busiest and the idlest node share no partition', () => {
+test('leases move through an intermediate node if the most and least loaded nodes share no partition', () => {
   const leaders: [number, number[]][] = [
     [1, [1, 2]],
     [1, [1, 2]],
@@ -174,7 +174,7 @@ test('leases move through an intermediate node if the busiest and the idlest nod
   expect(countsOf(nodes, applied(partitions, moves)).leases).toEqual([1, 1, 1])
 })
 
-test('internal topics move to spread over zones, but not to balance load', () => {
+test('internal topics are moved to spread their replicas across zones, but not to balance load', () => {
   const own = topicOf('own', Array(3).fill({ copies: [1, 2, 3], holder: 1 })).map((one) => ({
     ...one,
     isInternal: true,
@@ -184,7 +184,7 @@ test('internal topics move to spread over zones, but not to balance load', () =>
 })
 
 test.each(['---', '----', '-----', 'abcabc', 'aabc'])(
-  'new topics on nodes %s are placed so that no replica needs to move',
+  'new topics are placed so that no replica needs to move (zones of the nodes: %s)',
   (zones) => {
     const partitions = placed(zones, [1, 1, 12, 1, 5, 1, 1, 8, 1])
     expect(copiedBy(planMoves(nodesOf(zones), partitions))).toBe(0)
@@ -195,7 +195,7 @@ test.each(['---', '----', '-----', 'abcabc', 'aabc'])(
 test.each([
   ['one topic', [4000]],
   ['4,000 topics', Array<number>(4000).fill(1)],
-])('4,000 partitions of %s spread from three nodes over five', (_, sizes) => {
+])('4,000 partitions in %s are rebalanced from three nodes to five', (_, sizes) => {
   const [nodes, before] = [nodesOf('-----'), placed('---', sizes)]
   const moves = planMoves(nodes, before)
   expect(copiedBy(moves)).toBe(4800)

@@ -69,7 +69,7 @@ test('a new node receives replicas only after it has been up for a while, and on
   expect(status().movesDone).toBeGreaterThanOrEqual(18)
 })
 
-test('a cluster is reported as unbalanced if its leaders decline their moves, unless other moves make up for them', () => {
+test('a cluster is reported as unbalanced if pinned leaders decline their moves, unless other leases can move instead', () => {
   const held = clusterOf(3, [1, 1, 1])
   for (let moves = held.after(UP_MS); moves.length > 0; moves = held.after(750))
     for (const { partition } of moves) held.pin(partition)
@@ -90,7 +90,7 @@ test('a node receives a limited number of leases per heartbeat', () => {
   expect(after(UP_MS)).toHaveLength(2 * LEASES_AT_ONCE_MAX)
 })
 
-test('nothing moves while a node is briefly down, and the others are balanced if it stays down', () => {
+test('nothing moves while a node is briefly down, but the other nodes are rebalanced if it stays down', () => {
   const { after, dead } = clusterOf(3, [1, 1, 1, 1])
   dead.add(3)
   after(0)
@@ -121,7 +121,7 @@ test('a drain starts at once, even if the other nodes have only just started', (
   expect(after(1).map(({ to }) => to.copies)).toEqual(Array(3).fill([1, 4, 3]))
 })
 
-test('no move is planned for a minute after a full lease has rotated', () => {
+test('no move is planned for a minute after a lease reaches its record limit and rotates to another node', () => {
   const { after, lease } = clusterOf(3, inTurn(3))
   after(UP_MS)
   lease('t/0', { holder: 2, first: LEASE_ENTRIES })
@@ -129,7 +129,7 @@ test('no move is planned for a minute after a full lease has rotated', () => {
   expect(after(1)).toHaveLength(1)
 })
 
-test('a failover from a full lease is not mistaken for a rotation', () => {
+test('a failover of a lease that has reached its record limit is not mistaken for a rotation', () => {
   const { after, catalog, lease } = clusterOf(4, [1])
   for (const [id, node] of catalog.nodes) Object.assign(node, { zone: 'aabc'[id - 1], generation: 2 })
   after(0)
@@ -176,7 +176,7 @@ test('partitions whose leader runs an earlier version do not move, and do not bl
   expect(after(UP_MS).map(({ from, to }) => [from.holder, to.holder])).toEqual(Array(2).fill([2, 3]))
 })
 
-test('switching balancing off ends the running moves, and the plan is still shown', () => {
+test('turning balancing off cancels the running moves, but the status still shows the plan', () => {
   const { after, catalog, status } = clusterOf(3, [1, 1, 1])
   expect(after(UP_MS)).toHaveLength(2)
   catalog.isBalancing = false

@@ -14,7 +14,7 @@ export async function addPartition(teller, topic, initial) {
   const partitions = Math.min(topic.config.partitions + 1, initial + ADDED_MAX)
   await teller.attempt(async () => {
     await topic.alter({ partitions }).catch((error) => {
-      // Another application has already added more partitions. The oracle verifies this.
+      // Ignore the error that means another application has already added more partitions. The oracle verifies the count.
       if (codeOf(error) !== 'INVALID_ARGUMENT') throw error
     })
     teller.acknowledge({ type: 'partitions', topic: topic.name, count: partitions })

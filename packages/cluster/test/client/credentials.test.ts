@@ -54,7 +54,7 @@ describe('Cluster.connect', () => {
     [{ tls: { ca: key } }, {}, 'option tls.ca holds no certificate'],
     [{ tls: { ca: pem('CERTIFICATE') } }, {}, 'option tls.ca is damaged'],
     [{ tls: { rejectUnauthorized: false } }, {}, 'there is no option tls.rejectUnauthorized'],
-  ])('rejects invalid credentials (%#)', (options, env, message) => {
+  ])('rejects invalid credentials (case %#)', (options, env, message) => {
     expect(() => fillConnectOptions(options as never, env)).toThrow(message)
     if ('tls' in options) expect(() => fillJoinOptions(options as never, env)).toThrow(message)
   })
@@ -81,7 +81,7 @@ test.each([
   ['token', token],
   ['secret', secret],
   ['key', pem('PRIVATE KEY')],
-])('no error quotes a %s that is passed in the wrong place', async (_, value) => {
+])('a %s that is passed in the wrong option is never quoted in an error', async (_, value) => {
   const scalars = ['tokenFile', 'secretFile', 'timeoutMs', 'dataDir', 'raftHost', 'zone', 'tlsKey', 'tls', 'allowPlain']
   const options = [
     value,

@@ -4,7 +4,7 @@ import { thisMachine } from '#cluster/machine.js'
 import { type Store, storeSuite } from '../metadata/store-suite.js'
 import { NodeGroup } from './node-group.js'
 
-/** Proposes its changes through a follower. */
+/** Returns a store that proposes its changes through a follower. */
 function storeOf(group: NodeGroup): Store {
   const { metadata } = group.node(2)
   const reopen = async (): Promise<Store> => {

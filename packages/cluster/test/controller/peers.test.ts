@@ -53,7 +53,7 @@ describe('The metadata log', () => {
 })
 
 describe('A disk failure', () => {
-  it('stops the node from acknowledging entries, and nothing is lost when its peer restarts', async () => {
+  it("stops a node from acknowledging entries, and nothing is lost when the node's Raft peer restarts", async () => {
     const group = await NodeGroup.of(3)
     await group.set(1, 'a', 1)
     const node = group.node(2)
@@ -76,7 +76,7 @@ describe('A disk failure', () => {
 })
 
 describe('Raft membership', () => {
-  it('the group continues without a removed member', async () => {
+  it('allows the group to continue without a removed member', async () => {
     const group = await NodeGroup.of(3)
     await group.until(group.node(1).peerGroup.remove(3))
     group.crash(3)
@@ -84,7 +84,7 @@ describe('Raft membership', () => {
     expect(group.leader!.peer!.raft.status.members.map(({ id }) => id)).toEqual([1, 2])
   })
 
-  it('the leader can be removed after it has transferred leadership', async () => {
+  it('allows the leader to be removed after it has transferred leadership', async () => {
     const group = await NodeGroup.of(3)
     const { id } = group.leader!
     const other = id === 1 ? 2 : 1
@@ -96,7 +96,7 @@ describe('Raft membership', () => {
     await group.set(other, 'a', 1)
   })
 
-  it('a member that lost its disk is replaced while the group keeps working', async () => {
+  it('allows a member that lost its disk to be replaced while the group keeps working', async () => {
     const group = await NodeGroup.of(3)
     await group.set(1, 'a', 1)
     group.crash(3)
@@ -109,7 +109,7 @@ describe('Raft membership', () => {
     expect(group.node(1).metadata.registers.get('a')?.value).toBe(2)
   })
 
-  it('a sixth node becomes a voter only after another voter leaves', async () => {
+  it('gives a sixth node a vote only after another voter leaves', async () => {
     const group = await NodeGroup.of(6)
     const voters = (): number[] =>
       group.leader!.peer!.raft.status.members.filter(({ isVoter }) => isVoter).map(({ id }) => id)
@@ -119,7 +119,7 @@ describe('Raft membership', () => {
     expect(voters()).toEqual([1, 2, 3, 5, 6])
   })
 
-  it('a stopping leader transfers leadership to a responsive member', async () => {
+  it('lets a stopping leader transfer leadership to a responsive member', async () => {
     const group = await NodeGroup.of(3)
     const { id, peerGroup } = group.leader!
     const [gone, next] = [1, 2, 3].filter((other) => other !== id)
@@ -128,7 +128,7 @@ describe('Raft membership', () => {
     expect(group.leader!.id).toBe(next)
   })
 
-  it('a membership change is confirmed only once it is committed', async () => {
+  it('confirms a change only once it is committed', async () => {
     const group = await NodeGroup.of(3)
     const { id, peer } = group.leader!
     group.cutOff.add(id)
@@ -191,7 +191,7 @@ describe('Input from another node', () => {
     expect(group.contradictions[0]).toMatch(/^malformed message/)
   })
 
-  it('is not appended to the log if nodes could not decode it', async () => {
+  it('is not appended to the log if the nodes would be unable to decode it', async () => {
     const group = await NodeGroup.of(3)
     const methods = group.leader!.peerGroup.methods as NodeMethods
     const run = async (name: keyof NodeMethods, data: unknown): Promise<unknown> => runNodeCall(methods, name, [data])

@@ -89,7 +89,7 @@ test('idle nodes write nothing to disk', async () => {
       .map((name) => [name, statSync(path.join(nodes.folderOf(id), name)).mtimeMs].join(' '))
   await until('no node writes for two seconds', async () => {
     const before = [1, 2].map(filesOf)
-    // Several rounds of heartbeats.
+    // Wait for several rounds of heartbeats.
     await sleep(2000)
     return [1, 2].every((id) => filesOf(id).join() === before[id - 1].join())
   })
@@ -126,7 +126,7 @@ async function loneNode(onEvent: NonNullable<FilledNodeOptions['onEvent']>): Pro
 }
 
 test.each(['submit', 'synced'] as const)(
-  "a bug in a leader's %s fails only that replica, and the entry is stored once after the replica restarts",
+  "a bug in a leader's %s method fails only that replica, and the entry is stored once after the replica restarts",
   async (method) => {
     const failures: unknown[] = []
     const { parts } = await loneNode((event) => event.type === 'copy-failed' && failures.push(event.message))

@@ -13,11 +13,11 @@ import { oneOf } from '../world/events.js'
 import type { World } from '../world/world.js'
 import { ReadModel, type Scheduled, SurvivingGroup, SurvivingRecords } from './ledger.js'
 
-/** The date at which stories begin. Leader epochs after a loss are derived from it. */
+/** The date at which stories begin. The leader epochs that follow a data loss are derived from this date. */
 export const START_DATE_MS = Date.UTC(2027, 0, 1)
 const DUE_MS_MAX = 6000
 const RETRY_MS = 200
-/** With the newer group protocol, a dead member keeps its partitions for 45 s. */
+/** How long the groups may take to catch up. With the newer group protocol, a dead member keeps its partitions for 45 s. */
 const CAUGHT_UP_MS = 120_000
 const STORE_ERRORS = ['STORE_UNAVAILABLE', 'STORE_FENCED']
 
@@ -42,7 +42,7 @@ class Client extends Brokers {
   }
 }
 
-/** Like KafkaJS, it sends no leader epoch, and so cannot detect a truncation. */
+/** A client that, like KafkaJS, sends no leader epoch, and so cannot detect a truncation. */
 class EpochlessClient extends Client {
   override learnLeader(partition: number, id: number): void {
     this.leaders[partition] = { id, epoch: -1 }

@@ -32,8 +32,8 @@ const DISASTERS = ['adopted backup', 'rescue', 'adopted survivor', 'adopted back
 const SIZES = { 'adopted backup': [1, 1, 1, 3], rescue: [3, 3, 3, 3, 3, 5], 'adopted survivor': [3] }
 
 /**
- * A tiered cluster with Kafka's groups, a native group and scheduled records, under the usual faults. Then a disaster shortens its log:
- * a replica that lagged is rescued, or a backup of the cluster or of its last node is adopted as a new cluster at the same addresses. See
+ * Runs a tiered cluster with Kafka groups, a native group and scheduled records, under the usual faults. Then a disaster shortens its log:
+ * either a lagging replica is rescued, or a new cluster at the same addresses adopts a backup of the cluster or of its last node. See
  * `ledger.ts` for the invariants.
  */
 export class ClusterStory {
@@ -81,7 +81,7 @@ export class ClusterStory {
       await this.#clients.resume(thaw)
       await this.#clients.work(2)
       if (random() < 0.3) await this.#disturb()
-      // The runbook's last step for a rescue. Until this restart, the application uses the partitions' old end offsets.
+      // Restart the application, as the runbook's last step for a rescue says. Until then, it uses the partitions' old end offsets.
       if (this.#disaster === 'rescue') await this.#startApplication()
       await this.#clients.finish()
       if (this.#store.objects().length > 0) this.#count('(stories with cold segments)')
@@ -198,7 +198,7 @@ export class ClusterStory {
     world.add(false, { disk, host: lost[0].host })
     await world.until('the adopted node serves', () => world.serving.length === 1)
     if (random() < 0.3) for (const { host } of lost.slice(1)) world.add(false, { host })
-    // A native client is bound to its first cluster, whereas Kafka clients do not notice the change.
+    // Restart the application, because a native client is bound to its first cluster. Kafka clients do not notice the change.
     await this.#startApplication()
     if (random() < 0.1) this.#clients.startKafka()
     return thaw

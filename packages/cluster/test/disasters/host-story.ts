@@ -13,15 +13,15 @@ import type { Checkpoint } from './ledger.js'
 import { type Computer, MirroredProcess, type Surroundings } from './mirrored-process.js'
 
 const DISASTERS = ['lost host', 'fenced writer', 'restored backup', 'power failure', 'kill'] as const
-/** Roughly the number of disk calls that a process makes before it serves. */
+/** Roughly the number of disk calls that a process makes before it starts serving. */
 const OPENING_CALLS = 600
 /** If opening the log takes this long, the store's faults are switched off. */
 const FAULTY_OPENING_MS = 20_000
 type HostDisaster = (typeof DISASTERS)[number]
 
 /**
- * One host with a mirror, Kafka's groups, a native group and scheduled records, through up to three disasters. Kafka's clients stay up,
- * and find each new host at the same address. See `ledger.ts` for the invariants.
+ * Runs one host with a mirror, Kafka groups, a native group and scheduled records through up to three disasters. Kafka clients stay up, and
+ * find each new host at the same address. See `ledger.ts` for the invariants.
  */
 export class HostStory {
   readonly world: World
@@ -87,7 +87,7 @@ export class HostStory {
       const thaw = this.#clients.freezeMembers()
       world.say(`DISASTER: ${disaster}`)
       await this.#strike(disaster, checkpoint)
-      // The next disaster may strike before the bucket records this one. A restore is exempt, because its new prefix would be empty.
+      // Sometimes start the next disaster before the bucket has recorded this one. Not after a restore, whose new prefix would be empty.
       const isLast = index === this.#disasters.length - 1
       if (!isLast && disaster !== 'restored backup' && random() < 0.3) {
         this.#cutOff = this.#process.computer
@@ -106,7 +106,7 @@ export class HostStory {
     if (segments.some((name) => isStubFile(fs, path.join(partition, name)))) this.#count('(stories with cold segments)')
   }
 
-  /** `stored` is a checkpoint that the bucket covers. Resolves once a new process serves. */
+  /** Causes the disaster, and resolves once a new process is serving. The bucket has everything in the `stored` checkpoint. */
   async #strike(disaster: HostDisaster, stored: Checkpoint): Promise<void> {
     const { world } = this
     const durability = this.#durability

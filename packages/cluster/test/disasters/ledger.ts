@@ -54,7 +54,7 @@ export class SurvivingRecords extends RecordLedger {
     return new Map(this.#all.flatMap((sent) => (sent.outcome === 'unknown' ? [] : [[sent, sent.outcome] as const])))
   }
 
-  /** The log continues from a history that includes `checkpoint`. Call it once the former history has stopped growing. */
+  /** Records that the log continues from a history that includes `checkpoint`. Call this once the former history has stopped growing. */
   lose(checkpoint: Checkpoint, nowMs: number, { isTorn }: Loss = {}): void {
     for (const sent of this.#all) if (checkpoint.get(sent) !== sent.outcome) this.#doubtful.add(sent)
     for (const { sent } of isTorn ? this.scheduled.filter(({ dueMs }) => dueMs <= nowMs) : []) this.#doubtful.add(sent)

@@ -72,7 +72,7 @@ export class MirroredProcess implements Application {
     return pause(this.program.machine, ms)
   }
 
-  /** Resolves once the log is open and its Kafka port serves. */
+  /** Resolves once the log is open and its Kafka port accepts connections. */
   start(recovery?: 'tail'): Promise<void> {
     return this.run(async () => {
       this.#walrus = await this.#around.hosts.open({

@@ -1,4 +1,4 @@
-// Some logs copy their live state forward and then trim their start. These tests rescue them from a replica that lacks the copied state.
+// Some logs copy their live state forward and then trim their start. These tests rescue such logs from a replica that lacks the copies.
 
 import { defineJournaledActor, type Topic, type Walrus } from '@walrus-log/actors'
 import { CURSOR_TOPIC, SCHEDULE_TOPIC } from '@walrus-log/core'
@@ -139,7 +139,7 @@ test("a rescue of the cursor topic keeps the replica's cursors, even if the log 
     expect(await cluster.run((mails) => takeOne(mails, 'new', 3))).toBe(3)
   }))
 
-test('a rescue warns if the replica was being refilled, and a group that lost its cursor skips nothing', () =>
+test('a rescue warns if the replica was still being refilled, and a group that lost its cursor skips no records', () =>
   withProcesses(async () => {
     const cluster = await clusterFor(CURSOR_TOPIC)
     const { world, late } = cluster
@@ -180,7 +180,7 @@ test('followers apply a trim of the cursor topic once they have the copied curso
     }
   }))
 
-test('a rescue of the schedule keeps the pending records that the replica had', () =>
+test('a rescue of the schedule topic keeps the pending records that the replica had', () =>
   withProcesses(async () => {
     const cluster = await clusterFor(SCHEDULE_TOPIC)
     const churn = async (mails: Topic<number>): Promise<void> => {
@@ -253,7 +253,7 @@ test('with a store, a rescue of a journal keeps at least the state that the repl
     expect(await cluster.run(countOf)).toBe(count + 22)
   }))
 
-test('with a store, the preview warns if the replica of a journal was being refilled', () =>
+test("with a store, a rescue preview warns if the journal's replica was still being refilled", () =>
   withProcesses(async () => {
     const cluster = await clusterFor('journal.counter', { hasStore: true })
     const { world, late } = cluster
@@ -287,9 +287,9 @@ test('with a store, a journal is trimmed even if one replica always lags', () =>
     expect(await cluster.run(countOf)).toBe(20 * 22)
   }))
 
-test('with a store, a journal warns while a replica is down, and is trimmed again once it returns', () =>
+test('with a store, a journal warns that it cannot be trimmed while a replica is down, and is trimmed once the replica returns', () =>
   withProcesses(async () => {
-    // `withProcesses` restores `process.emitWarning`.
+    // No cleanup is needed, because `withProcesses` restores `process.emitWarning`.
     const warn = vi.fn()
     process.emitWarning = warn
     const cluster = await journalWithStore()

@@ -19,7 +19,7 @@ export function actorTests(host: Host): void {
     expect(total).toBe(14)
   })
 
-  test('a reminder survives a restart of its runner, and a deleted entity returns to its initial state', async () => {
+  test('a reminder survives a restart of the entities, and a deleted entity returns to its initial state', async () => {
     const topics = ['alarms', 'alarms.states', 'alarms.answers', 'alarms.inbox']
     const walrus = await host.walrus({ produce: topics, consume: topics, group: ['entities'] })
     const alarm = defineJournaledActor<{ set(afterMs: number): void; ring(): void; rings(): number }, number, 'rang'>({
@@ -80,7 +80,7 @@ export function actorTests(host: Host): void {
     })
   })
 
-  test('entities recover their state after a restart, and deduplicate records and messages with an id', async () => {
+  test('entities recover their state after a restart, and deduplicate both records and messages that have an id', async () => {
     const walrus = await host.walrus({
       ...uses('fees', 'fees', 'entities'),
       admin: ['accounts', 'accounts.states', 'accounts.inbox', 'accounts.answers'],

@@ -31,7 +31,7 @@ export function commandTests(host: ClusterHost): void {
     expect(await ingest()).toMatchObject({ records: 150, resumed: 0, verified: true })
   })
 
-  test('the topics, read, trim and stats commands agree on a topic and its group', async () => {
+  test('the commands topics, read, trim and stats report consistent results for a topic and its group', async () => {
     await appendNumbers(await (await host.walrus()).topic<number>('steps', { codec: 'json' }), 0, 10)
     expect(JSON.parse(await printed('topics', '--json')).topics).toContainEqual(
       expect.objectContaining({ name: 'steps', records: 10 }),

@@ -33,7 +33,7 @@ export function deliveryTests(host: Host): void {
     expect(again).toEqual([7])
   })
 
-  test('each() times out a hung handler, and does not count a call that close() interrupts as an attempt', async () => {
+  test('each() times out a hung handler, and a call interrupted by close() does not count as an attempt', async () => {
     const walrus = await host.walrus({ produce: ['faxes', 'faxes.dead'], consume: ['faxes'], group: ['fax'] })
     const faxes = await walrus.topic<number>('faxes', { codec: 'json' })
     await appendNumbers(faxes, 0, 1)

@@ -75,7 +75,7 @@ export function groupAdminTests(host: Host): void {
     expect(await topic.groups()).toEqual([before])
   })
 
-  test('a group with an active member allows describe and a dry run, but not a reset or deletion', async () => {
+  test('a group with an active member can be described and allows a dry run, but cannot be reset or deleted', async () => {
     const topic = await handled('busy-group')
     await appendNumbers(topic, 10, 13)
     await using consumer = topic.consumer('g', { checkpoint: 'manual' })

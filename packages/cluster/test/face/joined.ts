@@ -10,16 +10,19 @@ import type { Account } from './actors.js'
 import { appendNumbers, numbers, programUrl, valuesOf } from './hosts.js'
 
 export function joinedTests(): void {
-  test.each(['raftPort', 'clientPort', 'httpPort', 'kafkaPort'])('reports that its %s is in use', async (option) => {
-    await using other = createServer()
-    await once(other.listen(0, '127.0.0.1'), 'listening')
-    const { port } = other.address() as { port: number }
-    const joining = Cluster.join({ dataDir: temporaryDirectory(), raftPort: 0, clientPort: 0, [option]: port })
-    await expect(joining).rejects.toMatchObject({
-      code: 'INVALID_ARGUMENT',
-      message: expect.stringContaining(`127.0.0.1:${port}`),
-    })
-  })
+  test.each(['raftPort', 'clientPort', 'httpPort', 'kafkaPort'])(
+    'fails to start if its %s is already in use',
+    async (option) => {
+      await using other = createServer()
+      await once(other.listen(0, '127.0.0.1'), 'listening')
+      const { port } = other.address() as { port: number }
+      const joining = Cluster.join({ dataDir: temporaryDirectory(), raftPort: 0, clientPort: 0, [option]: port })
+      await expect(joining).rejects.toMatchObject({
+        code: 'INVALID_ARGUMENT',
+        message: expect.stringContaining(`127.0.0.1:${port}`),
+      })
+    },
+  )
 
   test('provides the log and actors, serves other clients, and recovers its state after a restart', async () => {
     const lines: NodeLogLine[] = []
@@ -52,7 +55,7 @@ export function joinedTests(): void {
   })
 
   test.each([{ nodeId: 0 }, { join: ['nowhere'] }, { port: 1 }, { timeoutMs: 0 }, { actors: { polling: 1 } }])(
-    'refuses %j before anything is written',
+    'rejects the options %j before writing anything',
     async (wrong) => {
       const dataDir = path.join(temporaryDirectory(), 'data')
       const joining = Cluster.join({ dataDir, raftPort: 0, clientPort: 0, ...(wrong as object) })

@@ -24,7 +24,7 @@ export function pauseTests(host: Host): void {
   }
 
   test.each(['a loop', 'each', 'an actor'])(
-    '%s receives no records while its group is paused, and resumes from the reset offsets',
+    'a consumer (using %s) receives no records while its group is paused, and resumes from the reset offsets',
     async (how) => {
       const { walrus, topic } = await open(`paused-${how.replace(' ', '-')}`)
       const seen: number[] = []
@@ -80,7 +80,7 @@ export function pauseTests(host: Host): void {
     expect(await later).toEqual([5])
   })
 
-  test('entities receive no records from a paused subscription, and no duplicates after its reset', async () => {
+  test('entities receive no records from a paused subscription, and no duplicates after its group is reset', async () => {
     const walrus = await host.walrus({
       ...uses('tolls', 'g', 'entities'),
       admin: ['cars', 'cars.states', 'cars.inbox', 'cars.answers'],
@@ -123,7 +123,7 @@ export function pauseTests(host: Host): void {
     }
   })
 
-  test('lagSeconds is the age of the oldest unhandled record of any partition', async () => {
+  test('lagSeconds is the age of the oldest unhandled record across all partitions', async () => {
     const { topic } = await open('aging')
     await topic.consumer('g', { follow: false }).each(() => {})
     expect(await topic.describeGroup('g')).toMatchObject({ lagSeconds: 0 })

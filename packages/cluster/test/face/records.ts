@@ -50,7 +50,7 @@ export function recordTests(host: Host): void {
     await expect(valuesOf(times, { from: 11 })).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', next: 10 })
   })
 
-  test('a batch and a record larger than a lane are stored completely', async () => {
+  test('a batch and a record that are each larger than a lane are stored completely', async () => {
     const large = await (await host.walrus(uses('large'))).topic<string>('large', { codec: 'utf8' })
     const producer = large.producer()
     const acks = await producer.appendBatch(['a', 'b'])
@@ -128,7 +128,7 @@ export function recordTests(host: Host): void {
     expect(sorted((await walrus.scan(scanned, programUrl('values'), { reduce, threads: 1 }))!)).toEqual(numbers(0, 300))
   })
 
-  test('a read, a consumer and a scan stop before an offset or a time in each partition', async () => {
+  test('a read, a consumer and a scan can stop at a given offset or time in each partition', async () => {
     const walrus = await host.walrus(uses('period', 'g'))
     const topic = await walrus.topic<number>('period', { codec: 'json', partitions: 2 })
     for (const partition of [0, 1]) {

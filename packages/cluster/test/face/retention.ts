@@ -78,7 +78,7 @@ export function retentionTests(host: Host): void {
     expect(await valuesOf(compressed, { from: 5 })).toEqual([texts.slice(5), texts, texts, texts, texts].flat())
   })
 
-  test('deleting a topic fails its readers and producers, and a new topic with the same name starts empty', async () => {
+  test('deleting a topic makes its readers and producers fail, and a new topic with the same name starts empty', async () => {
     const walrus = await host.walrus({ admin: ['doomed'], group: ['readers'] })
     const topic = await walrus.topic<number>('doomed', SMALL)
     const producer = topic.producer({ producerId: 'meter' })

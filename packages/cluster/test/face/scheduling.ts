@@ -35,7 +35,7 @@ export function schedulingTests(host: Host): void {
     expect((await walrus.topics()).map(({ name }) => name)).not.toContain('__walrus_scheduled')
   })
 
-  test('unschedule returns true once, and only for a pending record of the same topic', async () => {
+  test('unschedule returns true only for a pending record of the same topic, and only the first time', async () => {
     const walrus = await host.walrus(uses('undone*'))
     const [topic, other] = await Promise.all(['undone', 'undone-too'].map((name) => walrus.topic(name, JSON_CODEC)))
     const [due, pending] = await Promise.all([topic.schedule(1, { at: 0 }), topic.schedule(2, { afterMs: HOUR_MS })])
@@ -47,7 +47,7 @@ export function schedulingTests(host: Host): void {
     expect(await valuesOf(topic)).toEqual([1])
   })
 
-  test('pending records are listed in order of due time, with ids for unschedule', async () => {
+  test('pending records are listed in order of due time, with ids that can be passed to unschedule', async () => {
     const walrus = await host.walrus(uses('listed*'))
     const [topic, other] = await Promise.all(['listed', 'listed-too'].map((name) => walrus.topic(name, JSON_CODEC)))
     const at = Date.now() + HOUR_MS
@@ -71,7 +71,7 @@ export function schedulingTests(host: Host): void {
     await expect(topic.scheduled({ limit: 10_001 })).rejects.toMatchObject({ field: 'limit' })
   })
 
-  test('a backlog and a large record are appended once and in order', async () => {
+  test('a backlog of scheduled records and a large scheduled record are appended once and in order', async () => {
     const topic = await (await host.walrus(uses('backlog'))).topic<number | string>('backlog', JSON_CODEC)
     const values = [...numbers(0, 5000), 'x'.repeat(8 * 1024 * 1024 - 2), 'end']
     await Promise.all(values.map((value) => topic.schedule(value, { at: 1 })))

@@ -35,7 +35,7 @@ async function listed(stored: StoredEntities, prefix?: string): Promise<ListedEn
 }
 
 export function storedEntityTests(host: Host): void {
-  test('entities of two versions can be listed and read without their code', async () => {
+  test('entities stored by two versions of the code can be listed and read without that code', async () => {
     const walrus = await host.walrus(entityRights({ entities: ['tabs'] }))
     const options = { topic: 'tabs', partitions: 1 }
     const old = await walrus.entities(euros, options)

@@ -41,7 +41,7 @@ export function topicAdminTests(host: Host): void {
     expect((await walrus.topics()).map(({ name }) => name)).not.toContain('optional')
   })
 
-  test('alter changes settings, and the topic still opens with an earlier partition count', async () => {
+  test('alter changes settings, and the topic can still be opened with its original partition count', async () => {
     const walrus = await host.walrus(administers('altered'))
     const topic = await walrus.topic('altered', { partitions: 2, retention: { records: 5 } })
     const wanted = { partitions: 4, initialPartitions: 2, retention: { records: 5 }, compression: 'lz4' }
@@ -53,7 +53,7 @@ export function topicAdminTests(host: Host): void {
       expect(await codeOf(walrus.topic('altered', { partitions }))).toBe('TOPIC_MISMATCH')
     for (const options of [{ partitions: 3 }, { codec: 'json' }, { partitions: 5, cleanup: 'compact' }])
       expect(await codeOf(topic.alter({ segmentEntries: 3, ...options } as never))).toBe('INVALID_ARGUMENT')
-    // Keys now map to other partitions, so a tombstone would not remove their old values.
+    // Compaction is refused because keys now map to other partitions, so a tombstone would not remove their old values.
     for (const compacting of [
       () => topic.alter({ cleanup: 'compact' }),
       () => walrus.topic('altered', { cleanup: 'compact' }),

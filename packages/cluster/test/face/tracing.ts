@@ -57,7 +57,7 @@ export function tracingTests(host: Host): void {
     expect(sdk.named('schedule traced-later').map((span) => sdk.pathOf(span)[0])).toEqual(['one', 'two'])
   })
 
-  test('an entity command keeps the trace of the ask or record that caused it, even after its events are durable', async () => {
+  test('an entity command keeps the trace of the ask or record that caused it, even in the callback that runs after persist', async () => {
     const sdk = new Sdk()
     const walrus = await host.walrus(rights)
     const seen: unknown[] = []
@@ -105,7 +105,7 @@ export function tracingTests(host: Host): void {
     ])
   })
 
-  test("an entity's events carry the trace even if its thread has no SDK", async () => {
+  test("an entity's events carry the trace even if the entity's thread has no OpenTelemetry SDK", async () => {
     const sdk = new Sdk()
     const walrus = await host.walrus(rights)
     await using accounts = await walrus.entities<typeof import('./programs/account.js')>(programUrl('account'), {

@@ -16,7 +16,7 @@ const file = 'frames'
 
 function anyMessage(random: Random): NodeMessage {
   const number = (): number => below(random, oneOf(random, [2, 1000, 2 ** 53]))
-  // Large batches are written without being copied.
+  // Occasionally use large batches, because they are written without being copied.
   const batches = Buffer.alloc(random() < 0.01 ? 20_000 : 8 * below(random, 8), below(random, 256))
   const partition = oneOf(random, ['trips/0', 'grüße~12/255', `${'x'.repeat(200)}/1`])
   const both = { epoch: number(), session: number(), next: number(), committed: number() }

@@ -25,7 +25,7 @@ import { mutateBatch, mutateBytes, mutateFrame, mutateValue, split } from './mut
 
 const SEEDS = 10
 const CASES_PER_SEED = 200
-/** How long to wait for the replies to one input. Also keeps the handshakes within the node's rate limit. */
+/** How long to wait for the replies to one input. The wait also keeps the handshakes within the node's rate limit. */
 const CASE_MS = 30
 /** The error codes that bad input may cause. Any other code indicates an unhandled failure in the node. */
 const EXPECTED_CODES = [
@@ -39,7 +39,7 @@ const OUTCOMES = ['stranger: turned away', 'text: OK', 'text: ERR', 'call: answe
 
 type ValidCalls = { [Name in keyof NodeCalls]?: Parameters<NodeCalls[Name]> }
 
-/** A node with the topics `own`, on which the token has all rights, and `trips`, on which it has none. */
+/** A node with two topics: `own`, on which the token has all rights, and `trips`, on which it has none. */
 class FuzzedNode {
   readonly outcomes: string[] = []
   readonly world: World
@@ -250,7 +250,7 @@ class FuzzedNode {
 
 const messagesOf = (bytes: Buffer): NodeMessage[] => new MessageReader(false).add(bytes) as NodeMessage[]
 
-test('no input exceeds the rights of its credentials or causes an unexpected error, and the node keeps serving', {
+test('no input lets a client exceed its rights or causes an unexpected error, and the node keeps serving', {
   timeout: 0,
 }, async () => {
   const usual = { from: 1, seeds: SEEDS, only: 'fuzz/listeners' }

@@ -86,7 +86,7 @@ describe('a group coordinator', () => {
     [{ offset: 9 }, 5],
     [{ offset: 2, marks: { end: 9, open: [2, 3], retries: [], failed: 0, dead: 0 } }, 2],
   ])(
-    'rewinds the cursor %j to the end of its partition before granting it, and reports the move',
+    'rewinds a cursor that is past the end of its partition before granting the partition, and reports the move (%j)',
     async (cursor, offset) => {
       const group = new Group(1)
       const key = { group: 'g', topic: 't', createdMs: 1, partition: 0 }
@@ -98,7 +98,7 @@ describe('a group coordinator', () => {
     },
   )
 
-  test('keeps its members while a grant fails and then hangs, and grants the partition after the outage', async () => {
+  test('keeps its members while an attempt to grant a partition fails and then hangs, and grants it after the outage', async () => {
     const group = new Group(1)
     const [first, second] = [await group.join(1), await group.join(2)]
     let attempts = 0
@@ -116,7 +116,7 @@ describe('a group coordinator', () => {
   })
 
   test.each([1, 4])(
-    'reports a member as assigned only after it has taken over the %i partitions of a member that just died',
+    'reports a member as assigned only after it has taken over the partitions of a member that just died (partitions: %i)',
     async (count) => {
       const group = new Group(count)
       const crashed = await group.join(1)
@@ -135,7 +135,7 @@ describe('a group coordinator', () => {
     [1, []],
     [4, [2, 3]],
   ])(
-    'reports a second member as assigned within two heartbeats if the first is alive (%i partitions)',
+    'reports a second member as assigned within two heartbeats if the first is alive (partitions: %i)',
     async (count, partitions) => {
       const group = new Group(count)
       await group.join(1)
@@ -146,7 +146,7 @@ describe('a group coordinator', () => {
   )
 })
 
-test('a member retries its heartbeat if an older coordinator drops it during the call', async () => {
+test('a member retries its heartbeat if a coordinator of an earlier version drops the member during the call', async () => {
   const shares = [{ partition: 0, generation: 1, offset: 0, isRevoked: false }]
   const answers = [() => Promise.reject(consumerFenced('g')), async () => ({ shares, moves: [] })]
   const memberships = new Heartbeats(() => answers.shift()?.() ?? new Promise(() => {}))

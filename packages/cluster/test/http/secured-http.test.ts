@@ -34,7 +34,7 @@ async function scene() {
   return { access, server, ask: askerOf(server.name, access) }
 }
 
-test('probes need no token, but include a reason only for a token with the monitor right', async () => {
+test('health probes need no token, but the response includes a reason only for a token with the monitor right', async () => {
   const { access, ask } = await scene()
   for (const scheme of ['http', 'https'] as const) {
     expect(await ask(scheme, '/health')).toEqual([200, 'healthy'])
@@ -57,7 +57,7 @@ test('metrics require HTTPS and a token with the monitor right', async () => {
   expect(server.report().refusals).toMatchObject({ unauthenticated: 2, plain: 1, forbidden: 1 })
 })
 
-test('scrapes without TLS work if plain connections are allowed, or if anonymous has the monitor right', async () => {
+test('scraping without TLS works if plain connections are allowed, or if anonymous clients have the monitor right', async () => {
   const { access, ask } = await scene()
   access.change({ isPlainAllowed: true })
   expect(await ask('http', '/metrics')).toEqual(METRICS)

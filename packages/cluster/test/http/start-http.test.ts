@@ -88,7 +88,7 @@ test('only the first request on a connection is parsed', async () => {
   expect(parsed - asked).toBe(1)
 })
 
-test('a request up to the size limit is read up to its empty line, however its bytes are split', async () => {
+test('a request within the size limit is read up to the end of its headers, however its bytes are split', async () => {
   const head = 'GET / HTTP/1.1\r\nHost:a\r\n\r\n'
   const sent = Buffer.from(head + head)
   for (let at = 1; at < sent.length; at++) {
@@ -109,7 +109,7 @@ test.each([
   ['GET /health HTTP/1.0\r\n\r\n', 200],
   ['POST /health HTTP/1.1\r\nHost:a\r\nContent-Length: 2\r\n\r\nab', 405],
   ['not a request', 400],
-])('%j is answered with %i, and its connection is closed', async (request, status) => {
+])('the request %j is answered with status %i, and its connection is closed', async (request, status) => {
   const socket = dial(await open())
   socket.write(request)
   expect(String(Buffer.concat(await socket.toArray()))).toContain(`HTTP/1.1 ${status} `)

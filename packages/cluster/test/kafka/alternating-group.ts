@@ -27,7 +27,7 @@ export class AlternatingGroup implements Load {
   readonly #done: Promise<unknown>
   /** A lower bound for the group's cursor. */
   #floor = 0
-  /** One past the last record that either has handled. */
+  /** The offset after the last record that either consumer has handled. */
   #handled = 0
   #isRunning = true
   /** The node that answered last. Requests go there until it refuses one, even if it is no longer the coordinator. */

@@ -42,7 +42,7 @@ async function scene(size: number) {
 }
 
 test.each([1, 3])(
-  'a consumer that stays up through a cold restore is rewound to its restored cursor: %i nodes',
+  'a consumer that stays up through a cold restore is rewound to its restored cursor (nodes: %i)',
   async (size) => {
     const { world, done, connect, leader, append, billing, epoch, endOfEpoch, restart, commit } = await scene(size)
     const first = await epoch()
@@ -54,7 +54,7 @@ test.each([1, 3])(
     const lost = await epoch()
     await restart(world.nodes, () => {
       for (const node of world.nodes) node.disk = copies[node.id - 1]
-      // The invariant checker would report the restore as a loss of acknowledged records.
+      // Turn off the invariant checker, which would report the restore as a loss of acknowledged records.
       world.rules = undefined
     })
     expect(await append(80)).toBe(10)
@@ -91,7 +91,7 @@ test('records keep the leader epoch in which they were stored, even after a full
   expect(topics[0].partitions[0]).toMatchObject({ offset: 10, leaderEpoch: second })
 })
 
-test('a partition that is added again after a cold restore has none of its lost records', async () => {
+test('if a partition is lost in a cold restore and added again, a client with its old leader epoch detects the truncation', async () => {
   const { world, done, connect, restart } = await scene(1)
   const [node] = world.nodes
   const grow = async () => {

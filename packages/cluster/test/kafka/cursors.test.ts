@@ -150,7 +150,7 @@ test('node metrics include the lag of Kafka groups', async () => {
   const { world, done, first, at } = await scene()
   await done(at(first).commit({ offset: 1 }))
   await done(at(first, 'ahead').commit({ offset: 1000 }))
-  // `measure` also calls the real file system, which does not advance simulated time.
+  // Advance simulated time separately, because `measure` also waits for the real file system.
   const [metrics] = await Promise.all([first.node!.measure(), world.pass(100)])
   expect(metrics.find(({ name }) => name === 'walrus_group_lag_records')?.values).toEqual([
     { labels: { topic: 'jobs', group: 'ahead' }, value: 0 },
@@ -158,7 +158,7 @@ test('node metrics include the lag of Kafka groups', async () => {
   ])
 })
 
-test('a native cursor past the last record is clamped to the end offset that Kafka clients see, whichever node leads', async () => {
+test('a native cursor past the last record is clamped to the end offset that Kafka clients see, whichever node is the leader', async () => {
   const { world, done, worker, first, connect } = await scene()
   const leaders = new Set<number>()
   for (const name of ['one', 'two', 'three']) {

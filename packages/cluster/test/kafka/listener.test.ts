@@ -41,7 +41,7 @@ test('a partition has no Kafka leader while its leader has no Kafka port, and th
   expect(linesWith('restart node 1 with --kafka-port')).toHaveLength(1)
 })
 
-test('clients are disconnected and refused while a node of an earlier version is in the cluster', async () => {
+test('Kafka clients are disconnected and refused while a node of an earlier version is in the cluster', async () => {
   const { world, done, connect, create, linesWith } = await kafkaScene()
   await create()
   const [first, , third] = world.nodes

@@ -73,23 +73,26 @@ test('a new leader checks Kafka sequences and epochs against the batches stored 
 test.each([
   { between: [], offset: 0 },
   { between: ['x'], offset: -1 },
-])('a retried split batch gets offset $offset if only part of it survived a failover', async ({ between, offset }) => {
-  const { world, done, connect, create, leader, readAll } = await kafkaScene()
-  const first = await create()
-  const at = idempotent(world)
-  const records = [{ value: 'a' }, { value: 'b', timestamp: TIMESTAMP_DEFAULT + 2 ** 32 }]
-  // Simulates a split batch of which only the first part reached the replicas.
-  expect(await done(produce(connect(first), records.slice(0, 1), at(0)))).toBe(0)
-  first.isWanted = false
-  world.kill(first, true)
-  await world.pass(8000)
-  const client = connect(await leader())
-  for (const value of between) await done(produce(client, [value]))
-  expect(await done(produce(client, records, at(0)))).toBe(offset)
-  expect(await readAll()).toEqual(['a', ...between, 'b'])
-})
+])(
+  'the retry of a split batch is answered with offset $offset if only part of the batch survived a failover',
+  async ({ between, offset }) => {
+    const { world, done, connect, create, leader, readAll } = await kafkaScene()
+    const first = await create()
+    const at = idempotent(world)
+    const records = [{ value: 'a' }, { value: 'b', timestamp: TIMESTAMP_DEFAULT + 2 ** 32 }]
+    // Simulates a split batch of which only the first part reached the replicas.
+    expect(await done(produce(connect(first), records.slice(0, 1), at(0)))).toBe(0)
+    first.isWanted = false
+    world.kill(first, true)
+    await world.pass(8000)
+    const client = connect(await leader())
+    for (const value of between) await done(produce(client, [value]))
+    expect(await done(produce(client, records, at(0)))).toBe(offset)
+    expect(await readAll()).toEqual(['a', ...between, 'b'])
+  },
+)
 
-test('a replica created after records moved to the object store serves them, and knows their producers', async () => {
+test('a replica created after records were moved to the object store serves those records, and knows their producers', async () => {
   const { world, done, connect, create, leader, readAll } = await kafkaScene(1, {}, (world) => new WorldStore(world))
   const first = await create({ copies: 1, segmentEntries: 8, localRetention: { bytes: 0 } })
   const at = idempotent(world)
@@ -144,7 +147,7 @@ test('a stopping node stores the records that it has accepted, and rejects only 
 })
 
 test.each([1, 2])(
-  'balancing does not move a leader until its producers without idempotence are idle: %i replicas',
+  'balancing does not move a leader until its non-idempotent producers are idle (replicas: %i)',
   async (copies) => {
     const { world, done, connect, create, statusOf } = await kafkaScene(1)
     const first = await create({ partitions: 2, copies })

@@ -30,7 +30,7 @@ async function securedScene(allowPlain = false) {
 }
 
 test.each(['plain', 256, 512] as const)(
-  'both tokens of a name can log in, and revoking one closes its connections: %s',
+  "a client can log in with either of a name's two tokens, and revoking one closes its connections (mechanism: %s)",
   async (how) => {
     const { world, done, operator, create, logIn, linesWith } = await securedScene()
     const tokens = [await create('till', { produce: [TOPIC] }), await create('till', {}, true)]
@@ -46,7 +46,7 @@ test.each(['plain', 256, 512] as const)(
   },
 )
 
-test('each right permits only its requests, and a grant applies to an open connection', async () => {
+test('each right permits only the requests that it covers, and a new grant applies to an open connection', async () => {
   const { done, create, grant, logIn } = await securedScene()
   const client = await logIn('plain', 'till', await create('till', {}))
   const trim = async (): Promise<string> => {
@@ -90,7 +90,7 @@ test('a client without a token gets the anonymous rights, and tokens are rejecte
   expect(await done(produce(client, ['a']))).toBe('TOPIC_AUTHORIZATION_FAILED')
 })
 
-test('plain clients are served and listed until the cluster is secured', async () => {
+test('plain clients are served, and listed in the cluster status, until the cluster is secured', async () => {
   const { world, done, connect, node, operator, create, logIn } = await securedScene(true)
   const [plain, withToken] = [connect(node), await logIn(512, 'till', await create('till', { produce: [TOPIC] }))]
   expect(await done(produce(plain, ['a']))).toBe(0)

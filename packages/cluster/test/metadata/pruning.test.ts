@@ -12,7 +12,7 @@ function pruned(chain: readonly Lease[], trimmed: number): Lease[] {
     .map((lease) => (lease === base ? { ...lease, isAfterPruned: true } : lease))
 }
 
-test('pruning does not change where a lease ends, unless that is below the trim offset', () => {
+test('pruning does not change the end offset of a lease, unless that offset is below the trim offset', () => {
   for (let seed = 1; seed <= 100; seed++) {
     const random = randomOf(seed)
     const unpruned: Lease[] = [{ number: 1, holder: 1, generation: 1, first: 0, copies: [1, 2, 3] }]

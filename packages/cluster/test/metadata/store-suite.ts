@@ -11,7 +11,7 @@ export interface Store {
 
 /** Tests that every store must pass. */
 export function storeSuite(open: () => Promise<Store>): void {
-  it('a change applies if all versions match, and gives the registers that it sets a new version', async () => {
+  it('a change is applied if all expected versions match, and each register that it sets gets a new version', async () => {
     const { registers, change } = await open()
     expect([registers.get('a'), registers.versionOf('a')]).toEqual([undefined, 0])
     expect(await change({ expected: [['a', 0]], set: [['a', 'one']] })).toBe(true)

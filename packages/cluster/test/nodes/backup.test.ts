@@ -32,7 +32,7 @@ async function step(walrus: Walrus): Promise<number[]> {
   return counts
 }
 
-test("a cluster's backup works as an embedded log and as a new cluster, and a node's folder is backed up through its cluster", async () => {
+test("a cluster's backup can be opened as an embedded log or adopted as a new cluster, and a node's folder is backed up through its cluster", async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   const walrus = await connect(nodes)
@@ -74,7 +74,7 @@ test("a cluster's backup works as an embedded log and as a new cluster, and a no
   expect(await step(await connect(adopted))).toEqual([6, 6, 6])
 })
 
-test("backing up a node's files fails if it has no replicas or runs without its cluster, and warns if the node is stopped", async () => {
+test("backing up a node's files fails if the node has no replicas or cannot reach its cluster, and warns if the node is stopped", async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(2)
   const { dataDir } = nodes.places.get(1)!

@@ -66,7 +66,7 @@ test.each([
   ['a null message', encodeMessage(null)],
   ["a node's message", encodeMessage({ to: 'copy', partition: 1 })],
   ['a call without arguments', encodeMessage({ to: 'answerer', call: ['call', 1, 'ping'] })],
-])('a frame with %s closes only its own connection', async (_what, frame) => {
+])('a frame with %s closes only the connection that sent it', async (_what, frame) => {
   const { open, requireServing, connections } = await serve()
   await open(encodeMessage(hello), frame).closed
   await requireServing()
@@ -81,7 +81,7 @@ test('a client with another protocol version is refused, and its calls are not r
   expect(seen.reads).toBe(0)
 })
 
-test('the calls of a client that stops reading are paused, and all are answered when it resumes', async () => {
+test("a client's calls are paused while it is not reading, and are all answered when it resumes", async () => {
   const { open, seen, accepted, connections, requireServing } = await serve({ bytesMax: 2 * MIB })
   const { socket, messages } = open(encodeMessage(hello), ...Array.from({ length: 100 }, (_, id) => call(id, 'read')))
   socket.pause()
@@ -103,7 +103,7 @@ test('if the connections together buffer too many bytes, the one that buffers th
   expect(connections.bytes).toBeLessThan(2 * MIB)
 })
 
-test('a connection that sends no hello or stalls within a frame is closed, but an idle one is not', async () => {
+test('a connection that sends no greeting or stalls within a frame is closed, but an idle one is not', async () => {
   const { open, seen, connections } = await serve({ stallMs: 1000 })
   const idle = open(encodeMessage(hello), call(1, 'ping'))
   const stalled = [open(), open(encodeMessage(hello), call(1, 'ping').subarray(0, 9))]

@@ -60,7 +60,7 @@ test('METRICS lists every node as a member, with its metadata replication progre
   })
 })
 
-test('full segments are sealed by each node in turn, and any node returns their entries', async () => {
+test('the nodes take turns leading the segments as they fill up, and any node can return their entries', async () => {
   const { ask, state } = await threeNodes(10)
   await until('all nodes are voters', async () => {
     const { membership_config: config }: Metrics = JSON.parse((await ask(1, 'METRICS'))[0]!)

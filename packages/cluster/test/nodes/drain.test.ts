@@ -8,7 +8,7 @@ import { NodeProcesses } from './node-processes.js'
 test.each([
   [3, 1],
   [4, 0],
-])('a drain in a cluster of %i nodes reports that it needs %i more', async (count, missing) => {
+])('draining one of %i nodes reports how many nodes must join first (%i)', async (count, missing) => {
   const registers = new Registers()
   const catalog = new Catalog(registers)
   const metadata = {

@@ -30,7 +30,7 @@ test('a removed node exits, and refuses to start again', async () => {
   const { code, stderr } = await removed.ended
   expect(code).toBe(1)
   expect(stderr).toMatch(REMOVED)
-  // The node remembers its removal without asking another node.
+  // Kill the other node, to show that the removed node remembers its removal without asking.
   await nodes.kill(1)
   const again = await nodes.spawn(2).ended
   expect(again.code).toBe(2)

@@ -19,7 +19,7 @@ async function untilLeaderChanges(nodes: NodeProcesses, topic: string, leader: n
   await until('another node leads', async () => (await nodes.holderOf(topic, other)) !== leader)
 }
 
-test('no acknowledged entry is lost when the leader is paused until a failover, and then resumes', async () => {
+test('no acknowledged entry is lost when the leader is paused long enough to cause a failover, and then resumes', async () => {
   const underLoad = await begin()
   const { nodes, topic } = underLoad
   const leader = await nodes.holderOf(topic)

@@ -50,7 +50,7 @@ test('a chunk is freed if it holds only part of a long frame, and kept if it hol
   expect(arrived.map(textOf)).toEqual([...calls, ...calls].map(textOf))
 })
 
-test.each([100, 300_000])('a flipped bit is detected, except inside replicated batches: %i bytes', (bytes) => {
+test.each([100, 300_000])('a flipped bit is detected, except inside replicated batches (%i bytes)', (bytes) => {
   const flipped = (message: unknown, fromEnd: number): Buffer => {
     const frame = written(message)
     frame[frame.length - fromEnd] ^= 1
@@ -74,7 +74,7 @@ function writtenShort(message: ReplicaMessage, partition = 'trips/0'): Buffer {
 }
 
 test.each(['t/0', 'trips/12', 'Straße/0', `${'ü'.repeat(600)}/0`])(
-  'replica messages keep all their fields, in the short and the general encoding: %#',
+  'replica messages keep all their fields in both the short and the general encoding (case %#)',
   (partition) => {
     const messages: ReplicaMessage[] = [
       FED,
@@ -98,7 +98,7 @@ test.each(['t/0', 'trips/12', 'Straße/0', `${'ü'.repeat(600)}/0`])(
   },
 )
 
-test.each([1024, 300_000])('%i bytes of batches arrive aligned, so they need no copy', (bytes) => {
+test.each([1024, 300_000])('batches of %i bytes arrive aligned, so they need not be copied', (bytes) => {
   const [{ message }] = received(writtenShort({ ...FEED, batches: Buffer.alloc(bytes) })) as { message: Feed }[]
   expect(message.batches!.byteOffset % 8).toBe(0)
 })

@@ -28,14 +28,14 @@ function connection() {
   return { calls, turn }
 }
 
-test("a turn's first message is sent at once, and the others share a system call", () => {
+test('the first message in an event loop turn is sent at once, and the others share a system call', () => {
   const { calls, turn } = connection()
   for (let turns = 0; turns < 100; turns++) turn(3)
   expect(calls.slice(0, 2)).toEqual([[0], [1, 2]])
   expect(calls).toHaveLength(200)
 })
 
-test('turns with a single message rarely schedule a callback, and writes are gathered again under load', () => {
+test('event loop turns with a single message rarely schedule a callback, but gathering resumes under load', () => {
   const { calls, turn } = connection()
   let callbacks = 0
   for (let turns = 0; turns < 1000; turns++) callbacks += turn(1)

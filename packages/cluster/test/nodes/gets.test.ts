@@ -42,7 +42,7 @@ test('requests are served in order of arrival, even if a later one learns the en
   expect(await Promise.all([take(1, 2), take(1, 3)])).toEqual(['0,1', '2,3'])
 })
 
-test('a request consumes no entries if it fails, is abandoned, or is repeated after EMPTY', async () => {
+test('a request consumes no entries if it fails, is abandoned, or is repeated after it was answered with EMPTY', async () => {
   let end: number | undefined
   const { take, commits } = begin({
     endOf: async () => end ?? Promise.reject(new WalrusError('ASK_TIMEOUT', 'the holder is silent; retry')),
@@ -124,7 +124,7 @@ test('new GETs wait for the request in flight, and are served after any GETs tha
   expect(await Promise.all(answers)).toEqual(['a', 'b', 'c', 'undefined'])
 })
 
-test('a retried request keeps its number, and asks only for the clients that are still connected', async () => {
+test('a retried request keeps its number, and asks for entries only for the clients that are still connected', async () => {
   const { get, next } = beginGets()
   const client = new AbortController()
   void get(client.signal)

@@ -23,7 +23,7 @@ async function ask(nodes: NodeProcesses, id: number, page: string): Promise<[sta
   return [response.status, await response.text()]
 }
 
-test('a node is ready once it has joined, as long as it reaches a majority', async () => {
+test('a node is ready once it has joined, as long as it can reach a majority', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(2, { flags: HTTP })
   expect(await ask(nodes, 1, 'ready')).toEqual([200, 'ready\n'])

@@ -25,25 +25,28 @@ const hasIPv6 = Object.values(networkInterfaces()).some((addresses) =>
   addresses!.some(({ address }) => address === '::1'),
 )
 
-test.skipIf(!hasIPv6)('the addresses that a node prints are valid in flags, including IPv6 addresses', async () => {
-  const flags = ['--client-host', '::1', '--client-port', '0', '--raft-host', '::1', '--raft-port', '0']
-  const begin = async (...extraFlags: string[]): Promise<string[]> => {
-    const { output } = startWalrus(['serve', '--data-dir', temporaryDirectory(), ...flags, ...extraFlags])
-    const ready = await until(
-      'it is ready',
-      async () => /clients at (\S+), nodes at (\S+)\n/.exec(output.stdout) ?? undefined,
-    )
-    return ready.slice(1)
-  }
-  const [clients, nodes] = await begin()
-  await begin('--node-id', '2', '--join', nodes!)
-  const { code, stdout } = await walrus(['cluster', 'status', '--json', '--wait', '60', '--cluster', clients!])
-  expect(code).toBe(0)
-  const [first] = JSON.parse(stdout).nodes
-  expect(first.address).toBe(clients)
-})
+test.skipIf(!hasIPv6)(
+  'the addresses that a node prints, including IPv6 addresses, can be passed as command-line flags',
+  async () => {
+    const flags = ['--client-host', '::1', '--client-port', '0', '--raft-host', '::1', '--raft-port', '0']
+    const begin = async (...extraFlags: string[]): Promise<string[]> => {
+      const { output } = startWalrus(['serve', '--data-dir', temporaryDirectory(), ...flags, ...extraFlags])
+      const ready = await until(
+        'it is ready',
+        async () => /clients at (\S+), nodes at (\S+)\n/.exec(output.stdout) ?? undefined,
+      )
+      return ready.slice(1)
+    }
+    const [clients, nodes] = await begin()
+    await begin('--node-id', '2', '--join', nodes!)
+    const { code, stdout } = await walrus(['cluster', 'status', '--json', '--wait', '60', '--cluster', clients!])
+    expect(code).toBe(0)
+    const [first] = JSON.parse(stdout).nodes
+    expect(first.address).toBe(clients)
+  },
+)
 
-/** Links of a node that accepts every peer. */
+/** Creates the links of a node that accepts every peer. */
 function linksOf(node: number, machine: NodeMachine = thisMachine, onGone: (node: number) => void = () => {}): Links {
   const links = new Links({
     machine,

@@ -7,7 +7,7 @@ import { type RunningCommand, startWalrus } from '../../../command/test/support/
 import { temporaryDirectory } from '../support/temporary.js'
 import { freePorts, NodeProcesses } from './node-processes.js'
 
-test('a joining node reports why it waits, and reports again only if the reason changes', async () => {
+test('a joining node reports why it is waiting, and reports again only if the reason changes', async () => {
   const nobody = new WalrusError('NOT_CONNECTED', 'no node answers at b:1; start a node there')
   const leaderless = new WalrusError('ASK_TIMEOUT', 'there is no Raft leader now; retry')
   const answers = [nobody, nobody, leaderless, leaderless, { cluster: 'c', places: {} }]
@@ -71,7 +71,7 @@ test('a node that advertises an unreachable address refuses to join', async () =
   expect(stderr).toContain('other nodes cannot reach this one at 0.0.0.0')
 })
 
-test('a node whose join address is its own exits with an error', async () => {
+test('a node that is told to join its own address exits with an error', async () => {
   const { raftPort } = await freePorts()
   const { code, stderr } = await join(raftPort, raftPort).ended
   expect(code).toBe(2)

@@ -72,7 +72,7 @@ test('heartbeats and records use separate connections, so neither blocks the oth
   expect(kinds.sort()).toEqual(['beat', 'copy'])
 })
 
-test('closing the links fails a call to an address that never sends a hello', async () => {
+test('closing the links rejects a pending call to an address that never sends a greeting', async () => {
   const server = createServer()
   onTestFinished(() => void server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -132,7 +132,7 @@ test.each([
   [{ version: 7, versionMin: 6 }, false],
   [{ version: '5' }, false],
   [{}, false],
-])('a node that supports versions 4 and 5 is compatible with %j: %s', (other, isTalkedTo) => {
+])('a node that supports versions 4 and 5 checks its compatibility with %j (compatible: %s)', (other, isTalkedTo) => {
   expect(otherVersion({ version: 5, versionMin: 4 }, other as Versions) === undefined).toBe(isTalkedTo)
 })
 
@@ -154,7 +154,7 @@ test('messages from a node that was refused are ignored', async () => {
   expect(refusals).toEqual([reason, reason])
 })
 
-test('a short refusal from a version 1 node is still reported with advice on what to do', async () => {
+test('a brief refusal from a node with protocol version 1 is still reported with advice on what to do', async () => {
   const { links, refusals } = linksOf(1)
   const server = createServer((socket) => {
     socket.write(encodeMessage({ version: 1, node: 2, generation: 1, disk: '2', cluster: 'c' }))
@@ -170,7 +170,7 @@ test('a short refusal from a version 1 node is still reported with advice on wha
   expect(new Set(refusals)).toEqual(new Set([expect.stringContaining('stop all nodes, and start them')]))
 })
 
-test('another node can run only known calls, and only with valid arguments', () => {
+test('a node runs a call from another node only if the call is known and its arguments are valid', () => {
   const run = (name: string, ...args: unknown[]): unknown => {
     const methods = { drain: (node: number) => node, hidden: () => 'run' }
     return runNodeCall(methods as unknown as NodeMethods, name, args)

@@ -9,7 +9,7 @@ import { settle, sharedNodes } from './under-load.js'
 
 const begin = sharedNodes()
 
-test('a node whose records are corrupted while it is down replicates them again, and keeps the corrupt file', async () => {
+test('a node whose records were corrupted while it was down fetches them again, and keeps the corrupt file', async () => {
   const underLoad = await begin()
   const { nodes, topic } = underLoad
   await nodes.kill(3)
@@ -42,7 +42,7 @@ test('a node refuses to start without its raft folder, and starts once the folde
   await settle(underLoad)
 })
 
-test('a node whose log was trimmed while it was down still serves the records from other replicas', async () => {
+test('a node whose log was trimmed while it was down still serves the trimmed records, by reading them from other replicas', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(2)
   const ask = async (...requests: string[]): Promise<string[]> => {

@@ -4,7 +4,7 @@ import { walrus } from '../../../command/test/support/walrus-command.js'
 import { TextConnection } from '../support/text-connection.js'
 import { NodeProcesses } from './node-processes.js'
 
-test('a loss or recovery of the majority is reported once, and only if it lasts', () => {
+test('losing or regaining the majority is reported once, and only if the change lasts', () => {
   const told: [boolean, Votes][] = []
   const majority = new Quorum((isThere, votes) => told.push([isThere, votes]))
   const observe = (answering: number, nowMs: number): void => majority.update({ answering, voters: 5 }, nowMs)

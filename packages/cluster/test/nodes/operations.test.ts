@@ -64,7 +64,7 @@ test('removing a node twice succeeds, and removing an unknown node fails', async
   await expect(methods.remove(7)).rejects.toThrow('there is no node 7 in this cluster; it has 1')
 })
 
-test('a node can be removed or drained while its entry changes concurrently', async () => {
+test('a node can be removed or drained even if its metadata entry changes concurrently', async () => {
   for (const operation of ['remove', 'drain'] as const) {
     let changes = 0
     const { catalog, methods } = begin((apply) => {
@@ -123,7 +123,7 @@ test('a removal waits until enough other replicas have caught up', async () => {
   expect([...catalog.nodes.keys()]).toEqual([1, 3])
 })
 
-test('after a timeout, a change reports an unknown outcome, and a query reports a retryable error', async () => {
+test('after a timeout, a call that changes the cluster reports an unknown outcome, and a query reports a retryable error', async () => {
   const links = new Links({
     machine: thisMachine,
     hello: () => ({ version: PROTOCOL_VERSION, node: 1, generation: 1, disk: 'one', cluster: 'c' }),

@@ -23,7 +23,7 @@ function recording(name: string, log: string[]): Part {
   }
 }
 
-test('each hook runs on all listed parts, in their order, before the next hook', async () => {
+test('each hook runs on all parts in list order before the next hook runs', async () => {
   const log: string[] = []
   const parts = new Parts([recording('a', log), {}, recording('b', log)])
   parts.changed(['node/1', 'deleted/trips'], ['jobs/0', 'jobs/1'])
@@ -45,7 +45,7 @@ test('each hook runs on all listed parts, in their order, before the next hook',
   expect(log).toEqual([...hooks.flatMap((hook) => [`a ${hook}`, `b ${hook}`]), ...releases])
 })
 
-test('a call is answered by the part that lists it', () => {
+test('a call is answered by the part that registered it', () => {
   const { methods } = new Parts([{ methods: { readIndex: () => 7 } }, { methods: { drain: (node) => node + 1 } }])
   expect(runCall(NODE_CALLER, methods, 'readIndex', [])).toBe(7)
   expect(runCall(NODE_CALLER, methods, 'drain', [2])).toBe(3)

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { thisMachine } from '#cluster/machine.js'
 import { RaftVoters } from '#cluster/node/membership/raft-voters.js'
 
-test('removing the leader causes no unhandled rejection if its peer stops before a successor is elected', async () => {
+test('removing the leader causes no unhandled rejection if its Raft peer stops before a successor is elected', async () => {
   const unhandled: unknown[] = []
   const note = (error: unknown): void => void unhandled.push(error)
   process.on('unhandledRejection', note)

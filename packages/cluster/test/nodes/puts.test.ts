@@ -76,7 +76,7 @@ test.each([
   },
 )
 
-test('retries back off while the leader refuses, and new entries wait in the meantime', async () => {
+test('retries back off while the leader refuses batches, and new entries wait in the meantime', async () => {
   const { put, pass } = begin()
   let sent = 0
   for (let ms = 0; ms < 5000; ms += 10) {
@@ -106,7 +106,7 @@ test('a late refusal of a batch that is already committed or resent does not blo
   expect(await last).toBe('committed')
 })
 
-test('entries of disconnected clients do not pile up while the leader refuses', async () => {
+test('the entries of disconnected clients do not pile up while the leader refuses batches', async () => {
   const { puts, put, pass } = begin()
   const client = new AbortController()
   void put('a')

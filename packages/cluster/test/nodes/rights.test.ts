@@ -168,7 +168,7 @@ const EVERYTHING = rightsOf({
 })
 const OTHERS = ['trip', 'trips2*', 'fare', 'g2']
 
-/** Returns two grants for each right that the call needs: one with only that right, and one with as many others as possible. */
+/** For each right that the call needs, returns two grants: one with only that right, and one without it but with as many others as possible. */
 function needsOf(name: Name): { just: Partial<Rights>; without: Partial<Rights> }[] {
   const line = RIGHTS_TABLE[name === 'appendMany' ? 'appendAll' : name]
   const args = (name === 'appendMany' ? [MAIN_KEY] : argsOf(name, MAIN_KEY)) as never
@@ -290,7 +290,7 @@ describe.each([
     expect(await snapshot()).toEqual(before)
   })
 
-  test.each(names)('%s needs its rights, and no others', async (name) => {
+  test.each(names)('requires the listed rights for %s, and no others', async (name) => {
     const { needs: need } = RIGHTS_TABLE[name]
     const needs = needsOf(name)
     const lacking: string[] = []

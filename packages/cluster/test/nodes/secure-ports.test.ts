@@ -21,7 +21,7 @@ import { NodeProcesses, until } from './node-processes.js'
 const HOST = '127.0.0.1'
 const DAY_MS = 86_400_000
 
-test('data threads replicate and serve clients over TLS, and revoking a token also closes their connections', async () => {
+test('data threads replicate and serve clients over TLS, and revoking a token also closes its connections to those threads', async () => {
   const dataDir = temporaryDirectory()
   const secret = makeSecret()
   const nodes: ClusterNode[] = []

@@ -40,7 +40,7 @@ const filesBelow = (directory: string): string[] =>
     .map((name) => path.join(directory, name))
     .filter((file) => fs.statSync(file).isFile())
 
-test('securing a cluster node by node under load loses nothing, and afterwards no node starts without its secret', async () => {
+test('securing a cluster one node at a time under load loses no records, and afterwards no node starts without its secret', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(3)
   const plain = await counting(nodes, 'before')

@@ -37,7 +37,7 @@ async function adopt(directory: string): Promise<void> {
   expect((await startWalrus(['cluster', 'adopt', '--dir', directory, '--node-id', '1']).ended).code).toBe(0)
 }
 
-test('positions and schedule ids stay valid when a log becomes a cluster, and a rollback to a cold or adopted backup is detected', async () => {
+test('positions and schedule ids stay valid when a log is adopted by a cluster, and a rollback to a cold or adopted backup is detected', async () => {
   const [directory, cold, backup] = [temporaryDirectory(), temporaryDirectory(), temporaryDirectory()]
   const log = await openLog(directory, { durability: 'disk' })
   const local = await log.topic('orders', { codec: 'utf8' })

@@ -11,7 +11,7 @@ import { appendNumbers, numbers, valuesOf } from '../face/hosts.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { NodeProcesses, until } from './node-processes.js'
 
-test('real nodes move segments to a real store, and a node that joins later serves them', {
+test('real nodes move segments to a real store, and a node that joins later serves those segments', {
   timeout: 120_000,
 }, async () => {
   const { options: store } = await testStore()
@@ -46,7 +46,7 @@ test('real nodes move segments to a real store, and a node that joins later serv
 test('a folder keeps its id while it is written to, and a copy at the same path has a different id', () => {
   const [folder, copy] = ['node-1', 'copy'].map((name) => path.join(temporaryDirectory(), name))
   mkdirSync(folder)
-  // File timestamps have a coarse resolution.
+  // Write until the change time differs from the birth time, because file timestamps have a coarse resolution.
   const touch = (): string => {
     for (let count = 0; folderId(folder).includes(' 0 ') && count < 1000; count++)
       writeFileSync(path.join(folder, `${count}`), '', { flush: true })

@@ -53,7 +53,7 @@ test('the unpacked size is computed for values of every kind and length', () => 
   expect(sizeOf({ a: undefined, b: [new Date(1), {}] })).toBe(64 + 2 * (64 + 65) + 4 * 64)
 })
 
-test('a group member with the maximum number of partitions and their marks is well within the limit', () => {
+test('a heartbeat with the maximum number of partitions, each with progress marks, is well within the size limit', () => {
   const marks = { end: 9, open: [1, 2], retries: [1, 1, 1], failed: 1, dead: 0 }
   const share = { partition: 1, generation: 1, offset: 1, isRevoked: false, marks }
   expect(sizeOf({ shares: Array(PARTITIONS_MAX).fill(share) })).toBeLessThan(UNPACKED_BYTES_MAX / 4)
@@ -62,7 +62,7 @@ test('a group member with the maximum number of partitions and their marks is we
 test.each([
   ['an array that claims four billion values', [0xdd, 0xff, 0xff, 0xff, 0xff]],
   ['an endless nesting of arrays', Array(100).fill(0x91)],
-])('%s is too large', (_what, bytes) => {
+])('%s exceeds the unpacked size limit', (_what, bytes) => {
   expect(unpackedBytes(Buffer.from(bytes), 0)).toBeGreaterThan(UNPACKED_BYTES_MAX)
 })
 

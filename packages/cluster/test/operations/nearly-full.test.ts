@@ -9,7 +9,7 @@ test.each([
   [3, 1],
   [3, 3],
 ])(
-  'in a cluster of %i nodes with %i full disks, the affected nodes take few leases and are not ready until space is freed',
+  'nodes with nearly full disks take few leases, and are not ready until space is freed (nodes: %i, full disks: %i)',
   async (size, full) => {
     const { world, lines, ask, holderOf } = await quietCluster(size)
     const leader = await holderOf('trips')

@@ -81,7 +81,7 @@ test('a proposal made before pruning does not bring a lease back', async () => {
   expect(keysWith('trips/')).toEqual([])
 })
 
-test('trimmed leases are pruned, but not within a week of an upgrade, and an earlier release is refused afterwards', async () => {
+test('trimmed leases are pruned no sooner than a week after an upgrade, and an earlier release cannot start afterwards', async () => {
   const { world, ask, write, keysWith, trim, rewrite } = await scene(3)
   const [first] = world.nodes
   await rewrite(first, { canPruneSinceMs: first.program!.machine.dateMs() })
@@ -178,7 +178,7 @@ test('a replica whose last lease was pruned discards its uncommitted tail', asyn
   const client = new Client(world, away)
   await done(client.ask('STATE trips'))
   for (const { host } of world.nodes) if (host !== away.host) world.net.cut.add(`${away.host}>${host}`)
-  // A single batch, so that no later lease begins at a batch boundary.
+  // Send a single batch, so that no later lease begins at a batch boundary.
   void Promise.all(client.askTogether(Array.from({ length: 40 }, () => 'PUT trips stale')))
   await world.pass(500)
   world.kill(away, false)

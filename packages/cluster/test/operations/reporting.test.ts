@@ -22,7 +22,7 @@ test("a node's metrics count the members that do not respond", async () => {
     void world.nodes[0].node!.measure().then((all) => {
       metrics = all
     })
-    // One metric is read from the real file system.
+    // Wait in real time, because one metric is read from the real file system.
     await world.until('it is measured', () => setTimeout(1, metrics !== undefined), Number.POSITIVE_INFINITY)
     return metrics!.filter(({ name }) => name.startsWith('walrus_members')).map(({ values }) => values[0].value)
   }

@@ -11,7 +11,7 @@ const OLDER = /was started from an older copy of its directory/
 async function scene() {
   const cluster = await quietCluster(3)
   const { world, ask } = cluster
-  // The invariant checks would mistake a copied disk for its original.
+  // Turn off the invariant checks, which would mistake a copied disk for its original.
   world.rules = undefined
   const requireNew = async (node = world.serving[0]): Promise<void> => {
     const value = `at ${world.clock.nowMs()}`
@@ -34,7 +34,7 @@ async function restart(world: World, node: WorldNode): Promise<void> {
   await world.until('it serves', () => node.node !== undefined)
 }
 
-test('a directory copied before the last start is refused on every attempt, and the current one still works', async () => {
+test("a copy of a node's directory from before its last start is refused every time, and the current directory still works", async () => {
   const { world, lines, requireNew } = await scene()
   const node = world.nodes[1]
   world.kill(node, false)
@@ -54,7 +54,7 @@ test('a directory copied before the last start is refused on every attempt, and 
 test.each([
   ['a clean stop', (world: World, node: WorldNode) => world.settled('it stops', world.stop(node))],
   ['a minute', (world: World, node: WorldNode) => world.pass(62_000).then(() => world.kill(node, false))],
-])("a running node's snapshot is refused after %s", async (_, end) => {
+])('a disk snapshot of a running node is refused as outdated after %s', async (_, end) => {
   const { world, requireNew } = await scene()
   const node = world.nodes[1]
   const snapshot = node.disk.clone()
@@ -63,7 +63,7 @@ test.each([
   expect(await exitReasonOf(world, node, snapshot)).toMatch(OLDER)
 })
 
-test('a copy that is started while its original runs is refused, and the original keeps running', async () => {
+test("a node started from a copy of a running node's directory is refused, and the original keeps running", async () => {
   const { world, requireNew } = await scene()
   const original = world.nodes[1]
   const { program } = original
@@ -73,7 +73,7 @@ test('a copy that is started while its original runs is refused, and the origina
   expect(original.program).toBe(program)
 })
 
-test('a cold backup of all nodes can be restored, even after restoring a single node was refused', async () => {
+test('a cold backup of all nodes can be restored, even after an attempt to restore only one node was refused', async () => {
   const { world, ask, requireWell } = await scene()
   await ask(world.nodes[0], 'PUT trips kept')
   for (const node of world.nodes) await world.settled('it stops', world.stop(node))
@@ -90,18 +90,21 @@ test('a cold backup of all nodes can be restored, even after restoring a single 
   expect(await ask(world.nodes[0], 'GET trips', 'GET trips')).toEqual(['OK kept', 'EMPTY'])
 })
 
-test.each([false, true])('an empty directory under an old id is refused; without --join: %s', async (isAlone) => {
-  const { world, requireNew } = await scene()
-  const [node] = world.nodes
-  const { disk } = node
-  world.kill(node, false)
-  node.isAlone = isAlone
-  expect(await exitReasonOf(world, node, new SimulatedDisk())).toMatch(/mount that disk/)
-  await restart(world, Object.assign(node, { disk }))
-  await requireNew(node)
-})
+test.each([false, true])(
+  'a node that starts with an existing id and an empty directory is refused (without --join: %s)',
+  async (isAlone) => {
+    const { world, requireNew } = await scene()
+    const [node] = world.nodes
+    const { disk } = node
+    world.kill(node, false)
+    node.isAlone = isAlone
+    expect(await exitReasonOf(world, node, new SimulatedDisk())).toMatch(/mount that disk/)
+    await restart(world, Object.assign(node, { disk }))
+    await requireNew(node)
+  },
+)
 
-test('an empty node at a new address asks its peers before it founds a cluster', async () => {
+test('a node with an empty directory and a new address contacts its peers before it founds a cluster', async () => {
   const { world } = await scene()
   const [node, peer] = world.nodes
   world.kill(node, false)
@@ -111,7 +114,7 @@ test('an empty node at a new address asks its peers before it founds a cluster',
   expect(await exitReasonOf(world, node, new SimulatedDisk())).toMatch(/mount that disk/)
 })
 
-test('a node that founded a cluster on its empty mount point exits when its peers return, and refuses to start there again', async () => {
+test('a node that founded a new cluster because its disk was not mounted exits when its peers return, and refuses to restart without the disk', async () => {
   const { world, lines, requireNew } = await scene()
   const [node, ...others] = world.nodes
   const { disk } = node

@@ -59,7 +59,7 @@ test('a client that only appends learns of an added partition', async () => {
   expect(partitions.at(-1)).toBe(1)
 })
 
-test('running and stopped groups that started at the end read an added partition from its first record', async () => {
+test('groups that started at the end of a topic read an added partition from its first record, whether they are running or stopped', async () => {
   const { admin, one, other, done } = await scene()
   const [running, stopped] = [one.consumer('running', { from: 'end' }), other.consumer('stopped', { from: 'end' })]
   await done(Promise.all([running.lag(), stopped.lag()]))
@@ -77,7 +77,7 @@ test('a read through an old topic handle returns the records of an added partiti
   expect((await done(one.read().next())).value).toMatchObject({ partition: 1 })
 })
 
-test('a group member on an older client fails with TOPIC_MISMATCH once a partition is added', async () => {
+test('a group member that runs an earlier client version fails with TOPIC_MISMATCH once a partition is added', async () => {
   const { admin, one, node, world, done, codeOf } = await scene()
   await done(one.consumer('first').lag())
   const coordinator = world.at(world.nodes[(await done(node.whereIs('__cursors'))).holders[0] - 1])
@@ -89,7 +89,7 @@ test('a group member on an older client fails with TOPIC_MISMATCH once a partiti
   expect(await codeOf(coordinator.attend({ ...member, shares: [] }))).toBe('TOPIC_MISMATCH')
 })
 
-test('partitions cannot be added to the cursor topic, or while the cluster has an older node', async () => {
+test('partitions cannot be added to the cursor topic, or to any topic while a node runs an earlier version', async () => {
   const refreshes = vi.spyOn(Metadata.prototype, 'refresh')
   onTestFinished(() => refreshes.mockRestore())
   const { admin, node, done, codeOf } = await scene()

@@ -185,7 +185,7 @@ export class Brokers {
       this.disconnects++
       client?.close()
       socket.destroy()
-      // The socket emits its events on later ticks.
+      // Schedule an empty callback, because the socket emits its events on later ticks.
       machine.soon(() => {})
     }
     const timer = machine.after(CONNECT_MS, close)

@@ -16,7 +16,7 @@ interface Owned extends Ownership {
   /** The leader epoch of the last record read, and the epoch of the latest leader that confirmed that record. */
   recordEpoch: number
   validatedEpoch: number
-  /** True until `recordEpoch` is validated with the leader that sent the record. Java is less strict: it asks only later leaders. */
+  /** True until `recordEpoch` is validated with the leader that sent the record. The Java client is less strict: it asks only later leaders. */
   isEpochNew?: boolean
   isRevoking: boolean
 }
@@ -273,7 +273,7 @@ export abstract class KafkaConsumer {
       const response = await brokers.call(leader, 'OffsetForLeaderEpoch', { replicaId: -1, topics })
       const found = response?.topics[0].partitions[0]
       if (brokers.checkResult('OffsetForLeaderEpoch', found?.errorCode, harmless) !== 'NONE') return false
-      // Java treats this as a truncation, and rewinds to that offset. If there is no end offset, it resets its position.
+      // The Java client treats an earlier end offset as a truncation, and rewinds to it. If there is no end offset, it resets its position.
       if (found!.endOffset < position!) {
         const what = `epoch ${recordEpoch} of partition ${partition} ends at ${found!.endOffset}, before ${position}`
         if (!brokers.setting.mayShorten || owned.validatedEpoch === currentLeaderEpoch) throw new Error(what)

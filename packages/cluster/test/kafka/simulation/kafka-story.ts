@@ -164,7 +164,7 @@ class KafkaClients implements Load {
     for (const client of this.#clients) client.start(this.#learnPartitions(client))
   }
 
-  /** Refreshes the metadata until all partitions are known. Java does this every five minutes. */
+  /** Refreshes the metadata until all partitions are known. The Java client refreshes every five minutes. */
   async #learnPartitions(client: Brokers): Promise<void> {
     await client.pause(this.#world.random() * 2000)
     while (client.leaders.length < this.#partitions) await client.refresh()
@@ -239,7 +239,7 @@ class KafkaClients implements Load {
     this.#producers.add(producer)
     const produce = async (): Promise<void> => {
       for (await producer.open(); this.#isProducing; await this.#rest(brokers, 2000)) {
-        // After a refresh, later batches may go to a new leader and overtake those still in flight to the old one.
+        // Refresh the metadata, so that later batches may go to a new leader and overtake those still in flight to the old one.
         if (!producer.isDone) brokers.start(brokers.refresh())
         for (let count = below(random, oneOf(random, [1, 8])); count >= 0; count--)
           producer.send(below(random, brokers.leaders.length), 1 + below(random, 3), random() < 0.03)
@@ -315,7 +315,7 @@ class KafkaClients implements Load {
     const { random } = this.#world
     const member = oneOf(random, [...group.members])
     const { program } = member.brokers
-    // Members are rarely killed, because a dead KIP-848 member keeps its partitions for 45 s, which makes the story long.
+    // Kill members only rarely, because a dead KIP-848 member keeps its partitions for 45 s, which makes the story long.
     const fate = oneOf(random, ['stays', 'closes', 'closes', random() < 0.3 ? 'is killed' : 'stays'] as const)
     this.#world.say(`EVENT: a member joins group ${group.ledger.name}, and client ${program.host} ${fate}`)
     if (fate !== 'stays') group.members.delete(member)
@@ -384,7 +384,7 @@ class KafkaClients implements Load {
     return this.#nativeGroup.hasHandled(partition, values) && this.#groups.every(isCommitted)
   }
 
-  /** The members leave, so that the nodes can become idle. */
+  /** Makes the members leave their groups, so that the nodes can become idle. */
   async #leave(): Promise<void> {
     const members = this.#groups.flatMap(({ members }) => [...members])
     for (const member of members) member.brokers.program.machine.soon(() => member.close())
