@@ -11,7 +11,7 @@ export interface Starts {
   peakBytes: number[]
 }
 
-/** The name of the empty process in the results. It is timed until it exits. */
+/** The name under which the empty process appears in the results. That process is timed from launch to exit. */
 export const EMPTY = 'an empty process'
 
 /** This program uses the published package with its defaults. Like every program here, it writes under `process.argv[2]`. */
@@ -66,7 +66,7 @@ interface Run {
 }
 
 async function runProgram(file: string, data: string): Promise<Run> {
-  // Drop environment variables that change the log's defaults, and those that slow down every process and so flatter the ratios.
+  // Drop environment variables that change the log's defaults, and those that slow down every process, which would skew the ratios.
   const env = Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(NODE_EXTRA_CA_CERTS$|NODE_OPTIONS$|WALRUS_)/.test(name)),
   )

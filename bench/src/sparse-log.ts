@@ -54,7 +54,7 @@ class SparseFileSystem extends NodeFileSystem implements FileSystem {
   }
 }
 
-/** The engine sets a file's size before writing, so skipped ranges read as zeros. */
+/** Writes only the two ends of a large buffer. The engine sets a file's size before writing, so the skipped ranges read as zeros. */
 class SparseFile extends ForwardingFile {
   override write(source: Uint8Array, offset: number, length: number, position: number): void {
     if (length <= 2 * EDGE_BYTES) return super.write(source, offset, length, position)

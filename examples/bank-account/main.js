@@ -33,7 +33,7 @@ const outcomes = new Map()
 let sentAgain = 0
 let kills = 0
 
-/** Runs a teller until all transfers are done, and returns the balances. The teller is killed early after `killAfter` replies. */
+/** Runs a teller and returns the balances once all transfers are done. If `killAfter` replies arrive first, the teller is killed early. */
 async function run(/** @type {number} */ killAfter) {
   const child = fork(teller, [directory], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
   const exited = once(child, 'exit')

@@ -1,7 +1,7 @@
 import { defineJournaledActor } from 'walrus-log'
 
 /**
- * A customer adds up the payments that have its name as their key.
+ * A customer entity adds up the payments whose key is the customer's name.
  *
  * @typedef {{ payments: number, cents: number }} Account
  * @typedef {{ onRecords(records: { value: { cents: number } }[]): void, account(): Account }} Customer

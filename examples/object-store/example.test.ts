@@ -19,7 +19,7 @@ test('a service continues from the bucket after it is killed and its directory i
 
 test('the example refuses to start without an endpoint', async () => {
   const { env } = await testStore()
-  // The URL names no bucket, so no request can be sent even if the check fails.
+  // The URL names no bucket, so no request could be sent even if the example did not check the endpoint.
   await expect(run('s3://', { ...env, AWS_ENDPOINT_URL: '' })).rejects.toMatchObject({
     code: 2,
     stderr: expect.stringContaining('AWS_ENDPOINT_URL'),

@@ -22,7 +22,7 @@ export class Shop {
     return shop
   }
 
-  /** How many orders the till has taken, in this run and all before it. */
+  /** How many orders the till has taken, in this run and all earlier runs. */
   get taken() {
     return this.#till.lastSequence + 1
   }

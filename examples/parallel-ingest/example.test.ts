@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { outputOf } from '../support/copied.js'
 
-test('the follower receives every record of every thread in order', async () => {
+test('a tailing reader receives every record from every thread in order', async () => {
   const stdout = await outputOf(import.meta.url)
   expect(stdout).toMatch(/the follower saw ([\d,]+) records, each sensor's in order/)
 })

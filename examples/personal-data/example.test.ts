@@ -49,7 +49,7 @@ test('no file, object or backup contains plain text or the erased key, and only 
   }
 })
 
-test('a search finds the erased customer in every kind of storage if encryption is off', async () => {
+test("with encryption off, a search finds the erased customer's data in every kind of storage", async () => {
   const example = copied(import.meta.url)
   writeFileSync(join(example, 'cipher.js'), NO_CIPHER)
   const found = find(ADA.email, (await sellAndErase(example)).contents)
@@ -61,7 +61,7 @@ test('a search finds the erased customer in every kind of storage if encryption 
     expect(found).toContainEqual(expect.stringMatching(`^${copy}/.*, decompressed$`))
 })
 
-test.each(['utf8', 'hex', 'base64', 'base64url'] as const)('the search finds %s at any alignment', (encoding) => {
+test.each(['utf8', 'hex', 'base64', 'base64url'] as const)('the search finds %s at any byte alignment', (encoding) => {
   const secret = 'a secret ~~~ ??? of some length'
   for (const prefix of ['', 'a', 'ab']) {
     const bytes = Buffer.from(Buffer.from(`${prefix}${secret}!`).toString(encoding))

@@ -76,7 +76,7 @@ export async function openShop(walrus, keysDirectory) {
     },
 
     /**
-     * Deleting the key is the erasure. Deleting the entity then drops its state and its reminder. Repeat the call if it is interrupted.
+     * Deleting the key erases the data. Deleting the entity then drops its state and its reminder. If interrupted, call this again.
      *
      * @param {string} id
      */

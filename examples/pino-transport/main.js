@@ -41,7 +41,7 @@ try {
     if (request % 500 === 0) await new Promise((resolve) => setImmediate(resolve))
   }
   logger.info('closed')
-  // The transport's thread is unreferenced. Keep the process alive until it has written everything.
+  // The transport's thread does not keep the process alive, so reference it until it has written everything.
   const thread = /** @type {{ ref(): void }} */ (/** @type {unknown} */ (transport))
   thread.ref()
   transport.end()

@@ -14,7 +14,7 @@ export default async function walrusTransport({ log, topic: name }) {
   return build(
     async (lines) => {
       for await (const line of lines) {
-        // Lines of one logger and level stay in order, whatever the number of partitions.
+        // Key by logger and level, so that their lines stay in order regardless of the number of partitions.
         const key = `${line.name ?? ''}/${line.level}`
         // Depending on pino's `timestamp` option, the time is a number, a string or absent.
         const timestamp = line.time === undefined ? undefined : new Date(line.time)

@@ -55,7 +55,7 @@ test.skipIf(!hasPython)('Python maps keys to the same partitions as Node, and de
   )
 })
 
-test.skipIf(!hasPython)('the Python client keeps using the cluster that answered first', async () => {
+test.skipIf(!hasPython)('given two clusters, the Python client keeps using the one that answers first', async () => {
   const copy = copied(import.meta.url)
   await using own = await Cluster.join({ dataDir: join(copy, 'own'), raftPort: 0, clientPort: 0 })
   await using other = await Cluster.join({ dataDir: join(copy, 'other'), raftPort: 0, clientPort: 0 })

@@ -11,7 +11,7 @@ const orders = await walrus.topic('orders', { codec: 'json', partitions: 2 })
 const producer = orders.producer()
 const db = openDatabase(file)
 
-// After a restore, new orders may reuse offsets that the read model has already seen.
+// Take some new orders. After a restore, they may reuse offsets that the read model has already seen.
 const takeOrder = () => {
   const id = randomUUID()
   return producer.append({ id, amount: Math.ceil(Math.random() * 100) }, { key: id })

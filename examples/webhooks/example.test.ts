@@ -80,7 +80,7 @@ it('every message reaches every subscriber, despite failed deliveries and kill -
   await vi.waitFor(() => expect(shop.ids.length).toBeGreaterThan(2), WAIT)
   await end(killed, 'SIGKILL')
 
-  // A client that got no response resends messages that the service has already stored.
+  // Resend some messages that the service has already stored, as a client would if it got no response.
   const service = await start(copy, subscribers)
   await postAll(service, ids.slice(6))
   await vi.waitFor(() => expect(shop.ids).toEqual(ids), WAIT)

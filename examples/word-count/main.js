@@ -16,7 +16,7 @@ const { positionals } = parseArgs({ allowPositionals: true })
 const [directory = join(tmpdir(), `walrus-word-count-${process.pid}`)] = positionals
 const walrus = await Walrus.open(directory, { durability: 'os' })
 try {
-  // The package includes its documentation.
+  // Use the guide that ships with the package as the input text.
   const docs = new URL('./docs/guide/', import.meta.resolve('walrus-log/package.json'))
   const files = (await readdir(docs)).filter((name) => name.endsWith('.md'))
   /** @type {import('walrus-log').Topic<string>} */

@@ -19,7 +19,7 @@ export interface Interleaved {
   slices: number
   /** Approximate length of each transport's slice. A slice of a few milliseconds would mostly measure wake-ups. */
   sliceMs: number
-  /** Operations per warm-up run, and the minimum per slice. Even when divided by `SLOW`, it must leave one for each starting node. */
+  /** Operations per warm-up run, and the minimum per slice. `operations / SLOW` must be at least the number of starting nodes. */
   operations: number
   /** JIT warm-up time per transport, for up to `THREADS_PER_WARM_UP` threads. */
   warmUpMs: number

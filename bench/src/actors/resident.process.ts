@@ -20,8 +20,8 @@ export interface Resident {
 }
 
 /**
- * Background work from startup (JIT, GC) counts as finished after `QUIET_POLLS` consecutive quiet polls. V8 runs one more collection after
- * a heap has been idle for about eight seconds.
+ * Background work from startup (JIT, GC) counts as finished after `QUIET_POLLS` consecutive quiet polls. The wait is this long because V8
+ * runs one more collection after a heap has been idle for about eight seconds.
  */
 const POLL_MS = 1_000
 const QUIET_CPU_MS = 1.5

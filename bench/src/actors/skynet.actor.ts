@@ -18,7 +18,7 @@ const BRANCHES = Array.from({ length: 10 }, (_, branch) => branch)
 const URL_OF_THIS = new URL(import.meta.url)
 const SPREAD = { placement: 'shared', spread: true } as const
 
-/** A tree of actors with `size` leaves. Each actor reports a number and stops: a leaf reports its own, and a parent its children's sum. */
+/** A tree of actors with `size` leaves. Each actor reports a number and stops. A leaf reports its own number; a parent, its children's sum. */
 const skynet: ActorDefinition<Sum, SkynetArgs> = defineActor<Sum, SkynetArgs>(({ args, self, spawn, stop }) => {
   const { first, size, to, isSpread } = args
   let left = BRANCHES.length

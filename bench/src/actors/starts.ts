@@ -17,7 +17,7 @@ export interface StartTimes {
   shared: { actors: number; port: number; comlink: number }
 }
 
-/** Times one start after another, alternating between the implementations. Teardown is not timed. */
+/** Measures startup times sequentially, alternating between the implementations. Teardown is not timed. */
 export async function startTimes({ threads, things }: { threads: number; things: number }): Promise<StartTimes> {
   return { pinned: await pinnedStarts(threads), shared: await sharedStarts(things) }
 }
@@ -28,7 +28,7 @@ async function timed<Value>(start: () => Promise<Value>): Promise<{ ms: number; 
   return { ms: performance.now() - fromMs, value }
 }
 
-/** Times starts that create a new thread. */
+/** Measures the startup time on a new thread. */
 async function pinnedStarts(count: number): Promise<StartTimes['pinned']> {
   const system = await ActorSystem.start()
   const actors: number[] = []
@@ -57,7 +57,7 @@ async function pinnedStarts(count: number): Promise<StartTimes['pinned']> {
   return { actors: median(actors), worker: median(workers), piscina: median(pools) }
 }
 
-/** Times starts on an existing thread. */
+/** Measures the startup time on an existing thread. */
 async function sharedStarts(count: number): Promise<StartTimes['shared']> {
   const system = await ActorSystem.start()
   const thread = await startEchoThread()

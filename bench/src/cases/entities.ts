@@ -12,7 +12,7 @@ import { type Member, runRounds } from '../rounds.js'
 import { type Settings, scaled } from '../settings.js'
 import type { Case } from './case.js'
 
-/** Commands per round. Half as many are sent as warm-up, because the JIT of each round's new thread is busy for about the first 200,000. */
+/** Commands per round. Half as many are sent first as warm-up, because each round's new thread needs about 200,000 to warm up its JIT. */
 const COMMANDS = 600_000
 const AWAKE = 10_000
 const WAKE_UPS = 50_000

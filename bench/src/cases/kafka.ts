@@ -89,7 +89,7 @@ async function runOnce(settings: Settings, tools: PerformanceTools, broker: Brok
 }
 
 async function measureRates(settings: Settings, tools: PerformanceTools, brokers: Brokers): Promise<Figure[]> {
-  /** `runRounds` returns only the rates of the runs that it kept, so the runs are looked up by the producer's rate. */
+  /** Maps a producer's rate to its full run. `runRounds` returns only rates, so this is how we find the runs that it kept. */
   const runs = new Map<number, Run>()
   const members = WORKLOADS.flatMap((workload) =>
     SIDES.map((side) => ({

@@ -9,7 +9,7 @@ import { alternate, appender, type LatencyBlocks, type LatencySamples } from '..
 import type { Case } from './case.js'
 
 const RECORD_BYTES = 727
-/** Appends per block: few enough that adjacent blocks see the same disk conditions, but enough that the first append does not matter. */
+/** Appends per block: few enough that adjacent blocks see the same disk conditions, but enough that the first append cannot skew the result. */
 const BLOCK_APPENDS = 40
 const BLOCKS = 20
 

@@ -89,7 +89,7 @@ async function measure(settings: Settings, sides: Record<'plain' | 'secured', Si
   }
   const hasCpu = process.platform === 'linux'
   const runs: Record<string, (ms: number) => Promise<number>> = {}
-  /** `runRounds` returns only the rates of the runs that it kept, so the CPU times are looked up by rate. */
+  /** Maps a run's rate to its CPU times. `runRounds` returns only rates, so this is how we find the runs that it kept. */
   const cpuOf = new Map<number, number>()
   for (const name of names) {
     for (const side of ['plain', 'secured'] as const) {

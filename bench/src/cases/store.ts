@@ -19,7 +19,7 @@ const NAME = 'store'
 const TRANSFER = fileURLToPath(new URL('../store/transfer.process.js', import.meta.url))
 /** These records add up to 1 GB, well above the process's memory target. */
 const RECORDS = 1_000_000
-/** The rounds are limited because each one leaves data twice the size of the log on the server. */
+/** Caps the rounds, because each round leaves twice the log's size in data on the server. */
 const TRANSFER_ROUNDS_MAX = 3
 const APPEND_BYTES = 200
 /** Roughly the latency of a small PUT to Amazon S3. */

@@ -8,7 +8,7 @@ interface Clients {
   java(mainClass: string, args: string[], options: { jvm: string[] }): { file: string; args: string[] }
 }
 
-/** The heap size from Kafka's scripts, and the garbage collector that takes the least CPU from the broker. */
+/** Uses the heap size from Kafka's scripts, and the garbage collector that leaves the most CPU time for the broker. */
 const CLIENT_JVM = ['-Xms512m', '-Xmx512m', '-XX:+UseSerialGC', '-Duser.language=en', '-Duser.country=US']
 
 /** Kafka's `ProducerPerformance` and `ConsumerPerformance`, with their default settings, in one JVM for all runs. */

@@ -83,7 +83,7 @@ export interface Written {
 
 export interface Tail {
   load: number
-  /** The actual send rate. At a load of 1, this would be the maximum sustained rate. */
+  /** The actual send rate. At a load of 1, it equals the maximum sustained rate. */
   recordsPerSecond: number
   /** Histogram of the time from when a record was due until it was received (see `latencies.ts`). */
   buckets: number[]

@@ -12,7 +12,7 @@ export interface Summary {
 }
 
 export interface Comparison extends Summary {
-  /** The median of the peer's value divided by ours, over the rounds that both completed. Noise during a round affects both alike. */
+  /** The median per-round ratio of the peer's value to ours, over the rounds that both completed. Noise in a round affects both alike. */
   ratio: number | null
   ratioSpread: [number, number] | null
 }

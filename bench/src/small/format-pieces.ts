@@ -187,7 +187,7 @@ function recordPieces(): Piece[] {
       against: 'encode a record of 100 B',
       run(times) {
         let sum = 0
-        // Write the records here, so that the result does not depend on which piece ran before.
+        // Write the records first, so that the result does not depend on which piece ran before.
         for (let at = BATCH_HEADER_BYTES; at < end; at += bytes) writeRecordHeader(region, at, VALUE_BYTES, -1, -1, 0)
         for (let turn = 0; turn < times; turn++) {
           if (!readRecord(region, BATCH_HEADER_BYTES + (turn & 511) * bytes, end, parts))

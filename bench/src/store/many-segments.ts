@@ -5,7 +5,7 @@ import type { FaultProxy, Place } from './server.js'
 
 const TOPIC = 'segments'
 
-/** The log exists only to be uploaded, and syncing it would take minutes. */
+/** Skips all syncs. The log exists only to be uploaded, and syncing it would take minutes. */
 class UnsyncedFileSystem extends NodeFileSystem {
   override open(file: string, mode: 'read' | 'write' | 'create'): OpenFile {
     return Object.assign(super.open(file, mode), { sync() {} })

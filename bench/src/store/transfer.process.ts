@@ -85,7 +85,7 @@ const TRANSFERS = {
     )
   },
 
-  /** Opening the log checks the store and writes the fence. Neither is timed, since the upload starts afterwards. */
+  /** Times only the upload, and not the store check and fence write that happen while the log opens. */
   async upload({ directory, place }: Transfer) {
     await using walrus = await Walrus.open(directory, { store: place })
     return await timed(() => walrus.stored())

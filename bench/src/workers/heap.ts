@@ -47,7 +47,7 @@ export async function heapOfSends({
   return perRecord
 }
 
-/** The heap bytes that taking one sample allocates. */
+/** The number of heap bytes allocated by taking one sample. */
 export function bytesPerSample(): number {
   const samples: number[] = []
   let before = getHeapStatistics().used_heap_size

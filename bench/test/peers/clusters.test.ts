@@ -9,7 +9,7 @@ test('the cluster page matches its stored results', () => {
   expect(docs('benchmarks-clusters.md')).toBe(`${pageOf(measured)}\n`)
 })
 
-test('aims are judged by per-round ratios or by the longest pause, and missing results are reported', () => {
+test('the cluster page checks each aim against per-round ratios or the longest pause, and reports missing results', () => {
   const rounds = {
     bare: [1000, 2000, 100].map((rate) => ({ 1: rate, 16: rate })),
     'bare-node': [400, 800, 40].map((rate) => ({ 1: rate, 16: rate })),

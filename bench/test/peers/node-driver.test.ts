@@ -125,8 +125,8 @@ describe('the Walrus engine', () => {
   })
 })
 
-describe('payloads for many topics', () => {
-  it('are verified per topic in round-robin order', () => {
+describe('a producer that writes to many topics', () => {
+  it('has its records verified topic by topic, in round-robin order', () => {
     const sent = sourceOf(600).takeMany(600)
     const expectation = new Expectation(VALUES, 0, 'topic-0')
     for (let topic = 0; topic < 300; topic++) {
@@ -139,14 +139,17 @@ describe('payloads for many topics', () => {
     expect(() => expectation.take(sent[0])).toThrow('differs from what was sent')
   })
 
-  it('continue the sequence after the records sent earlier', () => {
+  it('continues the payload sequence after the records that it sent earlier', () => {
     const sent = sourceOf(600).takeMany(600)
     const later = new Source(VALUES, 0, 300, { words: new Int32Array(2), stopAt: 0, countAt: 1 }, 300)
     expect(later.takeMany(300)).toEqual(sent.slice(300))
   })
 })
 
-/** A fake of sonic-boom 5 that records its actions in `calls`. It writes at `minLength` or on flush, and a flush with a callback also syncs. */
+/**
+ * A fake of sonic-boom 5 that records its actions in `calls`. It writes once `minLength` bytes are buffered, or on a flush. A flush with a
+ * callback also syncs.
+ */
 const SONIC_BOOM = `
 const { appendFileSync } = require('node:fs')
 const EventEmitter = require('node:events')

@@ -121,7 +121,7 @@ describe('the benchmark page', () => {
   })
 })
 
-describe('a latency workload', () => {
+describe('the section for a latency workload', () => {
   const tail = () => {
     const results = someResults()
     const [workload] = TAIL_WORKLOADS
@@ -140,12 +140,12 @@ describe('a latency workload', () => {
     expect(tables(tail())).toContain('| Kafka | 6.00 | 6.00..6.00 | 3.00 | 3.00 |  | 70,000 |')
   })
 
-  it('is won by the peer with the lower latency', () => {
+  it('marks a peer as better only if its latency is lower than ours', () => {
     expect(page(tail())).toContain('**sonic-boom is better here**')
     expect(page(tail())).not.toContain('**Kafka is better here**')
   })
 
-  it("is judged by the ratio of the peer's latency to ours", () => {
+  it("checks the aim against the ratio of the peer's latency to ours", () => {
     expect(page(tail())).toContain("| Kafka's p99 at 70 % load (Kafka) | 2 | 3.00 (3.00..3.00) |  | yes |")
   })
 
@@ -155,7 +155,7 @@ describe('a latency workload', () => {
   })
 })
 
-describe('a reader workload', () => {
+describe('the section for a reader workload', () => {
   const readers = () => {
     const results = someResults()
     const [workload] = READER_WORKLOADS
@@ -170,13 +170,13 @@ describe('a reader workload', () => {
     return results
   }
 
-  it('is won by the peer with the higher read rate', () => {
+  it('marks a peer as better only if its read rate is higher than ours', () => {
     expect(tables(readers())).toContain('| Kafka | 100 | 50..100 | 0.50 |')
     expect(tables(readers())).toContain('**sonic-boom is better here** (2.50 of our records/s, all readers together). ')
     expect(tables(readers())).not.toContain('**Kafka is better here**')
   })
 
-  it('is plotted with the fastest peer first', () => {
+  it('plots the fastest peer first', () => {
     const [chart] = chartsOf(readers(), 'light')
     expect(chart.name).toBe('figure-readers-1')
     expect(chart.alternative).toContain('sonic-boom 700.00, Walrus for Node 200.00, Kafka 100.00')
@@ -201,7 +201,7 @@ describe('the plots', () => {
     ])
   })
 
-  it('label the highlighted peers, and any peer that is the best at some point', () => {
+  it('label the highlighted peers, and any peer that has the best result at one of the data points', () => {
     const results = someResults()
     const [one, two] = SCALING_WORKLOADS
     results.settings.workloads = [one, two]

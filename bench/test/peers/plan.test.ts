@@ -14,7 +14,7 @@ describe('the run plan', () => {
     expect(named(steps)).toEqual(['aimed 0', 'aimed 1', 'plain 0', 'plain 1', 'rare 0'])
   })
 
-  it('continues after the rounds of earlier results', () => {
+  it('skips the rounds that earlier results already contain', () => {
     const steps = planOf([plain, aimed, rare], 3, hasAim, ({ name }) => (name === 'aimed' ? 2 : 1))
     expect(named(steps)).toEqual(['aimed 2', 'plain 1', 'plain 2'])
     expect(planOf([plain], 3, hasAim, () => 5)).toEqual([])
@@ -29,7 +29,7 @@ describe('the run plan', () => {
     expect(stepsWithin(steps, Number.POSITIVE_INFINITY, secondsOf)).toEqual(steps)
   })
 
-  it("shows each workload's duration, and the rounds that do not fit", () => {
+  it("shows each workload's duration, and the rounds that do not fit within the time limit", () => {
     const steps = planOf([plain, aimed], 2, hasAim, () => 0)
     expect(describePlan(steps.slice(0, 3), steps.slice(3), secondsOf).split('\n')).toEqual([
       '3 rounds, about 4 min in all:',

@@ -39,7 +39,7 @@ describe('the argument parser of bench:peers', () => {
   })
 })
 
-describe('peers', () => {
+describe('the peers', () => {
   const peer = (parts: Partial<InstalledPeer>): InstalledPeer => ({
     version: '1',
     settings: () => '',
@@ -60,7 +60,7 @@ describe('peers', () => {
     expect([0, 1, 2].map((round) => inOrderOf(round, ['a', 'b', 'c']).join(''))).toEqual(['abc', 'cba', 'abc'])
   })
 
-  it('that use the Kafka client get a heap sized for the workload', () => {
+  it('get a heap sized for the workload if they use the Kafka client', () => {
     const [seed] = SEED_WORKLOADS
     expect(clientMebibytes('original', seed)).toBe(512)
     expect(clientMebibytes('tuned', seed)).toBe(512 + 10 * 64)

@@ -10,8 +10,8 @@ describe('the peer statistics', () => {
     expect(summarize([])).toBeUndefined()
   })
 
-  it('compare peers within each round, not by their medians', () => {
-    // Both are three times slower in the second round, as on a busy machine, but the ratio is unchanged.
+  it('compare peers round by round instead of comparing their medians', () => {
+    // Both peers are three times slower in the second round, as on a busy machine, but the ratio is unchanged.
     const ours = [measurement(300), measurement(100), measurement(300)]
     const theirs = [measurement(600), measurement(200), measurement(1200)]
     expect(compare(theirs, ours, rate)).toMatchObject({ median: 600, ratio: 2, ratioSpread: [2, 4] })

@@ -25,7 +25,7 @@ Compares three-node clusters on this machine, in interleaved rounds, and prints 
 const OPTIONS = /^--(only|workload|rounds|seconds|dir|out|render|help)(=|$)/
 /** Roughly how many bytes three replicas write per second at the highest rate. */
 const WARM_BYTES_PER_SECOND = 512 * 2 ** 20
-/** One warm-up topic per node, since topics are assigned round-robin and each node must lead one to warm up its leader code. */
+/** One warm-up topic per node. Topics are assigned round-robin, so each node leads one topic and warms up its leader code. */
 const WARM_TOPICS = 3
 
 type Progress = (line: string) => void

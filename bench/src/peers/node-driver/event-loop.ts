@@ -58,7 +58,7 @@ export async function watchLoop(conversation: Conversation): Promise<void> {
   await prepared?.close()
 }
 
-/** Paces the records with ordinary timers. If an engine blocks the event loop, it has a larger backlog to send afterwards. */
+/** Paces the records with ordinary timers. If an engine blocks the event loop, more records are due by the time the next timer fires. */
 async function sendPaced(store: Store, source: Source, recordsPerSecond: number, seconds: number): Promise<void> {
   const schedule = new Schedule(recordsPerSecond)
   const startMs = performance.now()

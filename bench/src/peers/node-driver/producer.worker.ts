@@ -36,7 +36,7 @@ const engine = await ENGINES[engineName]()
 const values = decodePayloads(readFileSync(assignment.payloads))
 const { topicsEach } = assignment
 const isReopening = assignment.written.length > 0
-/** A topic's first record creates its files. With many topics, these records are sent before timing starts. */
+/** With many topics, send each topic's first record before timing starts, because that record creates the topic's files. */
 const earlier = topicsEach === 1 ? 0 : topicsEach
 const sourceOf = (recordsMax: number, stopAt: number, before = 0): Source =>
   new Source(values, index, recordsMax, { words, stopAt, countAt: COUNTS_AT + index }, before)

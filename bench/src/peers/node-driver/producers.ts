@@ -51,7 +51,7 @@ export async function runProducers(conversation: Conversation): Promise<void> {
     await conversation.ordered('replay')
     const sum = records.reduce((total, count) => total + count, 0)
     if (assignment.kind === 'readers') {
-      // Each reader is a producer thread that only reopens the topic, as it would after a kill.
+      // Reuse the producer worker for each reader. With `written` set, it only reopens the topic, as it would after a kill.
       const [topic] = assignment.topics
       for (let reader = 0; reader < assignment.readers; reader++)
         readers.push(start({ ...assignment, written: records }, topic, 0))

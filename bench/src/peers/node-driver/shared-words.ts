@@ -1,4 +1,4 @@
-/** Indexes into the memory that the driver's threads share. From `COUNTS_AT`, there is one counter per producer. */
+/** Indexes into the memory that the driver's threads share. The per-producer counters start at `COUNTS_AT`. */
 export const GO_AT = 0
 export const WARM_STOP_AT = 1
 export const STOP_AT = 2

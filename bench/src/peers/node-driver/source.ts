@@ -62,7 +62,7 @@ export class Source {
     return values
   }
 
-  /** Counts records that the producer sent from its own buffer without calling `take`. They must be whole cycles of the values. */
+  /** Counts records that the producer sent from its own buffer without calling `take`. `records` must be a multiple of the number of values. */
   countRepeated(records: number, bytes: number): void {
     this.#count += records
     this.#bytes += bytes

@@ -85,7 +85,7 @@ function kafkaPeer(
   }
 }
 
-/** The client's heap size. It includes room for each producer's buffer, and for the values both as read and as unpacked. */
+/** The client's heap size. It includes room for each producer's buffer, and for the payload file both before and after it is unpacked. */
 export function clientMebibytes(mode: Mode, { producers, payload, durability }: Workload): number {
   // A 1 MiB batch slightly exceeds one heap region, so it occupies two.
   const room = durability === 'each' ? 2 : 1

@@ -9,7 +9,7 @@ export const VERSION = '2.15.2'
 /** For `none`, the interval is longer than any run. The default is two minutes. */
 const SYNC_INTERVAL: Record<Durability, string> = { none: '24h', each: 'always', second: '1s' }
 const FILE_STORE_BYTES = 2 ** 40
-/** Limits the depth when every record is synced. Otherwise waiting for the last records in flight, which is timed, could take minutes. */
+/** The maximum depth when every record is synced. Without a limit, the timed wait for the last acknowledgements could take minutes. */
 const SYNCED_DEPTH_MAX = 1000
 
 export const nats: Peer = {

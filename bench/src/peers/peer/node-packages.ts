@@ -10,7 +10,7 @@ const CANNOT = {
   topics: 'not measured: its driver here has a file or a database for each topic',
 }
 
-/** The npm packages that a Node application might use instead. Each runs one thread per producer. */
+/** The npm packages that a Node application might use instead of Walrus. Each runs one thread per producer. */
 export const nodePackages: readonly Peer[] = [
   nodePackage({
     name: 'sonic-boom',

@@ -27,6 +27,6 @@ function writingSeconds({ kind, loads = [], seconds: own }: Workload, seconds: n
   if (kind === 'tail') return seconds * (1 + loads.length)
   // `steady` has no replay.
   if (kind === 'steady') return (seconds + (own ?? seconds)) / (1 + REPLAY_SHARE)
-  // Most peers reach the workload's byte limit long before its time limit, so cap the estimate at the default run length.
+  // Cap the estimate at the default run length, because most peers reach a workload's byte limit long before its own time limit.
   return Math.min(own ?? seconds, seconds)
 }

@@ -156,7 +156,7 @@ async function measureIn(
   }
 }
 
-/** Rejects if the disk is nearly full. A peer that deletes more slowly than it writes then fails without harming the other peers. */
+/** Rejects if the disk gets nearly full, so that a peer whose retention cannot keep up fails without filling the disk for the others. */
 async function unlessDiskFills<Result>(directory: string, result: Promise<Result>): Promise<Result> {
   let timer: NodeJS.Timeout | undefined
   const full = new Promise<never>((_, reject) => {

@@ -12,7 +12,7 @@ export type SecondsOf = (workload: Workload) => number
 
 /**
  * Orders the steps: workloads with an aim first, then the others, and single long runs last. Within each group the workloads alternate, so
- * that an interrupted run has measured them about equally often.
+ * that they all have about the same number of rounds if the run is interrupted.
  */
 export function planOf(
   workloads: readonly Workload[],

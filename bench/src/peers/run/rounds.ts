@@ -21,7 +21,7 @@ export interface Limits {
   keep(): void
 }
 
-/** Alternates between the orders A B C and C B A, so that a peer does not always run after the same peer. */
+/** Alternates between the orders A B C and C B A, so that a peer does not always have the same predecessor. */
 export function inOrderOf<Member>(round: number, members: readonly Member[]): Member[] {
   return round % 2 === 0 ? [...members] : [...members].reverse()
 }

@@ -23,15 +23,15 @@ import type { EntityPartition } from './storage/entity-log.js'
 import { hasCrashed } from './storage/reminder-set.js'
 import type { CrashMarks } from './storage/states.js'
 
-/** A message that takes longer than this to crash its thread is not detected. */
+/** If a message takes longer than this to crash its thread, it is not identified as the cause. */
 const WATCH_MS = 60_000
 /** A message is refused after three crashes: one while other messages were running, and two while it ran alone. */
 const CRASHES_MAX = 3
-/** Limit on running messages; further ones wait. It bounds the size of the marks, which are rewritten for the messages of each turn. */
+/** The most messages that may run at once; the rest wait. This bounds the size of the marks, which are rewritten for each turn's messages. */
 const RUNNING_MAX = 1_000
 /** Limits three waits: a suspect waiting for running messages, a message waiting for a suspect, and a message held by `RUNNING_MAX`. */
 const HOLD_MS = 5_000
-/** Replaces `HOLD_MS` in a suspect's first run, because a thousand slow messages may have become suspects together. */
+/** A shorter `HOLD_MS` for a suspect's first run. A thousand slow messages may become suspects at once, and their waits would add up. */
 const FIRST_HOLD_MS = 50
 
 /** If loading a key crashed, reminders and checkpoints do not load it again for this long, or until the partition is reopened. */
@@ -224,7 +224,7 @@ export class CrashGuard {
   #proceedSoon(): void {
     if (this.#isBusy) return
     this.#isBusy = true
-    // If a write fails, the shard has already failed.
+    // The error needs no reporting here, because a failed write has already failed the shard.
     queueMicrotask(() => void this.#proceed().catch(() => this.#stop()))
   }
 
@@ -285,7 +285,7 @@ export class CrashGuard {
       return true
     }
     this.#clearDeadline()
-    // Messages that have already run this long are the least likely to crash the thread.
+    // Make room by no longer tracking the running messages. Having run this long, they are the least likely to crash the thread.
     if (this.#running.size >= RUNNING_MAX)
       for (const message of this.#running.keys()) if (message !== this.#alone) this.#running.delete(message)
     return false
@@ -303,7 +303,7 @@ export class CrashGuard {
       this.#starting.push(held)
       return
     }
-    // If the message is retried, let it run alone once more. A load is refused again, since it would be retried immediately.
+    // If the message is retried, let it run alone once more. A load gets no such chance, since it would be retried immediately.
     if (message.method !== LOAD_METHOD) this.#crashes.set(token, CRASHES_MAX - 1)
     this.#isChanged = true
     const error = crashError(message.method)

@@ -2,7 +2,7 @@ import { WalrusError } from '@walrus-log/core'
 import { type Asker, PromiseAsker } from '../system/kernel/asks.js'
 import type { KernelParts } from '../system/kernel/parts.js'
 
-/** The component that failed and interrupted a message, which may not be at fault itself. It is reported as the error's `field`. */
+/** The component whose failure interrupted a message. The message itself may not be at fault. Reported as the error's `field`. */
 export type CutOffBy = 'partition' | 'thread'
 
 export function cutOffError(method: string, by: CutOffBy, cause: unknown): WalrusError {
@@ -28,7 +28,7 @@ const ALONE_MS_MAX = 5_000
 
 /**
  * Resends a subscription's records that were cut off by a partition or thread failure, without counting an attempt. A record may itself
- * crash the thread, so suspects are sent one at a time, and the attempt counts if no other record was cut off.
+ * crash the thread, so suspects are sent one at a time, and a crash counts as an attempt if no other record was cut off.
  * No backoff is needed, because a message waits until its partition is open again.
  */
 export class CutOffRetries {

@@ -18,12 +18,12 @@ import type { Entry } from './storage/entry.js'
 
 export const PROBE_METHOD = 'walrus:probe'
 
-/** The first probe is sent after one to two times this delay. The jitter lets one entity of a cycle detect it before the others. */
+/** The first probe waits a random time between this delay and twice this delay, so that one entity detects a cycle before the others. */
 const PROBE_AFTER_MS = 100
 /** The delay doubles up to this limit while the same command keeps running. */
 const PROBE_AFTER_MS_MAX = 1_000
 const PROBE_TIMEOUT = { timeout: 2_000 }
-/** A longer cycle is broken only when its asks time out. */
+/** The longest cycle that probes can detect. A longer cycle is broken only when its asks time out. */
 const CYCLE_LENGTH_MAX = 64
 
 /** A command's token, and the names of the entities on the path to that command. */
@@ -96,8 +96,8 @@ export function senderOf(method: string): Command | undefined {
 }
 
 /**
- * Tracks the commands of one entity that others may wait for. Owned by the entity, which creates it only if it is not reentrant, or when
- * it is asked by a tracked command.
+ * Tracks those commands of one entity that other commands may wait for. Owned by the entity, which creates this tracker only if the entity
+ * is not reentrant or is asked by a tracked command.
  *
  * Invariant: while `#waiting` is not empty and the entity is not reentrant, `#alarm` is set or a probe is in flight.
  */
@@ -126,7 +126,7 @@ export class Deadlocks {
     if (!this.#isReentrant) this.#probeLater(PROBE_AFTER_MS)
   }
 
-  /** A timer or a hook has no ask, and counts as running until the next command begins. */
+  /** Starts tracking the current command. A timer or hook has no ask, so it counts as running until the next command begins. */
   beginCommand(): Command | undefined {
     const ask = this.#cellOf()?.current?.ask ?? 0
     const sender = this.#waiting.get(ask)

@@ -15,7 +15,7 @@ import type { Message } from './routing/messages.js'
 import type { Entry } from './storage/entry.js'
 import { madeDue, packChanges, RUN_METHOD } from './storage/reminder-set.js'
 
-/** An entity that answers no message for this long is killed. Its handlers may be waiting for the deletion, or for a later message. */
+/** A deletion kills an entity that answers no message for this long, since its handlers may be waiting for the deletion or a later message. */
 const STALLED_MS = 10_000
 const OUTAGE_PAUSE_MS = 100
 
@@ -82,7 +82,7 @@ export class Deletions {
     const { kernel, store } = this.#shard
     const { open } = entity
     deletion.alarm = kernel.setAlarm(STALLED_MS, async () => {
-      // Handlers that are waiting for the log are not stalled.
+      // Wait for the log first, so that handlers that are only waiting for a write do not count as stalled.
       await store.settled()
       if (deletion.step !== 'passivating' || this.#shard.isClosing) return
       this.#watch(deletion, entity)
@@ -97,7 +97,7 @@ export class Deletions {
     deletion.alarm?.cancel()
     const isRun = message.method === RUN_METHOD
     let unloadable: unknown
-    // The state is loaded only to detect a duplicate. A failure is tolerated, because an entity may be deleted for being unloadable.
+    // Load the state only to detect a duplicate. Tolerate a failure, since an unloadable state may be the very reason for the deletion.
     try {
       await shard.store.entries.loadGuarded(entry)
     } catch (error) {

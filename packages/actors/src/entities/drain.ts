@@ -1,6 +1,6 @@
 import type { KernelParts } from '../system/kernel/parts.js'
 
-/** The unfinished messages of a draining shard: some from before the drain (`earlier`), only newer ones (`later`), or none. */
+/** Which messages a draining shard has yet to finish: some from before the drain (`earlier`), only newer ones (`later`), or none. */
 export type OpenWork = 'earlier' | 'later' | 'none'
 
 export interface Drainable {
@@ -10,7 +10,7 @@ export interface Drainable {
 
 /** The time limit for a drain. It is less than the 10 s after which a stop is forced. */
 const DRAIN_MS_MAX = 8_000
-/** How long to wait for messages that arrived during the drain. The wait is short, because under load there are always more of them. */
+/** How long to wait for messages that arrived during the drain. The wait is short, because under load such messages never stop arriving. */
 const LATER_MS_MAX = 500
 const POLL_MS = 10
 

@@ -36,8 +36,8 @@ export type EntitiesOptions<Args = unknown> = {
    */
   keepBytes?: number | undefined
   /**
-   * For how many milliseconds a deleted entity remembers the subscription records that it has handled. After that it is removed completely,
-   * and would handle those records again if their group were reset. Default: forever.
+   * How long, in milliseconds, a deleted entity remembers the subscription records that it has handled. After that it is removed
+   * completely, and would handle those records again if their group were reset. Default: forever.
    */
   keepDeletedMs?: number | undefined
   /** What happens when an entity fails. A stopped entity is activated again by its next message. */

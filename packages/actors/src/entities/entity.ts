@@ -157,7 +157,7 @@ export class Entity implements JournalStore, Guarded {
 
   retire(): void {
     this.#isRetiring = true
-    // Deferred, because the kernel may be in the middle of handling an answer.
+    // Passivate in a microtask, because the kernel may be in the middle of handling an answer.
     if (this.#open === 0) queueMicrotask(() => this.passivate())
   }
 
@@ -497,7 +497,7 @@ export class Entity implements JournalStore, Guarded {
 
   #refuseEvents(error: unknown): Error {
     this.#refusal = toError(error)
-    // Count it as a refusal, since a bad message argument is the usual cause. A timer or hook would just fail again.
+    // If a message is running, count this error as a refusal, since its argument is the usual cause. A timer or hook would fail again.
     if (this.#open > 0 && this.#cell?.state === RUNNING) this.onRefused()
     return this.#refusal
   }

@@ -77,7 +77,7 @@ function positionHeaders(source: string, { offset, epoch, timeMs, latestMs }: So
   return epoch === undefined ? { source, offset } : { source, offset, epoch, timeMs: latestMs ?? timeMs }
 }
 
-/** Also compares the decoded events, because a migrated event may order its properties differently than the handler does. */
+/** Compares the bytes, then the decoded events, because a migration may produce the same properties in a different order. */
 function isSame(one: Uint8Array, other: Uint8Array): boolean {
   return Buffer.compare(one, other) === 0 || isDeepEqual(unpack(one), unpack(other))
 }

@@ -29,7 +29,7 @@ const supervision = { restartsMax: Number.POSITIVE_INFINITY, pauseMsMax: 1_000 }
 export class EntityTypes {
   readonly #walrus: Walrus
   readonly #kernel: Kernel
-  /** Keyed by topic name and creation time. All calls share these routes, so that a thread's messages keep their order. */
+  /** Keyed by topic name and creation time. All calls share these routes, so that a thread's messages stay in order. */
   readonly #routes = new Map<string, Routes>()
   /** Runners in this thread, whose entities may send through these routes. */
   readonly #ownRunners = new Set<RunnerRef>()
@@ -41,7 +41,7 @@ export class EntityTypes {
     this.#kernel = kernel
   }
 
-  /** See `Walrus.entities`. Runners are named, so a process starts each only once, however often this is called. */
+  /** See `Walrus.entities`. Runners are named, so a process starts each runner only once, no matter how often this is called. */
   async open(definition: unknown, given: EntitiesOptions): Promise<Senders> {
     const walrus = this.#walrus
     const settings = checkEntitiesOptions(given)

@@ -32,7 +32,7 @@ export class Passivation {
   #sweeps = 0
   /** A counter that serves as the clock for `touchedAt`. */
   #touches = 0
-  /** Whether each message moves its entity to the end of the list. This causes CPU cache misses, and is needed only for `awakeMax`. */
+  /** Whether each message moves its entity to the end of the list. Moving causes CPU cache misses, and is needed only for `awakeMax`. */
   #isSorted = false
   #alarm: Alarm | undefined
 
@@ -91,7 +91,7 @@ export class Passivation {
     this.#isSorted = true
   }
 
-  /** An entity with work in flight is not idle, however long ago its message arrived. */
+  /** Passivates the least recently used entity. If it has work in flight, it is marked as recently used instead. */
   #tryOldest(): void {
     const oldest = this.#oldest!
     if (oldest.isBusy) return this.touch(oldest)

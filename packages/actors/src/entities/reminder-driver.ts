@@ -34,7 +34,7 @@ export class ReminderDriver {
       if (byMs > SKEW_MS_MAX) this.#shard.store.entries.due.bringForward(byMs)
     },
   )
-  /** The number of firings in flight. Limited by `awakeMax`, because each keeps its entity active. */
+  /** The number of firings in flight. It is limited to `awakeMax`, because each firing keeps its entity active. */
   #running = 0
   #isChecking = false
   #isClosed = false

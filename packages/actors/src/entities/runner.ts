@@ -76,7 +76,7 @@ class Runner {
   /** By partition. */
   readonly #uncommitted = new Map<number, InboxCursor>()
   #member: Promise<Member> | undefined
-  /** The code of the last failed commit that was reported. */
+  /** The error code of the last commit failure that was reported. */
   #commitFailure: string | undefined
   #mayOpen = false
   #isOver = false
@@ -176,8 +176,8 @@ class Runner {
   }
 
   /**
-   * Gives up the entities because a newer version has written them. In a cluster this thread can still send messages, as a rolling upgrade
-   * requires. On one host this is a rollback, so a pending `open` fails.
+   * Stops running the entities because a newer version has written their data. In a cluster this thread can still send messages, as a
+   * rolling upgrade requires. On a single host this situation means a rollback, so a pending `open` fails.
    */
   #supersede(error: Error): void {
     const { name, isShared } = this.#kind.log

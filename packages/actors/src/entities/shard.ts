@@ -98,14 +98,14 @@ class Shard implements MessageRouter, ShardContext, Drainable {
     })
     this.#passivation = new Passivation(kernel, kind.settings, () => this.store.entries.closeFiles())
     const setUp = setUpJournaled(kind.options, ({ name }) => this.store.entries.entryOf(name).holder as Entity)
-    // No limit, because waiting handlers must not block the messages that they wait for. The entity limits their total size instead.
+    // Allow any number of concurrent handlers, so that none blocks a message that it is waiting for. The entity limits their total size.
     const overlapMax = Number.POSITIVE_INFINITY
     this.#definition = defineActor<object, unknown>(setUp, {
       reentrant: kind.options.reentrant ?? true,
       overlapMax,
       children: kind.options.children,
     })
-    // Tracing reveals which inbox messages are sent by entities.
+    // Turn tracing on, because it reveals which inbox messages are sent by entities.
     if (kind.log.isShared) tracing.isOn = true
     const { supervision } = kind.settings
     this.#options = fillOptions({ supervision, mailbox: { bytes: ENTITY_MAILBOX_BYTES } }, OPTIONS_OF_DEFINITIONS)
@@ -242,7 +242,7 @@ class Shard implements MessageRouter, ShardContext, Drainable {
     this.take(message)
   }
 
-  /** Announces the epoch to senders. One queued announcement is enough for all messages read so far, as it is appended after them. */
+  /** Announces the epoch to senders. One queued announcement covers all messages read so far, because it is appended after they were read. */
   #announceEpoch(): void {
     if (this.#isAnnouncing) return
     this.#isAnnouncing = true

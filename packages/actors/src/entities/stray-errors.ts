@@ -20,7 +20,7 @@ export function catchStrayErrors(context: { readonly signal: AbortSignal }, topi
   const { cell } = parts
   kernel = parts.kernel
   relayWarnings()
-  // The previous thread may have died of an error that tracing would have attributed to an entity.
+  // Turn tracing on after a restart, in case the previous thread died of an error that tracing would have attributed to an entity.
   if (cell.restarts > 0) tracing.isOn = true
   if (runners.size === 0) process.on('uncaughtException', onUncaught)
   runners.set(cell, topic)
@@ -43,7 +43,7 @@ function topicNames(): string {
 
 /** Node calls this in the async context of the error, including for unhandled rejections. */
 function onUncaught(error: Error, origin: NodeJS.UncaughtExceptionOrigin): void {
-  // The application handles such errors itself.
+  // If the application has its own listener, leave the error to it.
   if (process.listenerCount('uncaughtException') > 1) return
   if (isOwnFault(error)) throw error
   const incarnation = traces.getStore()?.incarnation
@@ -59,7 +59,7 @@ function onUncaught(error: Error, origin: NodeJS.UncaughtExceptionOrigin): void 
   } else throw error
 }
 
-/** After one of Walrus's own assertions has failed, the thread's state cannot be trusted. */
+/** Whether one of Walrus's own assertions has failed, in which case the thread's state cannot be trusted. */
 function isOwnFault(error: unknown): boolean {
   return isError(error) && error.message.startsWith('invariant broken')
 }

@@ -1,6 +1,6 @@
 /** Waits until all earlier decisions are durable. Exactly one of the two methods is called, once. */
 export interface Waiter<State> {
-  /** `state` is the state at the time it began to wait. Must not throw. */
+  /** `state` is the state at the time when this waiter began to wait. Must not throw. */
   release(state: State): void
   fail(error: Error): void
 }
@@ -24,7 +24,7 @@ export interface Applier<State, Event> {
 
 /** The events of one command, which are appended atomically. */
 export class Commit<State, Event> {
-  /** Undefined while it has only waiters. */
+  /** Undefined while the commit has waiters but no events. */
   events: Event[] | undefined
   /** The outcome of its append. Undefined while the append is in flight. */
   outcome: true | Error | undefined
@@ -153,7 +153,7 @@ export class Commits<State, Event> {
   }
 
   /**
-   * Records the outcome of an append. Returns the error if this call causes the failure, after which the state may include events that were
+   * Records the outcome of an append. Returns the error only for the first failure, after which the state may include events that were
    * never stored.
    */
   settle(commit: Commit<State, Event>, error?: Error): Error | undefined {

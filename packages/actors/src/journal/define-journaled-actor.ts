@@ -7,10 +7,9 @@ import type { AnyOptions, JournaledOptions } from './journaled-options.js'
 import { OwnJournal } from './own-journal.js'
 
 /**
- * Defines an event-sourced actor, whose state is stored in the log. Its commands persist events. Its state is the latest
- * snapshot plus all later events, so it survives a crash. Commands do not wait for the disk, but each is answered only when
- * all events up to it are durable. If an append fails, the actor restarts from the state in the log. Requires `loop:
- * 'evented'`.
+ * Defines an event-sourced actor, whose state is stored in the log. Its commands persist events. Its state is the latest snapshot plus all
+ * later events, so it survives a crash. Commands do not wait for the disk, but a command is answered only when its own events and all
+ * earlier ones are durable. If an append fails, the actor restarts from the state in the log. Requires `loop: 'evented'`.
  */
 export function defineJournaledActor<P extends object, State, Event, Args = undefined>(
   options: JournaledOptions<P, State, Event, Args> & Pick<ActorOptions, 'children'>,

@@ -159,7 +159,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     self: unknown,
     args: unknown[],
   ): unknown {
-    // Tracing identifies the message for which a handler persists events after an `await`.
+    // Turn tracing on, so that events persisted after an `await` can be attributed to their message.
     if (cause !== undefined || command !== undefined) tracing.isOn = true
     return tracing.isOn
       ? traces.run({ incarnation: this, cause, command }, Reflect.apply, code, self, args)
@@ -176,8 +176,8 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
   }
 
   /**
-   * Reruns a handler whose events are already stored, to recover an answer that was lost in a crash. The handler sees the state of that
-   * time, and the events that it persists synchronously are not appended. It continues only if they match the stored events.
+   * Reruns a handler whose events are already stored, to recover an answer that was lost in a crash. The handler sees the same state as in
+   * its first run. The events that it persists synchronously are not appended, and it may continue only if they match the stored events.
    */
   #runForAnswer(code: Handler, self: unknown, args: unknown[], cause: Cause, unanswered: Unanswered): unknown {
     const present = this.#commits
@@ -189,7 +189,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
       result = this.#within(cause, this.#store.beginCommand?.(), code, self, args)
       unanswered.isFound = true
     } catch {
-      // The first run did not throw, so this run cannot reproduce its answer.
+      // Ignore the error. The first run did not throw, so this run has diverged and cannot recover the answer.
     }
     this.#commits = present
     const commit = past.end()
@@ -303,7 +303,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     } catch (error) {
       return LaterAnswer.refuse(answer, error, this.#failIfUnhandled())
     }
-    // A value derived from `state()` may reveal events that are not durable yet, and a pending promise may still call `state()`.
+    // Delay the answer if it may reveal events that are not durable yet: `state()` was called, or a pending promise may still call it.
     if (stateReads === this.#stateReads && !isThenable(value)) LaterAnswer.fulfill(answer, value)
     else LaterAnswer.follow(answer, this.#resolveDurably(value), this.#failIfUnhandled())
   }
@@ -329,7 +329,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     if (!this.#endIfFenced(failure)) this.#context.fail(failure, 'restart')
   }
 
-  /** A fenced actor must stop, because a restart would take the journal back. */
+  /** Stops the actor if it was fenced, because a restart would take the journal back from its new owner. */
   #endIfFenced(error: Error): boolean {
     const isFenced = (error as Partial<WalrusError>).code === 'PRODUCER_FENCED'
     if (isFenced) this.#context.fail(error, 'stop')
@@ -456,7 +456,7 @@ function closing(incarnation: Incarnation, hook: string, why: unknown): Promise<
 
 let endedError: WalrusError | undefined
 
-/** Returns a shared instance, because a stack would be useless and would take longer than the rest of a stop. */
+/** Returns a shared error, because a stack trace would be useless, and capturing it would take longer than the rest of the stop. */
 function ended(): WalrusError {
   endedError ??= new WalrusError('ACTOR_STOPPED', 'the actor ended before its events were durable')
   return endedError

@@ -23,7 +23,7 @@ export interface JournalOptions extends Pick<TopicOptions, 'segmentBytes' | 'seg
 const SNAPSHOT_HEADERS = Object.freeze({ kind: 'snapshot' })
 /** Leaves room for the rest of the record. */
 const SNAPSHOT_BYTES_MAX = RECORD_BYTES_MAX - 1024
-/** How many offsets are searched for the last record. In a cluster, each opening of the producer uses an offset without a record. */
+/** How many offsets to search for the last record. In a cluster, opening the producer consumes an offset without writing a record. */
 const TAIL_OFFSETS = 16
 
 /**
@@ -137,7 +137,7 @@ export class JournalLog {
   async *#read(from: number): AsyncGenerator<Iterable<JournalRecord>, void, undefined> {
     const { id } = this.#producer
     for await (const batch of this.#topic.read({ from, partition: 0 })) {
-      // Recovery detects a gap by its missing offsets.
+      // Skip gap markers. Recovery detects a gap from the missing offsets.
       if (batch.gap !== undefined) continue
       if (batch.producerId !== id) throw foreign(this.name, batch.baseOffset)
       yield recordsOf(batch, batch.sequenceShift)

@@ -7,7 +7,7 @@ export interface JournalStore {
   readonly reminders?: ReminderStore | undefined
   /** Implemented only by entities. */
   useReminders?(): ReminderStore
-  /** Returns the state with all durable events. Called once per incarnation, before any other method. */
+  /** Returns the state after all durable events. Called once per incarnation, before any other method. */
   recover(): Recovery | Promise<Recovery>
   /** Calls the user's `apply`, and adds the event's location to errors. `ahead` counts the earlier events that are not appended yet. */
   apply(state: unknown, event: unknown, ahead: number): unknown
@@ -33,13 +33,13 @@ export interface Decision {
   /** The state after the events. */
   readonly state: unknown
   readonly cause: Cause | undefined
-  /** Whether they were persisted before the handler's first `await`. */
+  /** Whether the events were persisted before the handler's first `await`. */
   readonly isAtOnce: boolean
   /** Called once, and never synchronously from `append`. Without an error, the events are durable. */
   settle(error: Error | undefined): void
 }
 
-/** A message that may be redelivered but must be handled only once, so its events identify it. */
+/** A message that may be redelivered but must be handled only once. Its events therefore record which message caused them. */
 export interface Cause {
   readonly store: JournalStore
   /** Whether the message has been answered or refused. Events that are persisted after that do not belong to it. */

@@ -4,14 +4,14 @@ import type { JournalOptions } from './journal-log.js'
 import type { Reminders } from './reminders.js'
 import type { Migrations } from './versions.js'
 
-/** The journal, as the commands of a journaled actor use it. Its functions need no `this`. */
+/** The journal API that a journaled actor's commands use. Its functions can be called without `this`. */
 export interface Journal<State, Event> {
   /** The state after all events persisted so far, durable or not. Do not modify it. */
   state(): State
   /**
-   * Applies and appends an event, or an array of events atomically. Once they and all earlier events are durable, calls `then`
-   * with the state after them, and resolves to its result. Notify other actors in `then`. All events that a handler persists
-   * before its first `await` form one batch. If `apply` throws, so does this, and nothing is appended.
+   * Applies and appends an event, or an array of events atomically. Once they and all earlier events are durable, calls `then` with the
+   * resulting state, and resolves to what `then` returns. Notify other actors in `then`. All events that a handler persists before its
+   * first `await` form one batch. If `apply` throws, `persist` throws too, and nothing is appended.
    */
   persist(event: Event | readonly Event[]): Promise<void>
   persist<Answer>(event: Event | readonly Event[], then: (state: State) => Answer): Promise<Awaited<Answer>>

@@ -14,7 +14,7 @@ const SNAPSHOT_EVERY = 1_000
 /** The first search for the newest snapshot covers one snapshot interval plus this many records. */
 const WINDOW_RECORDS = 256
 
-/** Failed trims are reported only after this long without a success, because a failover or a lagging replica makes some fail. */
+/** Trim failures are reported only after this long without a success, because some are expected during a failover or while a replica lags. */
 const FAILED_TRIMS_MS = 60_000
 
 /** The journal of an actor with its own topic, in which snapshots are stored among the events. Serves one incarnation. */
@@ -109,7 +109,7 @@ export class OwnJournal implements JournalStore {
         // If the trim fails, the next snapshot retries it.
         if (offset - kept > 0) void this.#trim(log, offset - kept)
       },
-      // The actor continues without the snapshot. If the log is not writable, its next event fails.
+      // Ignore a failed snapshot: the actor can continue without it. If the log is not writable, the next event will fail.
       ignore,
     )
   }
@@ -151,7 +151,7 @@ export class OwnJournal implements JournalStore {
     return JournalLog.open(this.#context.walrus, { ...given, topic }, this.#options)
   }
 
-  /** A restart cannot fix the name, so the actor stops immediately, and its messages are refused with the reason. */
+  /** Stops the actor if the topic name is invalid, because a restart cannot fix that. Its messages are refused with the reason. */
   #checkTopic(topic: string): void {
     try {
       checkName('topic', topic)

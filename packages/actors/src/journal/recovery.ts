@@ -4,7 +4,7 @@ import { migrationError } from './versions.js'
 /** A record of a journal: an event, or a snapshot that includes all earlier events. */
 export interface JournalRecord {
   readonly offset: number
-  /** The number of records before it in the journal. Defaults to the offset. */
+  /** The number of earlier records in the journal. Defaults to the offset. */
   readonly sequence?: number
   readonly isSnapshot: boolean
   /** The version of the definition that wrote it. Default: 1. */
@@ -18,7 +18,7 @@ export interface JournalRecords {
   /** The first offset, and the offset after the last record. */
   readonly first: number
   readonly next: number
-  /** The number of records ever appended. In a cluster there are more offsets, because each opening of the producer uses one. */
+  /** The number of records ever appended. In a cluster the offset is higher, because opening the producer consumes an offset each time. */
   readonly sequenceNext?: number
   /** Reads from an offset to the end. A record is valid only until the next batch is read. */
   read(from: number): AsyncIterable<Iterable<JournalRecord>>

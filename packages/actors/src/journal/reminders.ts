@@ -17,7 +17,7 @@ export interface ReminderOptions {
   everyMs?: number | undefined
 }
 
-/** The reminders of an entity, as its commands use them. Its functions need no `this`. */
+/** The reminder API that an entity's commands use. Its functions can be called without `this`. */
 export interface Reminders<P> {
   /**
    * Stores a message that the entity receives when it is due, even if the entity is passivated or its process has crashed by then:

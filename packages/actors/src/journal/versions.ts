@@ -7,7 +7,7 @@ import { isPromise, WalrusError } from '@walrus-log/core'
  * synchronous. They are called as records are read, and never for records of the current version.
  */
 export interface Migrations<Event = unknown> {
-  /** Returns the state, or what `snapshot` would return for it. `from` is the version that stored it. */
+  /** Returns the migrated state, in the form that `snapshot` returns if one is defined. `from` is the version that stored it. */
   // biome-ignore lint/suspicious/noExplicitAny: only the caller knows the types of its earlier versions
   state(stored: any, from: number): unknown
   /** Returns the event in the format that `apply` expects. `from` is the version that stored it. */
@@ -48,7 +48,7 @@ export function isNewerVersion(error: unknown): boolean {
   return code === 'FORMAT_VERSION' && field === 'version'
 }
 
-/** Converts a stored state or event to the definition's version. Throws if it is newer, or if its migration fails. */
+/** Converts a stored state or event to the definition's version. Throws if the stored version is newer, or if the migration fails. */
 export function migrated(options: Versioned, what: 'state' | 'event', value: unknown, from: number): unknown {
   const { version = 1, migrate } = options
   if (from === version) return value
@@ -68,7 +68,7 @@ export function migrated(options: Versioned, what: 'state' | 'event', value: unk
     result.catch(() => {})
     throw fails('returned a promise, but must be synchronous')
   }
-  // Usually a `switch` lacks the case for this version.
+  // An undefined result usually means that the migration's `switch` has no case for this version.
   if (result === undefined && value !== undefined) throw fails('returned undefined')
   return result
 }

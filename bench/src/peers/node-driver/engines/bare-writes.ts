@@ -20,7 +20,7 @@ export const engine: Engine = {
       if (durability === 'each') fdatasyncSync(file)
     }
 
-    /** Writes one buffer repeatedly. The buffer repeats the full set of values as often as the depth and `WRITE_BYTES` allow. */
+    /** Fills one buffer with as many copies of the full set of values as the depth and `WRITE_BYTES` allow, and writes it repeatedly. */
     function produceRepeated(source: Source): void {
       const values = source.takeMany(VALUES)
       const once = Buffer.concat(values)

@@ -15,7 +15,7 @@ type ParserClass = new (options: {
   returnError(error: Error): void
 }) => Parser
 
-/** A socket write has at most `WRITE_RECORDS` commands, and at most depth / `WRITE_SHARE`, so that the pipeline never runs empty. */
+/** Each socket write holds at most min(`WRITE_RECORDS`, depth / `WRITE_SHARE`) commands, so that the pipeline never runs empty. */
 const WRITE_RECORDS = 100
 const WRITE_SHARE = 10
 const READ_RECORDS = 1000

@@ -14,7 +14,7 @@ interface SonicBoom extends EventEmitter {
 }
 type SonicBoomClass = new (options: Record<string, unknown>) => SonicBoom
 
-/** The write size. sonic-boom recommends a few KiB for throughput, but larger writes are faster. */
+/** The size of each write. sonic-boom recommends a few KiB for throughput, but larger writes are faster. */
 const WRITE_BYTES = 64 * 1024
 const WRITE_BYTES_MAX = 1024 * 1024
 /** The write size when fsync is on. It is larger than all records in flight together, so that one write and one sync cover them all. */

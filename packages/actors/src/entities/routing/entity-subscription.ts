@@ -112,7 +112,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
       name,
       signal: this.#stopping.signal,
     })
-    // In a cluster the entity's shard counts the crashes.
+    // In a cluster, crashes are counted by the entity's shard, so mark this handler as a mere relay.
     if (topic.parts.client.isForwarded) markAsRelay(this.#deliver)
     const removeAbortListener = signal && whenAborted(signal, () => void this.stop())
     this.ended = this.#consumer
@@ -170,7 +170,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     // Filled lazily, because the topic may gain partitions.
     this.#sources[partition] ??= `${this.group} ${this.#topic.name}/${partition} ${this.#topic.config.createdMs}`
     this.#latestMs[partition] ??= 0
-    // Capped at the current time, so that one record with a future timestamp cannot hide new records from all keys.
+    // Cap the timestamp at the current time. Otherwise one record dated in the future could make all keys ignore new records.
     if (timestamp > this.#latestMs[partition]) this.#latestMs[partition] = Math.min(timestamp, Date.now())
     const mark: Mark = [this.#sources[partition], offset, record.leaseEpoch, timestamp]
     if (this.#latestMs[partition] > timestamp) mark.push(this.#latestMs[partition])
@@ -185,7 +185,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
   }
 }
 
-/** Retries a record forever, unless it crashes its process or thread. In that case each attempt would also take down the other keys. */
+/** Retries a record forever, unless it crashes its process or thread, because retrying such a record would keep taking down the other keys. */
 function defaultPause(hasDeadLetters: boolean): RetryPause {
   return (attempt, error) => {
     const endsThread = hasDeadLetters && attempt > 1 && cutOffBy(error) === 'thread'

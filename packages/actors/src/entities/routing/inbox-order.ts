@@ -13,7 +13,7 @@ export class InboxOrder {
   /** The previous generation of `#last`. It is kept because forgetting a busy sender would block its unanswered messages forever. */
   #older: Map<number, number> | undefined
 
-  /** Returns false for a duplicate, or if the predecessor of the message is missing. In that case the sender will resend them in order. */
+  /** Returns false for a duplicate, or if the message's predecessor is missing. In the latter case the sender will resend both in order. */
   admits({ sender, call, after }: InboxHeaders): boolean {
     // Earlier releases do not identify the sender, and append a message only once per epoch.
     if (sender === undefined) return true

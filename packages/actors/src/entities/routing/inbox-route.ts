@@ -18,11 +18,11 @@ class InboxCall extends Call implements LocalRecord {
   isNested = false
   /** The number of appends that may have stored this call. */
   appends = 0
-  /** The epoch of its last append, unless that append definitely failed. */
+  /** The epoch of this call's last append, unless that append definitely failed. */
   sentIn: number | undefined
-  /** Whether it is a subscription's record. */
+  /** Whether this call delivers a subscription's record. */
   isRecord = false
-  /** The epoch in which it was handed to a shard in this thread. */
+  /** The epoch in which this call was handed to a shard in this thread. */
   handedIn: number | undefined
 
   onStored(): void {
@@ -46,7 +46,7 @@ export class InboxRoute extends Route {
   readonly #id: string
   /** By number, in send order. */
   readonly #calls = new Map<number, InboxCall>()
-  /** Open calls by key, excluding subscription records. Counting slows down asks, so it starts only once a record could skip the inbox. */
+  /** Open calls by key, excluding subscription records. Counting slows down asks, so it begins with the first record that could skip the inbox. */
   #othersByKey: Map<string, number> | undefined
   #writer: SharedWriter | undefined
   #epoch = -1
@@ -116,7 +116,7 @@ export class InboxRoute extends Route {
     const epoch = this.#epoch
     if (this.#isBroken || (call.sentIn === epoch && !this.#mayRepeat)) return
     const headers: InboxHeaders = { epoch, call: call.number, sender: this.#sender }
-    // Name the preceding call only if other calls are still open.
+    // Set `after` to the preceding call only if other calls are still open.
     if (this.#appendedLast !== undefined && this.#calls.size > 1) headers.after = this.#appendedLast
     if (call.isNested) headers.isNested = true
     if (call.origin !== undefined) Object.assign(headers, call.origin)
@@ -242,7 +242,7 @@ export class InboxRoute extends Route {
     else this.kernel.asks.resolve(call.ask, record.value)
   }
 
-  /** Refuses the call. A plain denial means that nothing was done, so report an unknown outcome if the message may be in the inbox. */
+  /** Refuses the call. If the message may already be in the inbox, reports an unknown outcome, since a denial implies that nothing was done. */
   #deny({ ask, appends }: InboxCall, denial: WalrusError): void {
     this.kernel.asks.reject(ask, appends > 0 ? deniedInDoubt('the message', denial) : denial)
   }

@@ -92,7 +92,7 @@ export class KeyRef implements EntityRef<object> {
       resolve: () => {},
       reject: (error) => {
         const { code, field } = error as Partial<WalrusError>
-        // Do not count these as dead letters. The entity's thread counts unknown messages, and an answer error means the handler ran.
+        // Skip these errors: the entity's thread already counts unknown messages, and an answer error means that the handler ran.
         if (code === 'UNKNOWN_MESSAGE' || field === 'answer') return
         const { topic, routes } = this.#senders
         routes.kernel.deadLetters.add('stopped', method)

@@ -23,7 +23,7 @@ export class LocalAnswers {
     const { thread, outbox } = this.#kernel
     try {
       if (envelope.from === thread) return this.#add(envelope, message.batchIndex, outbox.copy([value]).args[0])
-      // Send this answer immediately and separately, because sending copies the value and may fail.
+      // Send this answer immediately and on its own, because its value has to be copied now and the copy may fail.
       this.#send()
       outbox.answer(envelope.from, envelope.ask, [message.batchIndex, value] satisfies Outcomes)
     } catch (cause) {

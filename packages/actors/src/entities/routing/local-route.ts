@@ -104,7 +104,7 @@ export class LocalRoute extends Route {
     ownBytes: number | undefined,
   ): Call {
     const call = new LocalCall(this, asker)
-    // An argument that cannot be sent must fail here, instead of failing its whole batch.
+    // Check the arguments now, so that one that cannot be sent fails only this call and not its whole batch.
     const isOwn = ownBytes !== undefined && areAllPlain(given)
     const bytes = isOwn ? bytesOfCopied(ownBytes) : bytesUnlessCopied(given, isActorRef)
     const copied = bytes < 0 ? this.kernel.outbox.copy(given) : undefined
@@ -116,7 +116,7 @@ export class LocalRoute extends Route {
   }
 
   protected post(call: LocalCall): void {
-    // While there is no shard, calls that have timed out or were aborted would pile up.
+    // Drop calls that have timed out or were aborted. Otherwise they would pile up while there is no shard.
     if (this.#waiting.length > 2 * this.open) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver)
     this.#waiting.push(call)
     if (this.#inFlight === 0 || this.#waiting.length >= BATCH_MAX) this.#sendWaiting()
@@ -155,7 +155,7 @@ export class LocalRoute extends Route {
     }
     const waiting = this.#waiting
     if (waiting.length === 0 || !this.#maySend()) return
-    // A refusal may re-enter this method during the send, and must then find nothing to send.
+    // Clear the queue first, because a refusal may re-enter this method during the send and must find nothing to send.
     this.#waiting = []
     let sent = 0
     while (sent < waiting.length && this.#maySend()) {

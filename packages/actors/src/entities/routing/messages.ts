@@ -25,7 +25,7 @@ export type Mark =
   | [source: string, offset: number, epoch?: number, timeMs?: number, latestMs?: number]
   | undefined
 
-/** A flat list of pairs for some messages of a batch: the index in the batch and the answer, or `~index` and the error. */
+/** The outcomes of some messages of a batch, as a flat list of pairs. Each pair is either `index, answer` or `~index, error`. */
 export type Outcomes = unknown[]
 
 export const BATCH_METHOD = 'take'
@@ -68,7 +68,7 @@ export class Message {
   readonly id: string | undefined
   readonly source: string | undefined
   readonly position: SourcePosition | undefined
-  /** Whether it arrived while the shard was draining. */
+  /** Whether the message arrived while the shard was draining. */
   isLate = false
   trace: TraceHeaders | undefined
   waiter: string | undefined

@@ -8,7 +8,7 @@ import { partitionId } from './local-inbox.js'
 import { LocalRoute } from './local-route.js'
 import type { Route } from './route.js'
 
-/** Closing waits as long as this many messages finish per interval. It thus waits for a backlog, but not for a few slow handlers. */
+/** Closing keeps waiting while at least this many messages finish per interval, so it waits for a backlog but not for a few slow handlers. */
 const DRAIN_PROGRESS = 1_000
 
 /** One thread's routes to the partitions of an entity type. */

@@ -17,7 +17,7 @@ export class Call implements Asker {
   isOver = false
   /** The number of the kernel ask that tracks its deadline. */
   ask = 0
-  /** Its sequence number within the route. */
+  /** The call's sequence number within the route. */
   number = 0
   key = ''
   /** True for a tell and for a subscription's record. */

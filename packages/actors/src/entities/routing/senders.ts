@@ -38,7 +38,7 @@ export class Senders implements Entities<object> {
   }
 
   get(key: string): KeyRef {
-    // A lone surrogate has no UTF-8 encoding, so two different keys could collide.
+    // Reject lone surrogates. They have no UTF-8 encoding, so two different keys could collide.
     if (typeof key !== 'string' || !key.isWellFormed())
       throw invalidOption('key', 'a string without lone surrogates', key, 'get')
     return new KeyRef(this, key)

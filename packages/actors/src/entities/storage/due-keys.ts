@@ -58,7 +58,7 @@ export class DueKeys {
     this.setState(item.id, dueMs)
   }
 
-  /** Moves the key's item to an earlier time, never to a later one. Use it if the key is not loaded and so may have earlier reminders. */
+  /** Moves the key's item to an earlier time, never to a later one. Use this for a key that is not loaded, as it may have earlier reminders. */
   lowerKey(key: string, dueMs: number): void {
     const item = this.#byKey.get(key)
     this.setKey(key, Math.min(dueMs, item === undefined ? dueMs : this.#index.get(item.id)!))

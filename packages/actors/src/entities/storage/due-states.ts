@@ -16,7 +16,7 @@ export function dueMsIn(bytes: Uint8Array, from: number, length: number): number
   const at = from + (bytes[from] === MAP_16 ? 3 : 1)
   if (length <= DUE.length) return Number.POSITIVE_INFINITY
   for (let index = 0; index < DUE.length; index++) if (bytes[at + index] !== DUE[index]) return Number.POSITIVE_INFINITY
-  // A time is packed as an integer only if it is in the first weeks of 1970.
+  // Fall back to a full decode if the time is not a float. Only times in the first weeks of 1970 are packed as integers.
   if (bytes[at + DUE.length] !== FLOAT_64) return (unpack(bytes.subarray(from, from + length)) as StateHeaders).due!
   for (let index = 0; index < 8; index++) scratch.setUint8(index, bytes[at + DUE.length + 1 + index])
   return scratch.getFloat64(0)

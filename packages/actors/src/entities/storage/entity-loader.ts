@@ -43,7 +43,7 @@ export class EntityLoader {
     this.#claimVersion = claimVersion
   }
 
-  /** Sets the entry's `memory`. The entry must not be loading, and must have taken its records from the backlog. */
+  /** Sets the entry's `memory`. The entry must not be loading, and must already have taken its records from the backlog. */
   load(entry: Entry): Promise<void> | undefined {
     if (entry.unreadTo !== undefined)
       return this.#whileLoading(

@@ -82,7 +82,7 @@ export interface SharedWriter {
 /** The exclusive writer of a partition. Its records have consecutive sequences. */
 export interface SoleWriter {
   readonly producerId: number
-  /** The sequence of the first record that it appends. */
+  /** The sequence number of the first record that this writer appends. */
   readonly sequenceFirst: number
   /**
    * Appends after all earlier calls. Resolves in call order, once all records are durable, to the offset after the last record, or to
@@ -117,7 +117,7 @@ export interface StoredRecord {
   readonly timestamp: number
   readonly key: Uint8Array | null
   readonly headers: Record<string, unknown> | null
-  /** Lets a caller copy the headers without decoding and re-encoding them. */
+  /** The encoded headers, which a caller can copy without decoding and re-encoding them. */
   readonly packedHeaders?: Uint8Array | null
   readonly value: unknown
   readonly bytes: Uint8Array | null

@@ -1,4 +1,4 @@
-// The durable part of one entity: its state, and which messages and records it has handled, which makes redelivery safe.
+// The durable part of one entity: its state, and the messages and records that it has handled. Tracking these makes redelivery safe.
 
 import type { AnyOptions } from '../../journal/journaled-options.js'
 import { migrated, type VersionHeaders } from '../../journal/versions.js'
@@ -29,11 +29,11 @@ export type EventHeaders = VersionHeaders & {
 }
 
 export type AnswerHeaders = {
-  /** The epoch of the shard that wrote it. It increases each time the partition is opened. */
+  /** The epoch of the shard that wrote the answer. The epoch increases each time the partition is opened. */
   epoch: number
   /** Set if the answer must be remembered for duplicates. */
   id?: string | undefined
-  /** The number of the inbox message that it answers. */
+  /** The number of the inbox message that this record answers. */
   call?: number | undefined
   /** Set if the value is an error. */
   isRefusal?: true | undefined
@@ -48,7 +48,7 @@ export type StateHeaders = VersionHeaders & {
   done?: Uint8Array
   /**
    * When the first reminder is due, or when a deleted entity expires. If a reminder is failing, this is no later than the time of the
-   * write. It is the first header, so that it can be found without decoding when the partition is opened.
+   * write. This header comes first, so that opening a partition can find it without decoding the others.
    */
   due?: number
   reminders?: Uint8Array
@@ -77,7 +77,7 @@ const BEGUN_MS = 24 * 3_600_000
 const RESENT_ID_MS = 10 * 60_000
 /** Limit on the past states that are embedded in one state record. */
 const PAST_BYTES_MAX = 1024 * 1024
-/** How many ids `idsMs` may keep for messages that failed after storing events. */
+/** Limit on the ids that are kept under `idsMs` for messages that failed after storing events. */
 const FAILED_IDS_MAX = 10_000
 
 /**
@@ -147,8 +147,8 @@ export class EntityState {
   }
 
   /**
-   * Applies a durable deletion, but keeps what is needed to deduplicate subscription records and inbox messages. `inboxMs` is the time of
-   * the deletion if the log is shared: an inbox message with an id is recognized only by that id, and its sender may be about to resend it.
+   * Applies a durable deletion, but keeps what is needed to deduplicate subscription records and inbox messages. If the log is shared,
+   * `inboxMs` is the time of the deletion. Recent ids are then kept, since a resent inbox message with an id is recognized only by that id.
    */
   forget(initial: unknown, inboxMs?: number): void {
     this.state = initial
@@ -207,7 +207,7 @@ export class EntityState {
         this.#sources.set(source, withRecord(marks ?? [], headers as SourcePosition))
     }
     if (id === undefined) return
-    // The id had been forgotten, and the message has since been handled a second time.
+    // If the id still has an answer, it had expired and the message was handled a second time, so drop the old answer.
     if (typeof id === 'string') this.#answers?.delete(id)
     this.#begun ??= new Map()
     const begun = this.#begun.get(id)
@@ -231,7 +231,7 @@ export class EntityState {
     return true
   }
 
-  /** Records that the message failed, so its answer cannot be recomputed. Any events that it stored remain. */
+  /** Records that the message failed, which means that its answer cannot be recomputed. Any events that it stored are kept. */
   noteFailure(id: MessageId, { idsMax, idsMs }: IdLimits): void {
     const begun = this.#begun?.get(id)
     if (begun === undefined) return

@@ -52,7 +52,7 @@ export async function openEntityLog(
     durability: events.config.durability,
   }
   const [states, answers, inbox] = await Promise.all([
-    // Events are trimmed once a state includes them, so states must survive a power failure.
+    // Always sync the states: events are trimmed once a state includes them, so that state must survive a power failure.
     open(`${name}.states`, 'states', { ...small, durability: 'disk', cleanup: 'compact' }),
     open(`${name}.answers`, 'answers', small),
     open(`${name}.inbox`, 'inbox', small),

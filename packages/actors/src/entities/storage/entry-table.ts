@@ -18,7 +18,7 @@ import type { TurnWriter } from './turn-writer.js'
 
 /** How many entities a checkpoint loads and saves at once. Messages are handled between these steps. */
 const SAVES_AT_ONCE = 512
-/** Limits a checkpoint's step size to `replayMax` divided by this number, so that small partitions exercise the same code as large ones. */
+/** A checkpoint step saves at most `replayMax / STEPS_MIN` entities, so that small partitions exercise the same code as large ones. */
 const STEPS_MIN = 16
 
 /** The current position of the partition's store. */
@@ -99,7 +99,7 @@ export class EntryTable {
     return this.#index.due
   }
 
-  /** The key of a state that `due` returned. Undefined if compaction has removed that state. */
+  /** Returns the key for a state number that came from `due`, or undefined if compaction has removed that state. */
   keyOfState(number: number): string | undefined | Promise<string | undefined> {
     const keyOf = (found: FoundRecord<StoredRecord> | undefined) => found && keyText(found.record.key!)
     const found = this.#lookup.get(this.#index.locationOf(number).offset)
@@ -149,7 +149,7 @@ export class EntryTable {
     if (--entry.pins === 0 && entry.holder === undefined) this.release(entry)
   }
 
-  /** Called when the entity has nothing in flight. The entry is dropped once its state is stored; until then it can be reactivated from memory. */
+  /** Called when the entity has nothing in flight. The entry is dropped once its state is stored; until then, a reactivation can reuse it. */
   release(entry: Entry): void {
     entry.holder = undefined
     if (entry.busyReminders !== undefined) {
@@ -167,7 +167,7 @@ export class EntryTable {
     return this.#loader.load(entry)
   }
 
-  /** Like `load`, but under the crash guard. It is for loads that no message triggered, which the next shard would repeat after a crash. */
+  /** Like `load`, but under the crash guard. Use it for loads that no message triggered, since the next shard would repeat them after a crash. */
   loadGuarded(entry: Entry): Promise<void> | undefined {
     if (entry.memory !== undefined || entry.loading !== undefined) return entry.loading
     return this.#progress.guardLoad(entry.key, () => this.load(entry))
@@ -204,11 +204,11 @@ export class EntryTable {
 
   /** If the state cannot be stored, it stays in memory and its events stay in the log. */
   #save(entry: Entry): void {
-    // Entries that could not be saved while the partition was being opened have been unloaded.
+    // An entry has no `memory` if it could not be saved while the partition was being opened, and was therefore unloaded.
     if (this.#progress.failure() !== undefined || entry.memory === undefined) return
     const { keyBytes } = entry
     const { keepDeletedMs } = this.#type.settings
-    // Correct the reminder times before saving. When a partition is opened, only states with a future timestamp are checked.
+    // Correct the reminder times now, because opening a partition checks only states with a future timestamp and would miss this one.
     this.#correctReminders(entry)
     if (entry.memory.isDeleted && keepDeletedMs !== undefined)
       entry.memory.expiresMs ??= thisClock.dateMs() + keepDeletedMs

@@ -22,7 +22,7 @@ export class Entry {
   saves = 0
   /** The number of commands whose events are in flight. */
   appends = 0
-  /** The number of reminder checks and deletions that are using it. A pinned entry is not dropped. */
+  /** The number of reminder checks and deletions that are using this entry. A pinned entry is not dropped. */
   pins = 0
   /** The names of its reminders that are being changed or handled. */
   busyReminders: { has(name: string): boolean } | undefined

@@ -31,7 +31,7 @@ class Slots {
     return slot
   }
 
-  /** Frees a slot, and moves back the keys that a search would no longer reach. */
+  /** Frees a slot, and shifts later keys back if the gap would otherwise hide them from a search. */
   vacate(slot: number): void {
     const { hashes, offsets } = this
     const mask = this.count - 1
@@ -61,8 +61,8 @@ class Slots {
 
 /**
  * Maps each key to the offset of its newest state, without storing the keys: a slot holds a 64-bit hash and the offset. Readers must
- * compare the state's key, because one in 40 million tables of a million keys has a collision. The hash is keyed with a secret, so that an
- * attacker cannot search for collisions. Pure.
+ * compare the state's key, because a table of a million keys has a 1 in 40 million chance of a collision. The hash is keyed with a secret,
+ * so that an attacker cannot search for collisions. Pure.
  *
  * Invariants: `#size <= LOAD_MAX * #slots.count`; keys are placed by linear probing; the offset of a free slot is 0; the first `#queued`
  * slots of `#queue` are newer than `#slots`.
@@ -151,7 +151,7 @@ export function halfSipHash(
   let v1 = secret[1] ^ 0xee
   let v2 = secret[0] ^ 0x6c79_6765
   let v3 = secret[1] ^ 0x7465_6462
-  // One step per input word, where the last word holds the remaining bytes and the length. Then one step per output word.
+  // Run one step per input word, then one per output word. The last input word holds the remaining bytes and the length.
   const words = (length >>> 2) + 1
   for (let step = 0; step < words + 2; step++) {
     const at = from + 4 * step

@@ -97,7 +97,7 @@ export class PartitionStore {
   /** Fences the previous shard, and only then reads what that shard has written. */
   async open(guard?: Guard): Promise<void> {
     const { events, states, answers } = this.#log
-    // Fence the answers first, so that the previous shard cannot reply from a state that this one changes.
+    // Fence the answers topic first, so that the previous shard cannot reply from a state that this shard is changing.
     const taken: SoleWriter[] = []
     this.#writers = taken
     for (const partition of [answers, events, states]) taken.push(await partition.take())
@@ -154,7 +154,7 @@ export class PartitionStore {
       const backlog = this.entries.backlog(this.#services.random)
       for (const record of batch) {
         const { key, offset } = record
-        // A newer shard has acquired the partition and is writing.
+        // Stop at `end`. Any later records come from a newer shard that has acquired the partition.
         if (offset >= end) return moveTo(end)
         moveTo(offset + 1)
         if (what === 'answers') this.#trimmer.answers.add(key, record.bytes, offset + 1)
@@ -172,7 +172,7 @@ export class PartitionStore {
       // The backlog exceeds this limit only if the states were lost.
       if (this.#recordsToReplay() <= 2 * this.#type.settings.replayMax) continue
       await this.#moveCheckpoint()
-      // The remaining entries could not be saved, and more of their records may follow.
+      // Unload the entries that could not be saved, because the replay may still find more records for them.
       this.entries.unloadAll()
     }
     moveTo(end)
@@ -180,7 +180,7 @@ export class PartitionStore {
 
   #noteReplayed(key: Uint8Array, record: StoredRecord, forgotten: Map<string, number>): void {
     const headers: EventHeaders | null = record.headers
-    // The checkpoint's version is not enough: the states may have been deleted, or may be older than the events, as in a backup.
+    // Check each event's version too. The checkpoint may have been deleted with the states, or be older than the events, as in a backup.
     requireKnownVersion(this.#type.options, versionOf(headers), this.#log.events.name)
     if (headers?.reminders === undefined && headers?.deleted === undefined) return
     this.#claimControl()
@@ -194,7 +194,7 @@ export class PartitionStore {
     const version = this.#version?.v
     if (this.#checkpoint.version !== version) {
       this.#checkpoint = { ...this.#checkpoint, version }
-      // A failed append already fails the store.
+      // Ignore the rejection, because a failed append already fails the store.
       this.#claiming = this.#appendCheckpoint()
         .catch(ignore)
         .then(() => {
@@ -328,7 +328,7 @@ export class PartitionStore {
     return this.#eventsEnd - this.#checkpoint.events + this.#answersEnd - this.#checkpoint.answers
   }
 
-  /** Starts a checkpoint if the trimmer needs one, or if half of `replayMax` is used. The other half is for records that arrive meanwhile. */
+  /** Starts a checkpoint if the trimmer needs one, or at half of `replayMax`, which leaves room for records that arrive in the meantime. */
   #maybeMoveCheckpoint(): void {
     if (2 * this.#recordsToReplay() >= this.#type.settings.replayMax || this.#trimmer.wantsCheckpoint)
       this.#moveCheckpointSoon()

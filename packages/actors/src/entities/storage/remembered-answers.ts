@@ -25,7 +25,7 @@ export class RememberedAnswers {
   readonly #entries = new Map<string, StoredAnswer>()
   #bytes = 0
   #oldest: StoredAnswer | undefined
-  /** Reused, because a new iterator would step over all deleted entries again. */
+  /** The iterator is reused, because a new one would have to skip all deleted entries again. */
   #rest: Iterator<StoredAnswer> | undefined
 
   constructor(stored: readonly StoredAnswer[] = []) {
@@ -46,7 +46,7 @@ export class RememberedAnswers {
 
   add(id: string, answer: Uint8Array, limits: IdLimits, timeMs: number): void {
     this.delete(id)
-    // Rounded up, so that no id is forgotten early.
+    // Round the time up, so that no id is forgotten early.
     this.#put([id, answer, limits.idsMs === 0 ? 0 : Math.ceil(timeMs / 1000)])
     this.forgetOld(limits, timeMs)
   }

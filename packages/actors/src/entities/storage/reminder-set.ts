@@ -74,7 +74,7 @@ export const hasCrashed = (reminder: Reminder): boolean => ((reminder[7] ?? 0) &
 
 export const retryPauseMs = (failures: number): number => backoffMs(failures - 1, RETRY_MS, RETRY_MS_MAX)
 
-/** Its approximate stored size. The error is excluded, so that a failure cannot make a later `remind` throw. */
+/** The approximate stored size of a change. The error text is excluded, so that a failure cannot make a later `remind` throw. */
 export function bytesOf(change: ReminderChange | undefined): number {
   return change !== undefined && isReminder(change) ? 32 + change[0].length + change[3].length + change[4].length : 0
 }
@@ -90,7 +90,7 @@ export function newReminder(
   return [name, atMs, everyMs, method, args, undefined, undefined, WITHIN_PERIOD]
 }
 
-/** Removes a handled reminder, or moves it to its first period after now. Missed periods thus collapse into one, and none runs twice. */
+/** Removes a handled reminder or, if it is periodic, moves it to its next future time. Missed periods thus fire only once in total. */
 export function afterSuccess(reminder: Reminder, nowMs: number): ReminderChange {
   const [name, atMs, everyMs, method, args] = reminder
   if (everyMs === 0) return [name]

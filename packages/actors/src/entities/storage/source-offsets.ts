@@ -43,7 +43,7 @@ export function maybeAdvance(marks: readonly SourceMark[], { offset, epoch, time
 export function withRecord(marks: readonly SourceMark[], { offset, epoch, timeMs }: SourcePosition): SourceMark[] {
   const own: SourceMark = [offset, epoch ?? null, timeMs ?? null]
   const newest = marks.at(-1)
-  // A mark without an epoch is not merged, because it would keep covering new records at lower offsets.
+  // Do not merge a record that has an epoch into a mark that has none. The result would keep covering new records at lower offsets.
   const continues = newest !== undefined && offset > newest[0] && (newest[1] !== null || own[1] === null)
   const mark = continues ? merged(newest, own) : own
   if (continues && marks.length === 1) return [mark]

@@ -16,7 +16,7 @@ export interface Position {
 
 /** Where replay starts: the states include everything before it. It is stored in the states topic, so it is never ahead of the states. */
 export interface Checkpoint extends Position {
-  /** The exceptions: keys whose states could not be written since the given earlier checkpoint. */
+  /** Keys that this checkpoint does not cover, because their states could not be written. Each has the position from which to replay it. */
   behind: [key: string, from: Position][]
   /** The newest version of the definition that may have written to the partition. Undefined for version 1. */
   version?: number | undefined
@@ -35,7 +35,7 @@ export interface CrashMarks {
   crashes: [token: number, count: number][]
 }
 
-/** Earlier releases would misread a partition with a version, reminders or deletions. Storing `behind` as `left` makes them fail to open it. */
+/** Renames `behind` to `left` if there is a version, a reminder or a deletion, so that earlier releases fail instead of misreading them. */
 export function encodeCheckpoint({ behind, version, ...rest }: Checkpoint): Uint8Array {
   if (version !== undefined) return encodeValue({ ...rest, version, left: behind })
   return encodeValue(rest.hasControl ? { ...rest, left: behind } : { ...rest, behind })
@@ -67,7 +67,7 @@ export async function readStates(
     if (length > 0 && bytes[at] === CHECKPOINT_KEY[0]) checkpointAt = offset
     else index.noteRead(bytes, at, length, offset, headersLength, hasValue)
   }
-  // Read from offset 0, so that it throws if states were trimmed.
+  // Read from offset 0, so that the read throws if any states were trimmed.
   for await (const batch of states.read(0)) {
     checkpointAt = -1
     const last = batch.visitKeys(visit)
@@ -136,7 +136,7 @@ export function stateRecord(
   plain: StateHeaders,
 ): { headers: StateHeaders; value: Uint8Array | null } {
   const nextMs = memory.reminders?.next()?.dueMs
-  // Due immediately, so that the key is loaded and its failing reminders are counted when the partition is opened.
+  // Make a key with failing reminders due at once, so that opening the partition loads the key and counts them.
   const due = memory.reminders?.failing ? Math.min(nextMs!, thisClock.dateMs()) : nextMs
   const reminders = due === undefined ? undefined : memory.reminders!.pack()
   const { value, done } = memory.store(options, keyBytes + (reminders?.length ?? 0), Date.now())

@@ -1,5 +1,5 @@
-// Deletes entities and makes reminders due without their code. If the partition has a shard, that shard makes the change. In a directory
-// where no thread runs the entity type, the caller appends the control record itself.
+// Deletes entities and makes reminders due, without loading the entities' code. If the partition has a shard, that shard makes the change.
+// In a directory where no thread runs the entity type, the caller appends the control record itself.
 
 import { unlessAborted, WalrusError } from '@walrus-log/core'
 import { versionHeaders } from '../../journal/versions.js'
@@ -19,7 +19,7 @@ import { TurnWriter } from './turn-writer.js'
 
 /** The retry delay while a partition has no shard but is assigned to a member. */
 const RETRY_MS = 20
-/** No state is restored, so no version is too new. */
+/** Accepts data of any version. This is safe because no state is restored here. */
 const ANY_VERSION = { version: Number.POSITIVE_INFINITY }
 
 export async function changeEntity(

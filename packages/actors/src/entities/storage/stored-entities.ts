@@ -1,4 +1,4 @@
-// Reads entities from their topics without their code, and without disturbing the shards that write them. `stored-changes.ts` changes them.
+// Reads entities from their topics without loading their code or disturbing their shards. For changes, see `stored-changes.ts`.
 
 import { checkName, invalidOption, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import { versionOf } from '../../journal/versions.js'
@@ -49,7 +49,7 @@ interface Query {
 const REMINDERS_LIMIT = 100
 /** The maximum number of read attempts. A read is retried if the events that it needs were trimmed after a newer checkpoint. */
 const ATTEMPTS_MAX = 3
-/** Compaction may remove a state before it is read, in favour of a newer one past the end of the read. Each further pass is much shorter. */
+/** Limit on read passes. Another, much shorter pass is needed if compaction replaces an unread state with one past the end of the read. */
 const PASSES_MAX = 4
 
 /** See `Walrus.storedEntities`. */
@@ -74,7 +74,7 @@ export async function openStoredEntities(
   }))
   return storedEntitiesOf(name, partitions, change, (what) => {
     events.parts.client.requireWritable(what)
-    // Check that the topics belong to an entity type, because a change treats them as such. Earlier releases did not set `owner`.
+    // Check that the topics belong to an entity type before changing them. Earlier releases set no `owner`, so also look for an inbox.
     if (events.config.owner === 'events' || names.has(`${name}.inbox`)) return
     const message = `topic ${name} has no entities, because there is no topic ${name}.inbox; name the topic that is passed to walrus.entities`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
@@ -187,7 +187,7 @@ function byUrgency([key, one]: KeyedReminder, [otherKey, other]: KeyedReminder):
 class Found {
   exists = false
   version = 1
-  /** Its state includes the events below this offset. */
+  /** The key's stored state includes the events below this offset. */
   at = 0
   eventCount = 0
   state: StoredValue | undefined

@@ -8,7 +8,7 @@ import type { Checkpoint, Position } from './states.js'
 
 /** Answers and messages are kept this long for slow senders, unless `keepBytes` of newer ones arrive first. */
 const KEEP_MS = 60_000
-/** How many checkpoints large records trigger per `keepBytes`. A higher number would trim more precisely, but write states more often. */
+/** A checkpoint is triggered after every `keepBytes` / this many bytes. A higher number trims more precisely, but writes states more often. */
 const CHECKPOINTS_PER_KEEP = 8
 
 /** Marks the records below `offset` as no longer needed since `timeMs`. `bytes` is the total size of the records below that offset. */
@@ -18,7 +18,7 @@ interface Release {
   readonly bytes: number
 }
 
-/** Delays the trimming of the inbox or of the answers. Pure. */
+/** Delays the trimming of the inbox or the answers topic. Pure. */
 export class TrimDelay {
   readonly #keepBytes: number
   /** Oldest first. */
@@ -71,7 +71,7 @@ export class Trimmer {
   readonly inbox: TrimDelay
   readonly #type: EntityType
   readonly #log: EntityPartition
-  /** The code of the last failure that was reported. */
+  /** The error code of the last failure that was reported. */
   #reported: string | undefined
 
   constructor(type: EntityType, log: EntityPartition) {

@@ -3,7 +3,7 @@ import { toError } from '../../system/kernel/errors.js'
 import type { LogPartition, NewRecords, SoleWriter } from './entity-log.js'
 import { OwnOffsets } from './own-offsets.js'
 
-/** Called with the sequence of the last record once all are durable, or with the error if they may not be. */
+/** Called with the last record's sequence once all records are durable, or with an error if they may not have been stored. */
 export type Appended<Records = NewRecords> = (outcome: number | Error, records: Records) => void
 
 /** This many appends are sent before the turn ends, so that the disk can start working. */

@@ -79,7 +79,7 @@ export class Backpressure {
     return blockForRoom(this.#client, wanted, timeoutMs, this.#requireAccepting)
   }
 
-  /** Wakes the callers of `ready()` if there is room, or if there never will be. */
+  /** Wakes the callers of `ready()` if there is room, or if there never will be any. */
   maybeWakeReady(): void {
     if (this.#ready.length > 0 && (this.#hasRoom || this.#client.isClosed || this.#name?.error !== undefined))
       this.wakeReady()

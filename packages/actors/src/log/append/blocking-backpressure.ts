@@ -38,8 +38,8 @@ export interface WantedRoom {
 }
 
 /**
- * Blocks the calling thread until `wanted` is met. Returns false after `timeoutMs`; `check` may throw to end the wait. An inline writer
- * runs first, or the thread would wait for itself. Throws `WRITER_FAILED` if that writer cannot continue while the thread is blocked.
+ * Blocks the calling thread until `wanted` is met. Returns false after `timeoutMs`; `check` may throw to end the wait. An inline writer is
+ * run first, or else the thread would wait for itself. Throws `WRITER_FAILED` if that writer cannot continue while the thread is blocked.
  */
 export function blockForRoom(
   client: LogClient,
@@ -70,8 +70,8 @@ export function blockForRoom(
 }
 
 /**
- * A blocked thread cannot be notified that its sync thread has died, and cannot restart its inline writer. Throws in
- * both cases.
+ * Throws if the inline writer has failed or a sync seems stuck. While blocked, a thread cannot restart the writer, or be notified that its
+ * sync thread has died.
  */
 function requireInline(inline: InlineTurns, waitedMs: number): void {
   if (inline.turn === undefined)

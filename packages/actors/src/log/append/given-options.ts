@@ -86,7 +86,7 @@ function recordLevel(durability: RecordOptions['durability'], durabilityMax: Dur
   if (durability === 'none' || durability === 'os' || durability === 'disk') return durabilityLevel(durability)
   if (durability === 'store') {
     if (durabilityMax() === 'store') return 0
-    // Visibility depends on the topic's durability, so readers would see the record before it is in the store.
+    // Refuse this option: the topic's durability decides when a record is visible, so readers would see it before it is in the store.
     throw new WalrusError(
       'INVALID_ARGUMENT',
       "durability 'store' cannot be set for one record; set it for the topic, or await walrus.stored() after the append",

@@ -52,7 +52,7 @@ export class PartitionGrowth {
     try {
       await name.resume()
     } catch (error) {
-      // After any other failure, the next send tries again.
+      // Only fencing is permanent. After any other failure, the next send tries again.
       if (systemErrorCode(error) === 'PRODUCER_FENCED') this.#onFenced(error)
     } finally {
       this.#isResuming = false

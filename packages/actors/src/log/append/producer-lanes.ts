@@ -26,7 +26,7 @@ import { RecordWriter } from './record-writer.js'
 interface Owner {
   /** Throws unless the producer accepts records. */
   requireOpen: () => void
-  /** An idempotent producer cannot continue: it was fenced, or the outcome of a batch is unknown. */
+  /** Called when an idempotent producer cannot continue: it was fenced, or the outcome of a batch is unknown. */
   onFenced: (error: unknown) => void
 }
 
@@ -39,9 +39,9 @@ export class ProducerLanes {
   readonly #identity: ProducerIdentity | undefined
   readonly #client: LogClient
   readonly #topic: TopicPlace
-  /** The partition that all records go to, if there is one. */
+  /** The partition that all records go to, if the producer has a fixed one. */
   readonly #fixed: number | undefined
-  /** The producer has a fixed partition, or its topic had only one when the producer was created. */
+  /** True if the producer has a fixed partition, or if its topic had only one partition when the producer was created. */
   readonly #hasOnePartition: boolean
   readonly #owner: Owner
 

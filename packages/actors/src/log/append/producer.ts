@@ -25,12 +25,12 @@ import type { RecordWriter } from './record-writer.js'
  * acknowledgement and returns the offset. Both preserve the order of calls within a partition.
  */
 export class Producer<Value = unknown> implements Waiter, OpenProducer {
-  // The fields that `send` reads come first and are adjacent. With a thousand producers used in turn, each field stored
+  // Declare the fields that `send` reads first, next to each other. When a thousand producers are used in turn, every field that is stored
   // elsewhere costs a cache miss.
   readonly #records: RecordWriter
   /** Set while the producer is closed, fenced, or still opening its `producerId`. Nothing can be sent while it is set. */
   #isBlocked = false
-  /** Once set, no new records are accepted. Otherwise a busy sender would keep the producer open forever. */
+  /** Once this is set, no new records are accepted. Otherwise a busy sender could keep the producer from ever closing. */
   #closing: Promise<void> | undefined
   readonly #client: LogClient
   readonly #lanes: ProducerLanes
@@ -276,8 +276,8 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   }
 
   /**
-   * Resolves when all sent records are acknowledged. Rejects if any record was rejected since the last `flush`;
-   * `error.unacknowledged` is their number.
+   * Resolves when all sent records are acknowledged. Rejects if any record was rejected since the last `flush`; `error.unacknowledged` is
+   * the number of such records.
    */
   async flush(options?: CallOptions): Promise<void> {
     const signal = signalOf(options)
@@ -288,7 +288,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     return new Promise((resolve, reject) => {
       if (this.#isClosed && !this.#lanes.flushes.hasRefusal) return reject(closedError())
       this.#lanes.flushes.add({ resolve, reject, mayRepeat, signal })
-      // Records that were unsettled when the log closed will never be settled.
+      // Do not wait if the log has closed, because the remaining records will never be settled.
       if (this.#isClosed) return this.#lanes.flushes.end()
       this.#records.closeAll()
       this.#client.doorbell.add(this)
@@ -340,7 +340,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
 
   /** Called when the doorbell rings. Settles the appends that have an outcome, and returns whether anything is still waiting. */
   poll(): boolean {
-    // A `send` from within a poll can trigger a nested poll.
+    // Prevent a nested poll, which a `send` from within this poll could trigger.
     if (this.#isPolling) return true
     this.#isPolling = true
     try {
@@ -370,7 +370,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     this.#isBlocked = true
   }
 
-  /** Returns false if the sender only has to wait. Throws if it will never be able to send. */
+  /** Returns false if the producer is only temporarily unable to send. Throws if it will never be able to send. */
   #cannotSend(): false {
     this.#requireAccepting()
     return false
@@ -387,13 +387,13 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     if (this.#lanes.name?.error !== undefined) throw this.#lanes.name.error
   }
 
-  /** Prefers the log's own error if the log is closing, because creating another producer would not help. */
+  /** The error for a closed producer. If the log is closing too, throws the log's error instead, since a new producer would not help. */
   #closedError(): WalrusError {
     this.#client.requireOpen()
     return new WalrusError('CLOSED', 'the producer is closed; create a new one')
   }
 
-  /** The `producerId` has opened or failed to open. Sends or rejects the queued appends. */
+  /** Called when the `producerId` has opened or failed to open. Sends or rejects the queued appends. */
   #begin(): void {
     if (this.#lanes.name!.error !== undefined) return this.#fail(this.#lanes.name!.error)
     if (this.#isClosed) return

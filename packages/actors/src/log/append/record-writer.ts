@@ -26,7 +26,7 @@ export interface RecordWriterOptions {
   takesSequences: boolean
   /** Default: `'disk'`. */
   durabilityMax?: DurabilityMax
-  /** The partition that all records go to, if there is one. */
+  /** The partition that all records go to, if the producer has a fixed one. */
   fixed: number | undefined
   /** The largest batch that the log accepts. */
   batchBytesMax: number
@@ -46,7 +46,7 @@ export class RecordWriter implements OpenBatches {
   readonly #codec: ValueCodec
   /** The lane for all records, if the producer has only one and it is open. */
   #only: PartitionLane | undefined
-  /** Appends are waiting for room, and must not be overtaken. Set by `Backpressure`; stored here because `send` reads it. */
+  /** True while appends are waiting for room, so `send` must not overtake them. Set by `Backpressure`; stored here because `send` reads it. */
   hasQueuedAppends = false
   isCloseDue = false
   isGathered = false
@@ -131,7 +131,7 @@ export class RecordWriter implements OpenBatches {
       this.#options.durabilityMax,
     )
     if (sequence !== undefined) this.keepSequences()
-    // Ingest supplies a sequence for every record, and most of those records still qualify for the fast path.
+    // Try the fast path here too, because `ingest` supplies a sequence for every record, and most of its records are otherwise plain.
     if (sequence !== undefined && this.#only?.isNext(sequence) && codec === CODECS.bytes) {
       const isPlain = key === undefined && headers === undefined && timestamp === undefined && level === 0
       if (isPlain && this.#addPlain(value)) return true
@@ -140,7 +140,7 @@ export class RecordWriter implements OpenBatches {
     const prepared = isNoValue(value, key) ? NO_VALUE : codec.prepare(value, topic)
     const first = this.#choosePartition(key)
     let partition = first
-    // A record without a key may go to any partition, so one full lane does not block the others.
+    // If the lane is full, try the next one. A record without a key may go to any partition.
     do {
       const lane = this.#lane(partition)
       if (this.#putInto(lane, prepared, key, headers, timestamp, level, sequence)) {
@@ -276,7 +276,7 @@ export class RecordWriter implements OpenBatches {
     return partition
   }
 
-  /** If any lane will do, wait for any lane. Otherwise one slow writer would stall the sender. */
+  /** Records which lane to wait for. If the record may go to any partition, any lane counts, so that one slow writer cannot stall the sender. */
   #noteFull(partition: number, key: Uint8Array | undefined): void {
     const isAny = key === undefined && this.#fixed === undefined && this.lanes.length > 1
     this.#fullPartition = isAny ? ANY : partition

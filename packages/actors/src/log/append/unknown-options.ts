@@ -1,6 +1,6 @@
 import type { CallOptions, RecordOptions } from '../shared/options.js'
 
-// Unknown record options are not rejected, because an application may pass a whole record as the options.
+// Unknown record options cause a warning instead of an error, because an application may pass a whole record as the options.
 
 const KNOWN: Record<keyof (RecordOptions & CallOptions), true> = {
   key: true,
@@ -33,7 +33,7 @@ export function warnOfUnknownOptions(options: RecordOptions, topic: string, chec
 }
 
 function unknownNames(options: RecordOptions): string[] {
-  // Non-objects are rejected elsewhere. For a byte array, `Object.keys` would list every index.
+  // Skip non-objects, which are rejected elsewhere, and byte arrays, for which `Object.keys` would list every index.
   if (typeof options !== 'object' || options === null || ArrayBuffer.isView(options)) return []
   try {
     return Object.keys(options).filter((name) => !Object.hasOwn(KNOWN, name))

@@ -1,5 +1,5 @@
-// How every thread learns of partitions that were added to an open topic, without a message: the host links their slots to the topic's
-// last one, and each thread follows the links into its own `TopicPlace`.
+// Tells every thread about partitions that were added to an open topic, without sending messages. The host links the new slots to the
+// topic's last slot, and each thread follows the links to update its own `TopicPlace`.
 
 import path from 'node:path'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'

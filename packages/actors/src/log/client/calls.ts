@@ -14,7 +14,7 @@ export interface TopicSlot {
 export interface TrimRequest extends TopicSlot {
   before: 'end' | number | { timestampMs: number }
   partition?: number
-  /** Only the owner may trim the topic of a journal or of entities. */
+  /** Whether the caller is the journal or entity type that owns the topic. Only the owner may trim such a topic. */
   isOwner?: boolean
 }
 
@@ -40,9 +40,9 @@ export interface TopicStats {
   storedBytes: number
   /** With an object store: the part of `storedBytes` that is on the local disk. */
   localBytes?: number | undefined
-  /** The figures of each partition. */
+  /** Statistics for each partition. */
   partitions: PartitionStats[]
-  /** The number of scheduled records that are not appended yet. Omitted if the log never had any. */
+  /** The number of scheduled records that have not been appended yet. Omitted if the log has never had any. */
   scheduled?: number | undefined
   /** Consumer groups that have begun to read the topic. */
   groups: GroupStats[]
@@ -90,7 +90,7 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   openTopic(name: string, request: TopicRequest, create?: boolean): Promise<TopicPlace>
   /** Resolves when every thread can use the added partitions. */
   alterTopic(topic: TopicSlot, request: TopicRequest): Promise<TopicConfig>
-  /** A secured cluster lists only the topics that the client may access. If it may not access `wanted`, this rejects with `FORBIDDEN`. */
+  /** A secured cluster lists only the topics that the client may access. Rejects with `FORBIDDEN` if the client may not access `wanted`. */
   topics(wanted?: string): Promise<TopicConfig[]>
   topicStats(topic: TopicSlot): Promise<TopicStats>
   /** The history of each partition, as of the call. */

@@ -66,14 +66,14 @@ export interface GroupStats {
   lag: number
   /** The sum over all partitions, if any has deliveries. */
   deliveries?: GroupDeliveries
-  /** The figures of each partition. */
+  /** Statistics for each partition. */
   partitions: GroupPartitionStats[]
 }
 
 /** Calls that consumers in any thread make to the host. */
 export interface GroupCalls {
   cursorLog(): Promise<CursorLogPlace>
-  /** Compacts the cursor log if that is due, or if `isLong` is set. Returns the offset at which the next compaction is due. */
+  /** Compacts the cursor log if compaction is due or `isLong` is set. Returns the offset at which the next compaction is due. */
   compactCursors(isLong?: boolean): Promise<number>
   joinGroup(request: JoinRequest): Promise<number>
   groupShare(membership: Membership): Promise<Share[]>
@@ -93,7 +93,7 @@ export interface GroupAdminCalls {
 
 /** Calls from a Kafka listener's thread to the host. `open` comes first and `close` last. If the thread ends, that counts as `close`. */
 export interface KafkaListenerCalls extends KafkaGroupCalls {
-  /** Rejects with `INVALID_ARGUMENT` if the log has another listener, because each would coordinate the same groups. */
+  /** Rejects with `INVALID_ARGUMENT` if the log has another listener, because both would coordinate the same groups. */
   open(): Promise<HostPlace>
   close(): Promise<void>
 }

@@ -86,10 +86,7 @@ export class LogClient {
     if (this.#isClosed || !this.memory.isOpen) throw closedError()
   }
 
-  /**
-   * Like `requireOpen`, but also throws while the log is closing, so that no application call starts after the work that `Walrus.close`
-   * waits for.
-   */
+  /** Like `requireOpen`, but also throws while the log is closing, because `Walrus.close` waits only for calls that started before it. */
   requireAccepting(): void {
     if (this.#isClosing) throw closedError()
     this.requireOpen()

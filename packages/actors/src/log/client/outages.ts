@@ -14,7 +14,7 @@ export function isOutage({ isForwarded }: LogClient, error: unknown): boolean {
 
 const STORE_RETRY_MS = 250
 
-/** A reader awaits this before it retries a failed store, because a store may fail immediately. */
+/** A reader awaits this before retrying a failed store request. Such requests can fail immediately, so the reader would otherwise spin. */
 export const pauseForStore = (): Promise<void> => sleep(STORE_RETRY_MS)
 
 /** Retries through an outage while `isPatient` returns true. No backoff is needed, because each attempt waits for its timeout. */

@@ -6,7 +6,7 @@ export interface PartitionPlace {
   slot: number
   writer: number
   directory: string
-  /** Readers report damage as gaps, because the log was opened with `recovery: 'skip'`. */
+  /** Whether readers report damage as gaps, which they do if the log was opened with `recovery: 'skip'`. */
   skip: boolean
   /** The points at which the partition may have lost records, with their Kafka leader epochs. Set only if this process writes the log. */
   divergences?: readonly Divergence[]

@@ -48,7 +48,7 @@ export function acknowledge(
     let batch = settled
     for (; batch !== written; batch = (batch + 1) | 0) {
       const ackAt = acksAt + (batch & mask) * ACK_NUMBERS
-      // A batch leaves its lane before the point advances, so it may still lie beyond the point and not be synced yet.
+      // A batch leaves its lane before the point advances, so the batch may still be beyond the point and not synced yet.
       if (memory.arena.f64[ackAt + ACK_OFFSET_AT] >= point.offset) {
         if (!isOverdue(memory, partition, ackAt, nowMs, storeWaitMs)) break
         memory.arena.f64[ackAt + ACK_OFFSET_AT] = encodeRefusal('unstored')

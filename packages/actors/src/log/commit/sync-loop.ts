@@ -155,7 +155,7 @@ export class SyncLoop {
   #handle(message: SyncMessage): void {
     switch (message.type) {
       case 'watch': {
-        // `watch` is sent again after a failure, and invalidates the state of the partition's segments.
+        // The writer resends `watch` after a failure, so discard any earlier state of the partition's segments.
         const before = this.#partitions.get(message.slot)
         if (before !== undefined) this.#release(before)
         const partition = watched(this.#memory, message.slot, message.directory, message.durability)
@@ -335,12 +335,12 @@ export class SyncLoop {
       partition.indexless.push({ segment, dueMs })
       this.#due.add(partition.slot, dueMs)
     }
-    // Acknowledging later segments only requires this segment's data to be durable, not its index.
+    // Count the segment as sealed even without an index: later segments can be acknowledged as soon as its data is durable.
     partition.shared.countSealed()
     this.#sealed.push(partition.slot)
   }
 
-  /** Retries writing the index of a segment. It is not a failure if the disk is still full. */
+  /** Retries writing the index of a segment. A disk that is still full does not count as a failure. */
   #indexOne(partition: WatchedPartition): void {
     const [next] = partition.indexless
     if (!this.#seal(partition, next.segment)) next.dueMs = performance.now() + SEAL_DELAY_MS
@@ -355,7 +355,7 @@ export class SyncLoop {
     return sealUnlessTrimmed(this.#fs, directory, segment, Date.now(), () => shared.firstOffset)
   }
 
-  /** Reports sealed segments to the host once the acknowledged point has passed them, so that it can apply retention. */
+  /** Reports sealed segments to the host once the acknowledged point has passed them, so that the host can apply retention. */
   #reportSealed(): void {
     if (this.#sealed.length === 0) return
     const { words } = this.#memory

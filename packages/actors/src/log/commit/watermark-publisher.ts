@@ -63,7 +63,7 @@ export class WatermarkPublisher {
   set(slot: number, point: Point, isSynced: boolean): void {
     const entry = this.#entries.get(slot)
     if (entry === undefined) return
-    // The partition was just opened, and it is not yet known how much of it is in the store.
+    // Publish nothing yet if the partition was just opened and we do not know how much of it is in the store.
     if (point.offset === 0 && entry.shared.localOffset > 0) return
     const { firstOffset: offsetFirst, leaseEpoch } = entry.shared
     if (

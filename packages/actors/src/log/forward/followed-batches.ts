@@ -1,7 +1,7 @@
 import { batchBaseOffset, batchLength, batchRecordCount, type Region } from '@walrus-log/core'
 import type { Machine } from '../shared/machine.js'
 
-/** The number of responses cached per partition. A reader that lags further reads from the cluster. */
+/** The number of responses cached per partition. A reader that is further behind fetches from the cluster instead. */
 export const ANSWERS_MAX = 8
 /** The size limit of the cache, across all partitions. */
 const BYTES_MAX = 8 * 1024 * 1024

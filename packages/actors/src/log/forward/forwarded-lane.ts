@@ -26,7 +26,7 @@ const BYTES_MAX = 4 * 1024 * 1024
 /** Backoff before batches that were not accepted are sent again. */
 const RETRY_MS_MIN = 20
 const RETRY_MS_MAX = 160
-/** The grace period after the timeout for the response to an attempt in flight. */
+/** How long after the timeout to keep waiting for the response to an attempt in flight. */
 const LAST_ANSWER_MS = 200
 
 /** The leader assigns the real values. These placeholders make the header valid until then. */
@@ -47,7 +47,7 @@ export interface ForwardedLaneOptions {
   place: DistantPartition
   denials: SharedDenials
   machine: Pick<Machine, 'nowMs' | 'after'>
-  /** A forwarding thread that died may already have sent the batches in the lane. */
+  /** True if a forwarding thread that died may already have sent the batches in the lane. */
   isResumed: boolean
   /** All records below this offset are acknowledged. Called before any producer is notified. */
   onAcknowledged: (offset: number) => void
@@ -81,7 +81,7 @@ export class ForwardedLane {
     this.lane = options.lane
     this.#limit = new TimeLimit(options.destination.timeoutMs, options.machine.nowMs())
     this.#ahead = this.#fromHead()
-    // A forwarding thread that died may have released batches without settling them.
+    // Settle any batches that a previous forwarding thread released but did not settle before it died.
     this.lane.settleAll()
     if (!options.isResumed) return
     const left = this.#fromHead()
@@ -178,7 +178,7 @@ export class ForwardedLane {
   }
 
   #settle(batch: SentBatch, outcome: number): void {
-    // One response settles batches in many lanes. Their microtasks are already queued, so ring the doorbells once, after all of them.
+    // One response settles batches in many lanes. Their microtasks are already queued, so ring the doorbells once, after all have run.
     if (holdRings()) void Promise.resolve().then(releaseRings)
     batch.outcome = outcome
     if (outcome >= 0) {
@@ -225,7 +225,7 @@ export class ForwardedLane {
 
   /** Empties the lane. The batches that a node may have stored get the outcome `inDoubt`. */
   #failAll(inDoubt: number, notStored: number): void {
-    // A batch can only be stored if the previous one is.
+    // A batch cannot be stored unless the previous one is, so the first batch that is definitely not stored rules out all later ones.
     const certain = this.#doubts.findIndex(({ attempts }) => attempts === 0)
     this.lane.poll()
     for (let count = certain === -1 ? this.#doubts.length : certain; count > 0; count--) this.#takeFirst(inDoubt)

@@ -56,15 +56,15 @@ interface OpenPartition {
   place: ForwardedPartition
   shared: SharedPartition
   topic: WatchedTopic
-  /** Whether a request to watch its end is in flight. */
+  /** Whether a request to watch the partition's end is in flight. */
   isFollowed: boolean
-  /** Wakes the fetches that wait for its end to move. */
+  /** Wakes the fetches that are waiting for the partition's end to advance. */
   waiting: Set<() => void>
   /** How many more responses may include batches. Only a reader that has caught up renews the credit, so lagging readers cause no prefetch. */
   credit: number
   /** The offset from which the request in flight asks for batches, or infinity if there is no such request. */
   askedFrom: number
-  /** Wakes the fetches that wait for the response to that request. */
+  /** Wakes the fetches that are waiting for the response to the request in flight. */
   awaitingAnswer: Set<() => void>
   /** Counts the calls of `#dropBatches`. */
   drops: number
@@ -171,7 +171,7 @@ export class ForwardingLoop {
   }
 
   readonly #poll = (): boolean => {
-    // After the stop the host rejects the batches left in the lanes, so none of them may be sent.
+    // After the stop, the host rejects the batches that are left in the lanes, so none of them may be sent.
     if (this.#isClosed) return false
     this.#attention.take(this.#follow)
     while (this.#ready.take(this.#takeLane));
@@ -223,7 +223,7 @@ export class ForwardingLoop {
       isResumed: this.#resumed.delete(id),
       onAcknowledged: (offset) => {
         this.#acknowledged(partition, offset)
-        // Check whether the topic has grown. The request does not wait, because the partition has a record at offset 0.
+        // Check whether the topic has grown. The request returns at once, because it waits for offset 0, which has already been written.
         if (!partition.place.isFixed && this.#growth.claimCheck(partition.topic))
           this.#ends(partition, 0).catch(() => {})
       },
@@ -302,7 +302,7 @@ export class ForwardingLoop {
     return attendance
   }
 
-  /** A reader or an assignment that starts after a rescue must not get batches that were requested before it. */
+  /** Drops cached batches, so that a reader or assignment that starts after a rescue gets no batches that were requested before the rescue. */
   #dropBatches(partition: OpenPartition): void {
     partition.drops++
     this.#followed.drop(partition.place.slot)
@@ -338,7 +338,7 @@ export class ForwardingLoop {
         hasFailed = false
       } catch (error) {
         if (isDenial(error)) {
-          // The next reader that waits triggers a new request.
+          // Stop following. The next reader that waits will trigger a new request.
           shared.deny(this.#denials.store(error))
           break
         }
@@ -385,7 +385,7 @@ export class ForwardingLoop {
     // A request in flight is about to return this batch, so wait for it instead of fetching the batch twice.
     if (partition.askedFrom <= from && from < shared.durableOffset)
       await this.#waitAmong(partition.awaitingAnswer, ANSWER_MS)
-    // Replicas do not serve trimmed records, so return nothing. The reader detects the trim itself.
+    // Replicas do not serve trimmed records, so return nothing. The reader detects the trim on its own.
     if (waitMs !== undefined) highWatermark = from < shared.firstOffset ? from : shared.durableOffset
     const { destination, memory } = this.#options
     const found = timestampMs === undefined ? from : await destination.offsetOfTime(partition.place, timestampMs)
@@ -422,7 +422,7 @@ export class ForwardingLoop {
 
   async #stop(): Promise<void> {
     const isIdle = (): boolean => [...this.#lanes.values()].every((lane) => !lane.lane.isAlive || lane.isIdle)
-    // The `stop` call may arrive before the doorbell rings for a new lane.
+    // Poll first, because the `stop` call may arrive before the doorbell rings for a new lane.
     for (this.#poll(); !isIdle(); this.#poll()) {
       await new Promise<void>((resolve) => {
         this.#onIdle = resolve

@@ -12,7 +12,7 @@ import type { AssignedPartition } from '../write/messages.js'
 /** A partition that is assigned to the forwarding thread. */
 export interface ForwardedPartition extends AssignedPartition {
   createdMs: number
-  /** The topic can never gain partitions. */
+  /** True if the topic can never gain partitions. */
   isFixed?: boolean
 }
 
@@ -46,7 +46,7 @@ export interface ForwardingCalls
   /** Catches up with the records acknowledged before the call, and returns the ends of each partition. */
   refresh(slots: readonly number[]): PartitionEnds[]
   clusterState(): SentClusterState | undefined
-  /** Returns once a topic has more partitions than are open. */
+  /** Returns once a topic has gained partitions that are not open here yet. */
   awaitGrowth(): Growth[]
   /** Copies acknowledged batches, starting at an offset, into the log's arena. */
   fetch(request: FetchRequest): FillReply

@@ -45,7 +45,7 @@ export class Committer {
         throw error
       },
     )
-    // Callers that await the commit see the error. Otherwise the next commit includes the same progress.
+    // Ignore the rejection here. Callers that await the commit still see it, and the next commit includes the same progress.
     this.#commit.catch(() => {})
   }
 

@@ -28,7 +28,7 @@ export class ConsumerCalls<Value> {
   readonly session: ConsumerSession<Value>
   readonly watch: PartitionWatch
   readonly each: Each
-  /** The application closed the consumer: a waiting loop ends without an error. */
+  /** True once the application has closed the consumer, in which case a waiting loop ends without an error. */
   isDone = false
   readonly #consumer: OpenConsumer
   readonly #client: LogClient
@@ -72,7 +72,7 @@ export class ConsumerCalls<Value> {
     groups.consumers.add(consumer)
     this.#removeAbortListener = options.signal && whenAborted(options.signal, () => this.#onAbort())
     this.#joined = this.#exclusive(() => this.session.join(consumer))
-    // The next call retries the join and reports the error.
+    // Ignore a failed join here. The next call retries it and reports the error.
     this.#joined.catch(() => {})
   }
 
@@ -130,9 +130,9 @@ export class ConsumerCalls<Value> {
     if (this.session.isRebalancePending) this.onChange()
   }
 
-  /** The loop or stream has exited without handling its records in flight. */
+  /** Called when the loop or stream has exited without handling its records in flight. */
   abandon(): void {
-    // Runs after any call that is delivering a record.
+    // Queue this step, so that it runs after any call that is delivering a record.
     this.#busy++
     this.#work = this.#work.then(() => {
       this.#busy--
@@ -208,7 +208,7 @@ export class ConsumerCalls<Value> {
 
   #isReadable(): boolean {
     if (this.#client.isClosed) return false
-    // All partitions of a topic that is being deleted are marked at once.
+    // Checking one partition is enough, because deleting a topic marks all of its partitions at once.
     return !this.#partition.isDeleted
   }
 

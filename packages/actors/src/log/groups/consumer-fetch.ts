@@ -34,7 +34,7 @@ export class ConsumerFetch<Value> {
     const take = async () => {
       await this.#session.settle(wait)
       const records = await this.#session.held.takeMany(wanted)
-      // The caller is no longer waiting.
+      // Put the records back if the caller is no longer waiting for them.
       if (signal?.aborted) this.#session.putBack()
       signal?.throwIfAborted()
       isTaken = records.length > 0
@@ -112,7 +112,7 @@ export class ConsumerFetch<Value> {
           taken = await this.#calls.ask(attempt, isStreamed, signal)
         } catch (error) {
           if (mayWait && isOutage(this.#client, error)) continue
-          // Closing interrupted a read that was waiting for the object store.
+          // It is not an error if closing the consumer interrupted a read that was waiting for the object store.
           if (this.#calls.isDone && systemErrorCode(error) === 'CLOSED') return undefined
           throw error
         }
@@ -137,7 +137,7 @@ export class ConsumerFetch<Value> {
       const { generation } = session.held
       if (await session.isAssigned()) return
       if (generation !== session.held.generation) continue
-      // Rejects during an outage.
+      // The refresh rejects during an outage.
       await session.refresh()
       this.#watch.arm()
       if (!this.#calls.isClosing && !session.hasNotice) await this.#watch.waitForAssignment()

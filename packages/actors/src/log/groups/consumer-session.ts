@@ -46,7 +46,7 @@ export class ConsumerSession<Value> {
   /** Whether the last rebalance found that the partitions were revoked because the group is paused. */
   isPaused = false
   readonly #options: SessionOptions
-  /** The partitions' end offsets when the consumer was created, so that records appended during the join are not skipped. */
+  /** The partitions' end offsets when the consumer was created. They are saved so that records appended during the join are not skipped. */
   readonly #ends: number[] | Promise<number[] | undefined> | undefined
   #membership: Membership | undefined
   #committer: Committer | undefined
@@ -127,7 +127,7 @@ export class ConsumerSession<Value> {
   async isAssigned(): Promise<boolean> {
     const { generation } = this.held
     const isAssigned = await this.#options.client.control.isAssigned(this.#membership!)
-    // The notice of the last grant may still be in flight.
+    // Rebalance without waiting for a notice, because the notice of the last grant may still be in flight.
     this.notice()
     await this.maybeRebalance()
     const nowMs = this.#options.client.machine.nowMs()
@@ -229,7 +229,7 @@ export class ConsumerSession<Value> {
     return this.progress.isInFlight() && !this.#isAbandoned
   }
 
-  /** Resolves when the next record may be delivered. `isFollowing` means that the caller will wait for records not yet known here. */
+  /** Resolves when the next record may be delivered. `isFollowing` means that the caller will also wait for records that have yet to arrive. */
   async settle(isFollowing: boolean): Promise<void> {
     if (!isFollowing || this.#options.client.isReadOnly) await this.refresh()
     await this.maybeRebalance()

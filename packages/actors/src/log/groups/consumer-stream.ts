@@ -53,7 +53,7 @@ export class ConsumerStream<Value> extends EventEmitter {
   }
 
   async #writeAll(destination: Writable, signal: AbortSignal): Promise<void> {
-    // A readable destination, such as a transform, has not yet handled a record when it accepts it.
+    // If the destination is also readable, such as a transform, accepting a record does not mean that the record has been handled.
     const isStreamed = 'readableLength' in destination
     try {
       for (;;) {
@@ -63,7 +63,7 @@ export class ConsumerStream<Value> extends EventEmitter {
       }
       if (signal.aborted) return
       this.emit('end')
-      // This emitter outlives the pipeline, so its listeners would accumulate.
+      // Remove the listeners, which would otherwise accumulate because this emitter outlives the pipeline.
       this.removeAllListeners()
     } catch (error) {
       if (!signal.aborted) this.emit('error', error)

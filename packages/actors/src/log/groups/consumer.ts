@@ -175,14 +175,13 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
    */
   async putBack(records?: readonly LogRecord<Value>[]): Promise<void> {
     await this.#calls.use(async () => this.#session.putBack(records))
-    // With 'manual', records handled earlier still need a commit before their partition is handed over.
+    // Do not release partitions in 'manual' mode, where records handled earlier still need a commit before the handover.
     if (this.#options.checkpoint !== 'manual') this.#calls.releaseRevoked()
   }
 
   /**
-   * Leaves the group. Handled records are committed first, unless `checkpoint` is `'manual'`. Records in flight are
-   * redelivered to the group's next consumer. With `deadlineMs`, the running calls of `each` get that long to finish
-   * first.
+   * Leaves the group. Handled records are committed first, unless `checkpoint` is `'manual'`. Records in flight are redelivered to the
+   * group's next consumer. With `deadlineMs`, the running calls of `each` have that much time to finish first.
    */
   async close(options?: StopOptions): Promise<void> {
     const calls = this.#calls

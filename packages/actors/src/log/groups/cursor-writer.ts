@@ -51,8 +51,8 @@ export class CursorWriter {
   }
 
   /**
-   * Returns a writer for one topic's cursors. Only the commits of a `'store'` topic wait for the bucket, so they do not delay those of
-   * other topics.
+   * Returns a writer for one topic's cursors. It waits for the bucket only if that topic has `'store'` durability, so commits for other
+   * topics are not delayed.
    */
   forTopic({ partitions }: TopicPlace): Pick<CursorWriter, 'write'> {
     const { memory, control } = this.#client
@@ -86,7 +86,7 @@ export class CursorWriter {
     }
   }
 
-  /** Requests a compaction when a commit makes the log too long, so the log needs no polling. */
+  /** Requests a compaction when a commit makes the log too long, so that its length need not be polled. */
   #written(receipt: Receipt): void {
     const offset = offsetOf(receipt)
     if (offset === undefined) return

@@ -30,7 +30,7 @@ export interface DeadLetter {
 }
 
 const ERROR_LENGTH_MAX = 2000
-/** The maximum number of attempts to write a letter whose topic keeps being deleted. */
+/** The maximum number of attempts to write a dead letter. Retries are needed if its topic is deleted during the write. */
 const PUT_ATTEMPTS_MAX = 3
 
 /**
@@ -44,7 +44,7 @@ export function isForAnotherGroup(record: LogRecord<unknown>, topic: string, gro
   return letter?.topic === topic && letter.group !== group
 }
 
-/** Creates a producer of already encoded values, because a dead letter's value may be undecodable. */
+/** Creates a producer that takes already encoded values, because a dead letter's value may be undecodable. */
 export function encodedProducer(
   client: LogClient,
   place: TopicPlace,
@@ -139,7 +139,7 @@ export class DeadLetters {
   }
 }
 
-/** Includes the cause, because `fetch` errors are meaningless without it. */
+/** Formats an error together with its cause, because `fetch` errors are meaningless without the cause. */
 export function errorText(error: unknown): string {
   const text = (thrown: unknown): string =>
     isError(thrown) || typeof thrown === 'string' ? String(thrown) : inspect(thrown)

@@ -33,7 +33,7 @@ export interface Wanted {
 
 /**
  * A consumer's assigned partitions. Takes records from one partition while it has some in memory, then moves to the next. Updates the
- * consumer's progress for records that are delivered or were trimmed.
+ * consumer's progress when records are delivered or found to be trimmed.
  */
 export class HeldPartitions<Value> {
   readonly #options: HeldPartitionsOptions
@@ -156,7 +156,7 @@ export class HeldPartitions<Value> {
     return undefined
   }
 
-  /** Delivers the available records, which own their memory. After an error, returns the records taken so far; the next call throws it. */
+  /** Delivers the available records, which own their memory. On an error, returns the records taken so far, and the next call throws the error. */
   async takeMany(wanted: Wanted): Promise<LogRecord<Value>[]> {
     const records: LogRecord<Value>[] = []
     const count = this.#partitions.length
@@ -271,7 +271,7 @@ export class HeldPartitions<Value> {
       const isAborted = error === this.#coldReads.signal.reason
       if (client.hasOtherWriters && !isAborted && !isOutage(client, error))
         await client.control.recheck(topic.config.name)
-      // Files that vanished because the topic was deleted or the log was closed are not corruption.
+      // Check for a deleted topic or a closed log first, so that the missing files are not reported as corruption.
       this.#options.requireReadable()
       if (!this.#skipTrimmed(partition)) throw error
       return false

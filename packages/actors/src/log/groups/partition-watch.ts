@@ -27,7 +27,7 @@ export class PartitionWatch {
     this.#held = held
   }
 
-  /** The generation of the partitions being waited for, or undefined if no call is waiting. */
+  /** The generation of the partitions that are being watched, or undefined if no call is waiting. */
   get awaited(): number | undefined {
     return this.#waiting && this.#generation
   }

@@ -1,4 +1,4 @@
-/** The maximum number of concurrent changes. It is high enough to overlap disk waits, and low enough not to delay the reader pool. */
+/** The maximum number of concurrent changes: high enough to overlap disk waits, but low enough not to hold up the reader pool. */
 const AT_ONCE_MAX = 16
 
 /** Runs topic changes serially within a topic, and concurrently across topics. */

@@ -153,7 +153,7 @@ export class ForwardingHost implements LogHost {
     const { awaitGrowth } = this.#writer.asking<ForwardingCalls>({ keepsAlive: false })
     for (;;) {
       for (const { topic, createdMs, partitions } of await awaitGrowth()) {
-        // The next read of the topic tries again.
+        // If this fails, the next read of the topic tries again.
         await this.#grow(topic, createdMs, partitions).catch((error: Error) => {
           if (this.memory.isOpen) this.#onEvent({ type: 'task-failed', task: 'opening added partitions', error })
         })
@@ -318,7 +318,7 @@ export class ForwardingHost implements LogHost {
   }
 
   async inspect(): Promise<InspectedLog> {
-    // An unreachable cluster is reported by the calls that need it.
+    // Ignore an unreachable cluster here. The calls that depend on the cluster report the error.
     const groups = await this.groups.lags().catch(() => [])
     return inspectLog(undefined, this.stats().writers, [writerNode(this.memory, this.#writer, undefined)], groups)
   }

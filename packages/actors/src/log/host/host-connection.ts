@@ -27,7 +27,7 @@ export interface HostConnection {
   leave(): void
 }
 
-/** The calls that an attached thread sends to the host. It does its own reading. */
+/** The calls that an attached thread sends to the host. Reads are not included, because the thread does them itself. */
 type HostCalls = Required<Omit<ControlCalls, 'fill' | 'ahead'>>
 
 /** Registers this thread as a client of the log, with control lanes to the host. Throws `CLOSED` or `MAILBOX_FULL`. */

@@ -40,7 +40,7 @@ export interface HostScheduleOptions {
   directory: string
   pool: ReaderPool
   placeOf(topic: string): Promise<TopicPlace> | undefined
-  /** Opens a topic after `require` has passed, with no other change of the topic in between. */
+  /** Opens a topic once the `require` check has passed. No other change of the topic can run in between. */
   open(topic: string, request: TopicRequest, require?: () => Promise<void>): Promise<TopicPlace>
   trim(slot: number, before: number): Promise<unknown>
   /** Returns the history of the topic's first partition. */
@@ -142,7 +142,7 @@ export class HostSchedule {
     const place = await open(SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST)
     const [{ slot, directory }] = place.partitions
     const shared = new SharedPartition(client.memory, slot)
-    // The client does not track this producer, because it closes its producers while requests may still be pending.
+    // Keep this producer out of the client's list, because the client closes its producers while schedule requests may still be pending.
     const producer: OwnProducer<Uint8Array> = new Producer<Uint8Array>(client, place, { partition: 0 }, () => {})
     return {
       first: shared.firstOffset,
@@ -229,7 +229,7 @@ export function scheduleReader(pool: ReaderPool, shared: SharedPartition, direct
     const near = known.findLast(({ offset }) => offset <= from)
     const request = { directory, from, bytesMax, into, end, near }
     const { batches, positions } = await pool.store.readBatches(request).catch((error) => {
-      // The search from `near` may have hit an unrelated corrupt batch.
+      // Retry without the `near` hint, because the search that started there may have hit an unrelated corrupt batch.
       if (near === undefined || systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
       return pool.store.readBatches({ ...request, near: undefined })
     })

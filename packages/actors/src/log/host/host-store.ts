@@ -86,7 +86,7 @@ export class HostStore {
     this.#timer = setInterval(() => this.#checkTimeouts(), this.#checkMs).unref()
     Atomics.store(memory.words, HEADER_STORE_WAIT_MS_AT, Math.min(store.timeoutMs, WAIT_MS_MAX))
     Atomics.store(memory.words, HEADER_SCRATCH_AT, Number(isScratch))
-    // The store thread may have been fenced already.
+    // Use compare-and-swap, because the store thread may already have been fenced.
     Atomics.compareExchange(memory.words, HEADER_STORE_AT, STORE_NONE, STORE_OPEN)
   }
 
@@ -182,7 +182,7 @@ export class HostStore {
       await this.store.close(Math.max(this.#waits.leftMs(performance.now()), Math.min(timeoutMs, LAST_COMMIT_MS_MIN)))
     } catch (error) {
       if (!this.isScratch || !isWalrusError(error) || error.code !== 'STORE_UNAVAILABLE') throw this.#withCause(error)
-      // The store's own error advises keeping the directory, but a scratch directory is about to be removed.
+      // Replace the store's own error, which advises keeping the directory. A scratch directory is about to be removed.
       throw this.#withCause(
         new WalrusError(
           'STORE_UNAVAILABLE',

@@ -181,8 +181,8 @@ export class Host implements LogHost, GroupHost {
         throw directoryError(directory, cause)
       })
       const fs = new NodeFileSystem()
-      // Check before locking, so that a running node gets the specific error, and again afterwards, because a node may have started
-      // meanwhile.
+      // Check before locking, so that a directory in use by a node gives a specific error instead of `LOCKED`. Check again afterwards,
+      // because a node may have started meanwhile.
       requireNoNodeFolder(fs, directory)
       lock = await waitForLock(directory, options.lockWaitMs)
       requireNoNodeFolder(fs, directory)
@@ -274,7 +274,7 @@ export class Host implements LogHost, GroupHost {
   async openTopic(name: string, request: TopicRequest, create = true): Promise<TopicPlace> {
     requireNotReserved(name)
     return this.change(name, async () => {
-      // This throws `UNKNOWN_TOPIC` if the topic is missing. A deletion cannot intervene, because changes run one at a time.
+      // Throws `UNKNOWN_TOPIC` if the topic is missing. The topic cannot be deleted after this check, because changes run one at a time.
       if (!create) await this.#pool.store.topic(name)
       return this.#feed.opened(await this.#openTopic(name, request))
     })
@@ -520,12 +520,12 @@ export class Host implements LogHost, GroupHost {
     if (place === undefined) return opened
     const partitions =
       request.partition === null ? place.partitions : place.partitions.slice(request.partition, request.partition + 1)
-    // No timeout, so that a journal that failed during an outage recovers when the outage ends.
+    // Wait without a timeout, so that a journal that failed during an outage recovers when the outage ends.
     await this.#whenStored({ ...place, partitions }, true)
     return opened
   }
 
-  // Readers in this process see acknowledged records immediately.
+  // Nothing to do: readers in this process see acknowledged records immediately.
   async refresh(): Promise<void> {}
   async recheck(): Promise<void> {}
 
@@ -544,7 +544,7 @@ export class Host implements LogHost, GroupHost {
   async inspect(): Promise<InspectedLog> {
     const { writers } = this.stats()
     const writerNodes = this.#partitions.actors()
-    // An unreadable cursor log is reported to consumers, not here.
+    // Ignore an unreadable cursor log here. Consumers get the error.
     const groups = await this.groups.lags().catch(() => [])
     return inspectLog(this.#pool, writers, writerNodes, groups)
   }
@@ -639,9 +639,9 @@ const OPENING_CALLS: Record<keyof OpeningCalls, true> = {
 }
 
 /**
- * Lets a log's first segment writer stand in for the reader pool, so that the first append waits for one thread fewer to start. The writer
- * accepts a call only while it is idle: no producer has a lane to it, it is not opening a partition, and it is not running another such
- * call.
+ * Lets a log's first segment writer stand in for the reader pool, so that the first append need not wait for a pool thread to start. The
+ * writer accepts a call only while it is idle: no producer has a lane to it, it is not opening a partition, and it is not running another
+ * such call.
  */
 function firstWriterAsStandIn(writer: SupervisedWriter, memory: SharedMemory, directory: string): StandIn {
   let isBusy = false

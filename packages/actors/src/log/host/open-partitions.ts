@@ -97,7 +97,7 @@ export class OpenPartitions {
     return this.#writers[writer].openProducer(slot, producerId, epoch, since)
   }
 
-  /** Resolves when the partition's higher first offset is durable. */
+  /** Raises the partition's first offset, and resolves when the change is durable. */
   raiseFirstOffset({ writer, slot }: PartitionPlace, offset: number): Promise<void> {
     return this.#writers[writer].asking<StateCalls>().raiseFirstOffset(slot, offset)
   }
@@ -152,7 +152,7 @@ export class OpenPartitions {
         watermark: this.#watermarks.take(config.name, config.createdMs, partition),
         producers: namedProducers(registry, partition),
         leaseEpochMin,
-        // The cursor log is trimmed by the reader pool, not by its writer.
+        // Keep the cursor log out of the write-ahead log, because it is trimmed by the reader pool and not by its writer.
         avoidsWal: config.name === CURSOR_TOPIC,
         isScratch: this.#store?.isScratch,
       })

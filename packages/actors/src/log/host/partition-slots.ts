@@ -54,7 +54,7 @@ export class PartitionSlots {
     this.#closed.set(slot, this.#now())
   }
 
-  /** Frees a slot at once. Only for a partition that failed to open, whose slot no other thread knows. */
+  /** Frees a slot at once. Use it only for a partition that failed to open, because no other thread knows its slot. */
   giveBack(slot: number): void {
     this.#unused.push(slot)
   }

@@ -23,11 +23,11 @@ export interface PublishedWriter extends Omit<WriterStats, 'partitions'> {
 export interface PublishedStats {
   /** The id of the writing process. */
   pid: number
-  /** Its Node version. */
+  /** The Node version of the writing process. */
   node: string
   /** The time of publication. Unchanged statistics are not republished. */
   timeMs: number
-  /** Its segment writer threads. */
+  /** The segment writer threads of the writing process. */
   writers: PublishedWriter[]
   /** Set if the log has an object store. */
   store?: StoreStats | undefined
@@ -80,7 +80,7 @@ export class StatsPublisher {
     } catch (error) {
       if (!this.#hasFailed) this.#onFailed(error as Error)
       this.#hasFailed = true
-      // The next tick tries again.
+      // Forget the last published text, so that the next tick tries again.
       this.#published = ''
     }
   }
@@ -96,7 +96,7 @@ export class StatsPublisher {
 export async function readPublishedStats(directory: string): Promise<PublishedStats | undefined> {
   try {
     const stats = JSON.parse(await files.readFile(path.join(directory, STATS_FILE), 'utf8')) as PublishedStats
-    // A killed process leaves its file behind.
+    // Check that the process is alive, because a killed process leaves its file behind.
     return isAlive(directory, stats.pid) ? stats : undefined
   } catch {
     return undefined

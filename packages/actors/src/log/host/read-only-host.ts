@@ -169,7 +169,7 @@ export class ReadOnlyHost implements LogHost {
       () => {
         if (this.#grown.has(place)) return
         this.#grown.add(place)
-        // The next `refresh` tries again, and reports the error.
+        // If this fails, the next `refresh` tries again and reports the error.
         this.#growAll().catch(this.#reporter('opening added partitions'))
       },
     )

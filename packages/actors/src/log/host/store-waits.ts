@@ -14,7 +14,7 @@ type Lag = Pick<StoreStats, 'lagSeconds' | 'lagBytes'> & { progress?: number }
  * is not cut short. Uses no timers: the owner calls `check` periodically.
  */
 export class StoreWaits {
-  /** Whether the store made no progress for the whole time limit while the log was closing. */
+  /** Whether the log's close timed out because the store made no progress. */
   hasTimedOut = false
   readonly #url: string
   readonly #timeoutMs: number
@@ -50,18 +50,18 @@ export class StoreWaits {
     this.#closingMs ??= nowMs
   }
 
-  /** The time left until closing the log times out. */
+  /** The time left before the log's close times out. */
   leftMs(nowMs: number): number {
     return this.hasTimedOut ? 0 : this.#leftMs(this.#closingMs ?? nowMs, nowMs)
   }
 
-  /** Rejects the waits that have timed out. `hasAppends` means that appends are waiting, which `lag` may not show for up to `everyMs`. */
+  /** Rejects the waits that have timed out. `hasAppends` says whether appends are waiting, since `lag` may be up to `everyMs` out of date. */
   check(lag: Lag, nowMs: number, hasAppends = false): void {
     const { lagSeconds, lagBytes, progress = 0 } = this.#lag
     if (lag.lagSeconds < lagSeconds || lag.lagBytes < lagBytes || (lag.progress ?? 0) !== progress)
       this.#progressMs = nowMs
     this.#lag = lag
-    // Restart the closing timeout while the store is idle, because stopping the actors may take a long time.
+    // Keep restarting the close timeout while the store is idle, because stopping the actors may take a long time.
     if (this.#closingMs !== undefined && lag.lagSeconds === 0 && this.isEmpty && !hasAppends) this.#closingMs = nowMs
     if (this.leftMs(nowMs) <= 0) this.hasTimedOut = true
     for (const wait of this.#waits)

@@ -12,7 +12,7 @@ import { requireNotReserved } from '../groups/coordinator/cursor-log.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import { openProducers, type ProducerHost } from './open-producers.js'
 
-/** A placeholder `producerId` for Kafka producers. Recovery rebuilds the producer table only in partitions where an id was opened. */
+/** A placeholder `producerId` for Kafka producers. It is needed because recovery rebuilds a producer table only where an id was opened. */
 const FOREIGN_PRODUCERS = 'walrus.foreign-producers'
 
 /** The host services that `TopicFeed` needs. */
@@ -100,7 +100,7 @@ export class TopicFeed implements TopicFeedCalls {
     }
   }
 
-  /** Returns false on failure instead of throwing, because the topic must stay readable on a full disk. */
+  /** Opens the placeholder producer. Returns false on failure instead of throwing, because the topic must stay readable on a full disk. */
   async #register({ config: { name: topic }, partitions }: TopicPlace): Promise<boolean> {
     if (this.#host.memory.isFenced) return false
     const request = { topic, slot: partitions[0].slot, name: FOREIGN_PRODUCERS, partition: null }

@@ -17,7 +17,7 @@ import type { DivergenceEvent } from '../shared/events.js'
 
 /** The steps that the host performs to open a topic. */
 export interface TopicOpening {
-  /** Recovers the partitions. Their batches get at least this lease epoch. */
+  /** Recovers the partitions. Their new batches get a lease epoch of at least `leaseEpochMin`. */
   open(leaseEpochMin: number): Promise<TopicPlace>
   close(place: TopicPlace): Promise<void>
   /** Returns the end offsets of the partitions' files. */
@@ -45,8 +45,8 @@ export class TopicHistories {
   }
 
   /**
-   * Opens the topic, and resolves before any producer can append. `known` is undefined for a new topic, which needs no new epoch. A loss
-   * stays recorded until the groups are rewound, so the rewind is repeated if a crash interrupts it.
+   * Opens the topic, and resolves before any producer can append. `known` is undefined for a new topic, which needs no new epoch. A loss of
+   * records stays noted in the history until the groups are rewound, so the rewind is repeated if a crash interrupts it.
    */
   async open(config: TopicConfig, known: TopicHistory | undefined, steps: TopicOpening): Promise<TopicPlace> {
     const { name: topic, createdMs } = config
@@ -96,7 +96,7 @@ export class TopicHistories {
     }
   }
 
-  /** Retries the failed saves, each within a `change` of its topic. Never rejects, because reopening a topic records an epoch anyway. */
+  /** Retries the failed saves, each within a `change` of its topic. Failures are ignored, because reopening a topic records an epoch anyway. */
   async saveUnsaved(change: (topic: string, action: () => Promise<void>) => Promise<void>): Promise<void> {
     await Promise.allSettled([...this.#unsaved].map((place) => change(place.config.name, () => this.#maybeSave(place))))
   }
@@ -123,10 +123,10 @@ export class TopicHistories {
   }
 }
 
-/** A backward clock step smaller than this cannot hide a reboot. */
+/** The tolerance for the clock going backwards. A smaller step than this cannot hide a reboot. */
 const CLOCK_SLACK_MS = 1000
 
-/** Whether the machine may have lost power. The files do not reliably show that, so any reboot, or a clock step that could hide one, counts. */
+/** Whether the machine may have lost power. The files cannot prove this, so assume it after any reboot, or a clock step that could hide one. */
 function mayHaveLostPower({ durability, createdMs }: TopicConfig, { epochId, openedMs }: TopicHistory): boolean {
   if (durability === 'disk' || durability === 'store') return false
   const ageMs = Date.now() - (openedMs ?? (epochId || createdMs))

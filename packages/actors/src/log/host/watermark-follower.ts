@@ -85,7 +85,7 @@ export class WatermarkFollower {
 
   /** Resolves once all earlier changes have been delivered. */
   async refresh(): Promise<void> {
-    // A poll in progress may have read the file before this call.
+    // Wait for any poll in progress to end first, because it may have read the file before this call.
     await this.#polling
     this.#isSearchDue = true
     await this.#poll()
@@ -134,7 +134,7 @@ export class WatermarkFollower {
     this.#isSearchDue = true
     const handle = this.#handle
     try {
-      // The file may have been replaced.
+      // Check whether the file has been replaced since it was opened.
       if (handle !== undefined && (await handle.stat()).ino !== (await fs.promises.stat(this.#file)).ino) {
         await this.#polling
         if (this.#handle === handle) this.#handle = undefined

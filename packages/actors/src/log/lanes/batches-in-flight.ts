@@ -113,7 +113,7 @@ export class BatchesInFlight {
     while (((settled - this.#settledSeen) | 0) > 0) {
       this.#settleOne(arena.f64[this.#acksAt + (this.#settledSeen & this.slotMask) * ACK_NUMBERS + ACK_OFFSET_AT])
     }
-    // A permanently failed writer has no threads left to settle its batches.
+    // Reject the batches here if the writer has failed permanently, because it has no threads left to settle them.
     if (this.hasWriterFailed) while (this.hasUnsettled) this.#settleOne(encodeRefusal('writer'))
     if (this.hasUnsettled) return true
     this.#sequence.settleAll()

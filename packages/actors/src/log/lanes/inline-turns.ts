@@ -3,8 +3,8 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { setImmediate } from '../../runtime/timers.js'
 
 /**
- * How long an inline writer waits for its sync thread before it fails and is restarted. A blocked thread cannot otherwise detect that the
- * sync thread has died. The wait is long enough that these timeouts alone never exceed the limit on restarts per minute.
+ * How long an inline writer waits for its sync thread before it fails and is restarted. A blocked thread has no other way to detect that
+ * the sync thread has died. The wait is long enough that these timeouts alone never exceed the limit on restarts per minute.
  */
 export const SYNC_WAIT_MS_MAX = 10_000
 

@@ -60,9 +60,9 @@ export class LaneTable {
   }
 
   /**
-   * Reads a partition's lanes and their written counts into `into`, and returns it. A lane can be released and reused for another partition
-   * at any moment, but the change counter moves before the lane's first write there. So if the counter is unchanged after the read, the
-   * counts belong to this partition.
+   * Reads a partition's lanes and their written counts into `into`, and returns `into`. A lane can be released and reused for another
+   * partition at any moment, but the change counter is incremented before the lane's first write to that partition. So if the counter is
+   * unchanged after the read, the counts belong to this partition.
    */
   snapshot(slot: number, into: WrittenSnapshot = emptySnapshot()): WrittenSnapshot {
     const { words } = this.#memory

@@ -30,7 +30,7 @@ function channelOf(memory: SharedMemory, writer: number): BroadcastChannel {
 
 /** Posts a batch. The caller then publishes its reference, and must not touch the buffer again. */
 export function postLargeBatch(memory: SharedMemory, writer: number, batch: LargeBatch): void {
-  // Open the channel only for this message: an open channel that does not listen would retain other threads' messages.
+  // Open the channel only for this message, because a channel that stays open without a listener would accumulate other threads' messages.
   const channel = channelOf(memory, writer)
   try {
     channel.postMessage(batch)

@@ -8,7 +8,7 @@ import { OWN_MEMORY } from './record-lane.js'
 
 /** The fraction of the arena that is kept free for the lanes of new producers and threads. */
 const ARENA_FREE_FRACTION = 0.25
-/** The limit on the total size of a lane's unsettled large batches. It keeps the writer busy, but lets reused memory stay in the cache. */
+/** The limit on the total size of a lane's unsettled large batches: enough to keep the writer busy, but small enough to stay in the CPU cache. */
 const BYTES_MAX = 16 * 1024 * 1024
 
 /** Bun's `receiveMessageOnPort` returns nothing for a `BroadcastChannel`, so on Bun a batch cannot be sent in its own buffer. */

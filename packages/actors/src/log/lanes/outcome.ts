@@ -67,7 +67,7 @@ export function encodeRefusal(kind: RefusalKind, error?: unknown): number {
   return -(errno * 2 ** KIND_BITS + KINDS.indexOf(kind) + 1)
 }
 
-/** How many bits of an outcome hold node ids. Three flags follow: more nodes are missing, the ids are long, another cluster responded. */
+/** How many bits of an outcome hold node ids. Three flag bits follow, for "more nodes missing", "long ids" and "another cluster responded". */
 const NODES_BITS = 40
 /** The width of a node id. An outcome has room for five short ids or two long ones. */
 const ID_BITS = { short: 8, long: 20 }

@@ -103,8 +103,8 @@ export class PartitionLane {
   readonly #writerAt: number
   readonly #inline: InlineTurns | undefined
   /**
-   * Whether the writer is a separate thread that writes files. A forwarding thread seems idle while it waits for its sockets, and each
-   * batch costs it a round trip.
+   * Whether the writer is a separate thread that writes files. False for a forwarding thread, where publishing early does not pay: it only
+   * seems idle while it waits for its sockets, and each batch costs it a round trip.
    */
   readonly #hasWriterThread: boolean
   readonly #inFlight: BatchesInFlight
@@ -410,7 +410,7 @@ export class PartitionLane {
     if ((Atomics.load(words, word) & bit) === 0) Atomics.or(words, word, bit)
     if (this.#inline === undefined) ring(words, this.#writerAt + WRITER_DOORBELL_AT)
     else this.#inline.wake()
-    // The host sets the flag before it rejects the published batches, so either the host sees this batch or this thread sees the flag.
+    // The host sets this flag before rejecting the published batches, so either the host sees this batch or this thread sees the flag.
     if (this.hasWriterFailed) this.collect()
   }
 

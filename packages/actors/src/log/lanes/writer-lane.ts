@@ -77,9 +77,9 @@ export class WriterLane {
   readonly passUnits: number
   /** The position and length of each arena run that holds a large batch. A run is freed once its batch is written. */
   readonly references: number[] = []
-  /** The numbers of the batches that were taken but not yet released, for those that have their own buffers. */
+  /** The numbers of the batches that have their own buffers, and that were taken but not yet released. */
   readonly #large: number[] = []
-  /** Whether the lane may contain idempotent batches that a dead writer had already written. */
+  /** Whether the lane may contain idempotent batches that a previous writer wrote before it died. */
   hasInherited = false
   readonly #largeBatches: LargeBatches
   #taken: number
@@ -109,7 +109,7 @@ export class WriterLane {
     this.#client = words[at + LANE_CLIENT_AT]
   }
 
-  /** Whether everything that the constructor read belongs to one incarnation. Check it immediately after construction. */
+  /** Whether all values that the constructor read belong to the same incarnation of the lane. Check this immediately after construction. */
   get isConsistent(): boolean {
     return Atomics.load(this.#memory.words, this.#at + LANE_STATE_AT) === LANE_OPEN && this.isAlive
   }
@@ -212,8 +212,8 @@ export class WriterLane {
   }
 
   /**
-   * Overwrites the outcomes of the taken batches from number `from` onward. Leading batches stored below `durable` keep theirs. Later
-   * batches do not, even if their first offset is durable, because they may repeat records that are not.
+   * Overwrites the outcomes of the taken batches from number `from` onward. Leading batches that are stored below `durable` are left alone.
+   * All later batches are overwritten, even if their first offset is durable, because they may repeat records that are not durable.
    */
   refuseFrom(from: number, outcome: number, durable: number): void {
     const { f64 } = this.#memory.arena
@@ -233,7 +233,7 @@ export class WriterLane {
    */
   release(): void {
     const { words } = this.#memory
-    // Only this thread moves the head.
+    // A plain read is safe, because only this thread moves the head.
     const headBefore = words[this.#at + LANE_HEAD_AT]
     Atomics.store(words, this.#at + LANE_NEXT_HEAD_AT, this.reader.cursor)
     Atomics.store(words, this.#at + LANE_NEXT_WRITTEN_AT, this.#taken)

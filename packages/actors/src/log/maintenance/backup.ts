@@ -10,14 +10,11 @@ import { isUrl } from '../shared/store-options.js'
 
 /** Options of `walrus.backup`. */
 export type BackupOptions = {
-  /** Reads the backup again and verifies every batch. Default: true. */
+  /** Whether to read the backup back and verify every batch. Default: true. */
   verify?: boolean | undefined
   /** Aborts the backup, which rejects with the signal's reason. The next backup resumes where this one stopped. */
   signal?: AbortSignal | undefined
-  /**
-   * For a cluster node's folder: copies its files as they are, although they are not a consistent cut and may lack
-   * partitions.
-   */
+  /** For a cluster node's folder: copies its files as they are, even though they are not a consistent snapshot and may lack some partitions. */
   partial?: boolean | undefined
   /** Called periodically with the progress. */
   onProgress?: ((progress: BackupProgress) => void) | undefined

@@ -45,7 +45,7 @@ interface Watched {
   place: PartitionPlace
   shared: SharedPartition
   config: TopicConfig
-  /** The seal count and the open segment's base offset, as of the last maintenance run. A new run is needed when either changes. */
+  /** The seal count and the open segment's base offset, as of the last maintenance run. A new run is needed when either one changes. */
   sealedSeen: number
   baseSeen: number
   /** When the open segment that starts at `baseSeen` was first seen. */
@@ -178,7 +178,7 @@ export class Maintenance {
     if (watched === undefined || this.#isClosed) {
       return Promise.reject(new WalrusError('CLOSED', 'the log or the topic is closed; open it again'))
     }
-    // Interrupt any rewrite. It is repeated after the trim.
+    // Interrupt any running rewrite, which will be repeated after the trim.
     watched.rewriting.stop()
     const trimmed = watched.runs.then(async () => {
       const plan = await this.#pool.store.forget({ ...this.#request(watched), step: 'trim', before })
@@ -212,7 +212,7 @@ export class Maintenance {
         await this.#offload(watched)
       } catch (error) {
         watched.retainDueMs = performance.now() + RETRY_MS
-        // Postpone the roll too. If it is already due, the failed run would otherwise be retried at once.
+        // Postpone the roll too. Otherwise a roll that is already due would cause the failed run to be retried at once.
         watched.rollDueMs = Math.max(watched.rollDueMs, watched.retainDueMs)
         if (!this.#isClosed) this.#reportFailure(watched, error as Error)
       }
@@ -318,7 +318,7 @@ export class Maintenance {
     }
     if (offsetFirst === 0) return
     const notify = (): void => this.#notify({ type: 'partition', topic: watched.topic, partition: place.partition })
-    // Notify now as well, because the removal may fail.
+    // Notify the store before the removal too, in case the removal fails.
     if (isRaised) notify()
     const { removed } = await this.#pool.store.forget({ ...this.#request(watched), step: 'remove' })
     if (removed > 0) notify()
@@ -331,7 +331,7 @@ export class Maintenance {
       watched.rollDueMs = Number.POSITIVE_INFINITY
       return
     }
-    // A segment with an implausible date has an infinite age and is rolled at once. The next segment's date then bounds its age.
+    // A segment with an implausible date has an infinite age and is rolled at once. Its age can then be bounded by the next segment's date.
     if (ageMs !== undefined) watched.rollDueMs = nowMs + segmentMs - ageMs
     else watched.rollDueMs = Math.min(watched.rollDueMs, nowMs + segmentMs)
     if (watched.rollDueMs > nowMs) return

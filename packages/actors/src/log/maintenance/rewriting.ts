@@ -34,7 +34,7 @@ export class Rewriting {
   #dueMs = Number.POSITIVE_INFINITY
   /** The shared flag that aborts the current step. */
   #stop: SharedArrayBuffer | undefined
-  /** The offset from which segments may be stubs. They are recalled before compaction, which would otherwise download them in every pass. */
+  /** Segments from this offset on may be stubs. They are downloaded once before compaction, which would otherwise fetch them in every pass. */
   stubsFrom: number | undefined
   #isDiskFull = false
 
@@ -42,7 +42,7 @@ export class Rewriting {
     if (mayHaveStubs) this.stubsFrom = 0
   }
 
-  /** Segments from this offset on must be compressed before they are offloaded, unless the disk is too full for that. */
+  /** Segments from this offset on must be compressed before they are offloaded, unless the disk is too full to compress them. */
   compressedTo(config: CleanupConfig): number {
     return compressionOf(config) === undefined || this.#isDiskFull ? Number.POSITIVE_INFINITY : this.#compressedTo
   }

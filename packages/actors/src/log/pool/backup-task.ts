@@ -77,14 +77,14 @@ export async function backup(request: BackupRequest): Promise<BackupReply> {
       lock.release()
     }
   } catch (error) {
-    // It is the backup's disk that is full, so do not convert this to `DISK_FULL`, which suggests trimming the log.
+    // The full disk is the backup's, not the log's, so do not convert this error to `DISK_FULL`, which advises trimming the log.
     return { ok: false, error: encodeError(isDiskFull(error) ? error : withCode(error)) }
   } finally {
     progress.close()
   }
 }
 
-/** Backs up through the cluster if possible. A node's files are not a consistent cut, so copying them requires `partial` or a stopped node. */
+/** Backs up through the cluster if possible. A running node's files are not a consistent snapshot, so copying them requires `partial`. */
 async function backUpNode(request: BackupRequest, run: BackupRun): Promise<Outcome> {
   const { directory, clusterModule } = request
   let cause: unknown
@@ -108,7 +108,7 @@ function isNodeStopped(directory: string): boolean {
     lockDirectory(directory).release()
     return true
   } catch (error) {
-    // Any other error means that the directory is read-only.
+    // Any error other than `LOCKED` means that the directory is read-only.
     return systemErrorCode(error) !== 'LOCKED'
   }
 }
@@ -140,7 +140,7 @@ function copyFiles({ directory, partial }: BackupRequest, run: BackupRun, isOfSt
     }
     return 'stopped'
   } finally {
-    // Closes the files of the cut.
+    // End the generator, which closes the files that the backup holds open.
     steps.return(undefined as never)
   }
 }

@@ -14,7 +14,7 @@ export const SESSION_WINDOWS_MAX = 256
 /** A session that has waited this long for its reader frees its thread. The reader then starts a new session. */
 export const SESSION_STALL_MS = 5
 
-/** How many times a reader polls before it sleeps. Polling takes about 20 µs, a third as long as a wake-up or filling one window. */
+/** How many times a reader polls before it sleeps. All polls together take about 20 µs, a third of the time to wake up or to fill a window. */
 const SPINS_MAX = 1000
 
 /** If fewer windows than this are ready, the pool leaves checksum verification to the reader, which would otherwise soon be idle. */
@@ -36,7 +36,7 @@ export class ReadAhead {
   /** Whether a new session should continue where the last one ended. */
   #shouldContinue = false
   #isClosed = false
-  /** A ring to return to the store as soon as its task has ended. */
+  /** A ring to return to the `WindowStore` as soon as its task has ended. */
   #free: WindowRing | undefined
 
   constructor(store: WindowStore, run: RunAhead) {
@@ -97,7 +97,7 @@ export class ReadAhead {
     this.#startSession(this.#ring, from, highWatermark)
   }
 
-  /** Starts the next session, so that it runs before the last session's windows are used up. */
+  /** Starts the next session early, so that it is running before the previous session's windows are used up. */
   #startSession(ring: WindowRing, from: ReadPosition, highWatermark: number): void {
     if (this.#isRunning || !this.#shouldContinue || this.#isClosed) return
     this.#shouldContinue = false

@@ -39,7 +39,7 @@ import {
 /** How long a pause and a reset wait for the records that are in flight. */
 const RELEASE_MS = 5000
 const POLL_MS = 25
-/** How many polls run without a timer, since the test kit's clock does not advance. Idle members release partitions within a few turns. */
+/** The number of initial polls that use no timer, since the test kit's clock is frozen. Idle members release partitions within a few turns. */
 const QUICK_POLLS = 16
 const LAG_READ_MS = 5000
 
@@ -88,7 +88,7 @@ export async function setGroupPaused(
   try {
     return describe(topic, await untilReleased(topic, await unlessAborted(signal, readGroup(topic, group)), signal))
   } catch (error) {
-    // The change is already durable, so reporting the outage would wrongly suggest that it failed.
+    // Ignore an outage here. The change is already durable, and an error would wrongly suggest that it had failed.
     if (!isOutage(topic.client, error)) throw error
     return describe(topic, { ...known, isPaused })
   }
@@ -197,7 +197,7 @@ async function readGroups({ client, place }: AdministeredTopic): Promise<GroupCu
 }
 
 async function readGroup(topic: AdministeredTopic, group: string): Promise<GroupCursors> {
-  // Kafka clients allow any group name.
+  // Also accept the names of Kafka groups, which need not follow our naming rules.
   if (!isGroupId(group)) checkName('group', group)
   const known = (await readGroups(topic)).find((cursors) => cursors.group === group)
   if (known !== undefined) return known

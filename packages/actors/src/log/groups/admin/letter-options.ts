@@ -8,7 +8,7 @@ import type { DeadLetter } from '../dead-letters.js'
 
 /** Selects dead letters. A letter must meet all of the given conditions. */
 export type DeadLetterFilter = {
-  /** Matches letters whose error contains this text or has this pattern. */
+  /** Matches letters whose error contains this text, or whose error pattern equals it. */
   error?: string | undefined
   /** Matches letters whose error has this pattern, as shown by `DeadLetterError`. */
   pattern?: string | undefined
@@ -38,7 +38,7 @@ export type RedriveOptions = DeadLetterFilter & {
 export type DeadLetterOptions = DeadLetterFilter & {
   /** The maximum length of `letters`. Default: 100. */
   limit?: number | undefined
-  /** Stops after this many pending records, whether they match or not. Default: no limit. */
+  /** Stops after examining this many pending records, whether they match or not. Default: no limit. */
   examineMax?: number | undefined
   /** Aborts the call, which rejects with the signal's reason. */
   signal?: AbortSignal | undefined
@@ -107,7 +107,7 @@ const isOffsets = (value: unknown): boolean =>
 
 const redriveOptions = z.later(() =>
   z.optionsOf<RedriveOptions>()({
-    // An unset variable in a script must not match every letter.
+    // Reject an empty string, so that an unset variable in a script cannot match every letter.
     error: z.optional(z.string().check(z.minLength(1))),
     pattern: z.optional(z.string()),
     key: z.optional(

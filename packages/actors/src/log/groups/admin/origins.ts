@@ -39,7 +39,7 @@ export class Origins {
     await Promise.allSettled([...this.#producers.values()].map((producer) => producer.close()))
   }
 
-  /** Kafka fetches name no group, so Kafka clients never receive redriven letters and would commit past them. */
+  /** Throws for a Kafka group. Kafka fetches do not name a group, so its clients would never get redriven letters and would commit past them. */
   async #requireNativeGroup({ topic, group }: DeadLetter): Promise<void> {
     const groups = await this.#client.control.groupCursors(topic, this.#topics.get(topic)!.config.createdMs)
     if (!groups.some((each) => each.group === group && each.isKafka)) return

@@ -85,7 +85,7 @@ export async function* readSpans(
       const records: LogRecord<unknown>[] = []
       let next = batch.baseOffset
       for (const record of batch) {
-        // The rest of a span may have been compacted away or lost.
+        // Skip the spans that end before this record. Their remaining records may have been compacted away or lost.
         while (record.offset >= spans[span + 1]) span += 2
         if (record.offset >= spans[span]) records.push(record)
         next = record.offset + 1

@@ -24,7 +24,7 @@ import { type LetterRange, letterOf, pendingSpans, planLetters, readSpans, spans
 /** How many letters are redriven per sync and commit. After a crash, up to this many may be redriven twice. */
 const LETTERS_AT_ONCE = 100
 const BYTES_AT_ONCE = 1024 * 1024
-/** How many letters are discarded per commit. It is higher because discarding appends no records. */
+/** How many letters are discarded per commit. This exceeds `LETTERS_AT_ONCE` because discarding appends no records. */
 const DISCARDS_AT_ONCE = 10_000
 /** How long a call waits for partitions that another call holds. */
 const BUSY_MS = 30_000
@@ -32,7 +32,7 @@ const BUSY_PAUSE_MS = 100
 
 type LetterTopic = AdministeredTopic & { access: { groups: GroupClient } }
 
-/** One call of `Topic.redrive` or `Topic.discard`. Ignores letters that arrive meanwhile, because a letter that keeps failing would loop forever. */
+/** One call of `Topic.redrive` or `Topic.discard`. It ignores letters that arrive meanwhile, or a record that keeps failing would loop forever. */
 export class LetterRun {
   done = 0
   skipped = 0
@@ -52,7 +52,7 @@ export class LetterRun {
     const { signal } = this.#options
     signal?.throwIfAborted()
     const { cursors, ranges } = await planLetters(this.#topic, this.#options)
-    // Do not create the group on a topic that was named by mistake: its lag would grow forever.
+    // A topic without dead letters was probably named by mistake. Do not create the group there, because its lag would grow forever.
     if (cursors.size === 0 && !(await this.#hasLetter(ranges))) return this
     try {
       let left = ranges
@@ -170,7 +170,7 @@ export class LetterRun {
     this.#options.signal?.throwIfAborted()
     if (cursor.marks !== undefined && cursor.marks.open.length > 2 * OPEN_SPANS_MAX) throw this.#tooManyGaps()
     if (cursor.marks !== undefined && openCount(cursor.marks) > OPEN_RECORDS_MAX && !this.#hasCheckedNodes) {
-      // Older coordinators would ignore this cursor. Detect them by resuming the group: this changes nothing, but fails on old nodes.
+      // Older coordinators would ignore this cursor. Detect them with a request to resume the group, which is a no-op that they reject.
       await client.control
         .changeGroup({ ...key, cursors: [], isWhole: false, pause: { isPaused: false, generation: 0 } })
         .catch((error) => Promise.reject(error?.code === 'UNKNOWN_MESSAGE' ? this.#tooOld(error) : error))

@@ -46,7 +46,7 @@ interface Member {
 }
 
 /**
- * Has the interface of `GroupService`, and answers from the coordinator's last reply. Owned by the host's thread.
+ * Offers the same interface as `GroupService`, and answers calls from the coordinator's last reply. Owned by the host's thread.
  *
  * Invariant: each member without a `failure` has one `attend` in flight that carries its current `state`. Replies to earlier calls are
  * dropped.
@@ -64,7 +64,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
 
   async cursorLog(): Promise<CursorLogPlace> {
     this.#cursors ??= await this.#options.openCursorTopic()
-    // A threshold of 0 makes the first commit request a compaction, and the reply contains the real threshold.
+    // A threshold of 0 causes the first commit to request a compaction. The reply to that request contains the real threshold.
     return { place: this.#cursors, compactAt: 0 }
   }
 
@@ -98,7 +98,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
       this.#members.delete(id)
       throw error
     }
-    // The thread may have ended during the join, and that would not be reported again.
+    // Leave again if the member's thread ended during the join, because its exit will not be reported a second time.
     if (request.client !== client.client && !this.#links.has(request)) await this.#leave(id)
     return id
   }

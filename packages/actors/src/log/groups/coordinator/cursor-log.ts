@@ -44,7 +44,7 @@ export class CursorLog {
     this.compactAt = readFirstOffset(client.memory, place.partitions[0].slot) + commitsMax(this.table)
   }
 
-  /** Applies all entries that are durable at the time of the call to the table. */
+  /** Updates the table with all entries that are durable at the time of the call. */
   catchUp(): Promise<void> {
     return this.#inOrder(() => this.#catchUp())
   }
@@ -81,7 +81,7 @@ export class CursorLog {
   }
 
   #cursorWriter(): CursorWriter {
-    // Grants of partitions are logged too, so this writer must trigger compactions even if no consumer commits.
+    // Partition grants are logged too, so this writer must trigger compactions even if no consumer commits.
     this.#writer ??= new CursorWriter(this.#client, { place: this.place, compactAt: this.compactAt })
     return this.#writer
   }

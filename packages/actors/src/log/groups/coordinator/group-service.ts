@@ -69,7 +69,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   /** Defined whenever `#log` is. */
   #kafka: KafkaGroups | undefined
   #kafkaListener: ConsumerThread | undefined
-  /** The cursor log is known not to exist. Only this service can create it. */
+  /** True if the cursor log is known not to exist. This is safe to cache, because only this service can create the log. */
   #isAbsent = false
   /** The topics by name, cached for the current tick. */
   #configs: Promise<Map<string, TopicConfig>> | undefined
@@ -107,7 +107,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     const place = await this.#placeOf(request.topic, request.createdMs)
     const member = ++this.#members
     const group = await this.#enter(log, place, request.group, (group) => group.join(member, request))
-    // The thread may have exited during the join, and that would not be reported again.
+    // Leave again if the member's thread exited during the join, because its exit will not be reported a second time.
     if (request.client !== this.#client.client && !this.#links.has(request)) group.leave(member)
     return member
   }
@@ -134,7 +134,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     if (this.#kafka === undefined) await this.#loaded()
     const result = await (this.#kafka![method] as (...args: unknown[]) => Promise<unknown>)(...args)
     if (method === 'commit') await this.#stored((args[1] as { topic: string }[]).map(({ topic }) => topic))
-    // Some of the deleted cursors may belong to a topic with `'store'` durability.
+    // Wait for the bucket, because some of the deleted cursors may belong to a topic with `'store'` durability.
     if (method === 'remove' && result === null && this.#client.memory.hasStore)
       await this.#client.control.stored!(false, CURSOR_TOPIC)
     return result
@@ -150,7 +150,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   async #endKafka(thread: ConsumerThread): Promise<void> {
     if (!isSameThread(this.#kafkaListener, thread)) return
     this.#kafkaListener = undefined
-    // A cursor log that cannot be read is reported to the next consumer.
+    // Ignore an unreadable cursor log here. The error is reported to the next consumer.
     await this.#kafka?.releaseAll().catch(() => {})
   }
 
@@ -174,7 +174,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 
   async groupCursors(topic: string, createdMs: number): Promise<GroupCursors[]> {
     await this.#placeOf(topic, createdMs)
-    // An unreadable cursor log is ignored when a topic is opened. Here it must cause an error, not an empty list of groups.
+    // Opening a topic tolerates an unreadable cursor log. This call must throw instead of returning an empty list of groups.
     if (!this.#isAbsent) await this.#loaded()
     return (await this.#cursors(topic)).filter((group) => group.createdMs === createdMs)
   }
@@ -237,7 +237,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   }
 
   async #pastEnd(place: TopicPlace): Promise<CursorEntry[]> {
-    // A cursor log that cannot be read is reported to consumers; records can be read and written without it.
+    // Tolerate an unreadable cursor log, since records can be read and written without it. Consumers still get the error.
     const log = await this.#load(false).catch((error) => void this.#report('reading the cursor log', error))
     if (log === undefined) return []
     const { name, createdMs } = place.config
@@ -334,7 +334,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   }
 
   #next({ partitions }: TopicPlace, partition: number): number {
-    // A restored topic may have fewer partitions than its groups have cursors for.
+    // After a restore, a group may have cursors for partitions that the topic no longer has.
     return partition < partitions.length ? highWatermark(this.#client, partitions[partition]) : 0
   }
 
@@ -402,7 +402,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 const isSameThread = (one: ConsumerThread | undefined, other: ConsumerThread): boolean =>
   one?.client === other.client && one.life === other.life
 
-/** Unambiguous, because topic names contain no slash, and a deleted topic's groups are removed before its name is reused. */
+/** A group's key. It is unique, because topic names contain no slash, and a deleted topic's groups are removed before its name is reused. */
 function keyOf({ topic, group }: { topic: string; group: string }): string {
   return `${topic}/${group}`
 }

@@ -21,7 +21,7 @@ const POLL_MS = 2
 
 /**
  * Resolves when all records that an exited thread published to a partition's writer are settled. The thread may have exited before setting
- * the ready bit. Its lanes' tails no longer move, so this waits for their current values.
+ * the ready bit. The tails of its lanes no longer move, so it is enough to wait until everything up to them is settled.
  */
 export async function lanesSettled(memory: SharedMemory, client: number, place: PartitionPlace): Promise<void> {
   const { words } = memory

@@ -5,8 +5,8 @@ import type { DeliveryContext } from './each-options.js'
 const PARTITION_SIGNAL = Symbol('partition signal')
 
 /**
- * Returns a signal that all calls of the partition share. It aborts when the consumer is closed or loses the partition. For internal
- * handlers that need a signal for every record; they must remove their listeners.
+ * Returns a signal that all calls of the partition share. It aborts when the consumer is closed or loses the partition. It is meant for
+ * internal handlers that need a signal for every record. They must remove their listeners.
  */
 export function partitionSignalOf(context: DeliveryContext): AbortSignal {
   return (context as DeliveryContext & { [PARTITION_SIGNAL]: AbortSignal })[PARTITION_SIGNAL]

@@ -11,7 +11,7 @@ export interface Contender {
   onExclusion(): void
 }
 
-/** The time limit for the other consumers' calls to finish, and again for the suspect's call. Without it, dependent calls could deadlock. */
+/** The time limit for other consumers' calls to finish, and separately for the suspect's call. Without it, dependent calls could deadlock. */
 export const EXCLUSION_MS_MAX = 30_000
 
 const exclusions = new WeakMap<LogClient, Exclusion>()

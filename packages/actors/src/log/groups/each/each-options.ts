@@ -22,10 +22,7 @@ export interface DeliveryContext {
 /** Handles a record. The attempt succeeds if the function returns or resolves, and fails if it throws or rejects. */
 export type Deliver<Value> = (record: LogRecord<Value>, context: DeliveryContext) => unknown
 
-/**
- * Returns the delay in milliseconds before the next attempt, after attempt number `attempt` threw `error`, or undefined
- * to stop retrying.
- */
+/** Given an attempt's number and the error that it threw, returns the delay in milliseconds before the next attempt, or undefined to give up. */
 export type RetryPause = (attempt: number, error: unknown) => number | undefined
 
 /** Options of `consumer.each`. */
@@ -40,13 +37,13 @@ export type EachOptions = {
   /** The delays between attempts in milliseconds, or a function that returns them. Default: no retries. */
   retryMs?: readonly number[] | RetryPause | undefined
   /**
-   * The topic for records whose last attempt has failed, or that keep crashing the process. Without one, `each` rejects
-   * with that attempt's error, and crashes are not counted.
+   * The topic for records whose last attempt has failed, or that keep crashing the process. Without this topic, `each` rejects with the
+   * last attempt's error, and crashes are not counted.
    */
   deadLetters?: string | undefined
   /**
-   * The time limit of a call. After it, the call's signal aborts and the attempt fails with `HANDLER_TIMEOUT`. A call that
-   * ignores its signal may then overlap with the next one of its key. Default: no limit.
+   * The time limit of a call. When it expires, the call's signal aborts and the attempt fails with `HANDLER_TIMEOUT`. A call that ignores
+   * its signal may then overlap with the next call for the same key. Default: no limit.
    */
   timeoutMs?: number | undefined
   /** The maximum number of calls that this consumer starts per second, retries included. May be a fraction. Default: no limit. */
@@ -100,7 +97,7 @@ export function stopDeadlineOf(options: StopOptions | undefined): number | undef
   try {
     given = options?.deadlineMs
   } catch {
-    // Stop anyway. `signalOf` reports options that cannot be read.
+    // Ignore a getter that throws, so that the consumer still stops. `signalOf` reports that error.
   }
   return given === undefined
     ? undefined

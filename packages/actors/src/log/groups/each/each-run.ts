@@ -42,23 +42,23 @@ export class EachRun implements Contender {
   readonly #signals = new CallSignals()
   readonly #deadlines: CallDeadlines<Call<LogRecord>> | undefined
   readonly #exclusion: Exclusion
-  /** The record for which the thread's other consumers were excluded. */
+  /** The suspect record that is keeping the thread's other consumers from starting calls. */
   #suspect: Delivery<LogRecord> | undefined
   #isPaused = false
-  /** No new calls start, and `each` resolves when the running ones have finished. */
+  /** Once this is set, no new calls start, and `each` resolves when the running ones have finished. */
   #isFinishing = false
   /** The generation of the consumer's partitions at the last check for lost partitions. */
   #generation = 0
   /** Retries are due at wall-clock times, which survive a restart. Within the process, time is monotonic and unaffected by a mocked `Date`. */
   readonly #originMs = Date.now() - performance.now()
   #deadLetters: DeadLetters | undefined
-  /** No new calls start, and `each` rejects with this error when the running ones have finished. */
+  /** Once this is set, no new calls start, and `each` rejects with this error when the running ones have finished. */
   #failure: { error: unknown } | undefined
-  /** Reading has failed. `each` rejects with this error when the records already read are handled. */
+  /** Set if reading has failed. `each` rejects with this error once the records that were already read are handled. */
   #unreadable: { error: unknown } | undefined
   #isStopped = false
   #isDrained = false
-  /** Without `follow`: the current partitions are finished, but more may be assigned. */
+  /** Without `follow`: true if the current partitions are finished, but more may still be assigned. */
   #awaitsAssignment = false
   #isCommitting = false
   #isYielding = false
@@ -211,7 +211,7 @@ export class EachRun implements Contender {
 
   #next(): Delivery<LogRecord> | undefined {
     if (this.#isYielding || this.#isEnding()) return undefined
-    // Handlers that never wait for I/O would starve the event loop.
+    // Yield periodically, or handlers that never wait for I/O would starve the event loop.
     this.#isYielding = ++this.#calls % CALLS_PER_CLOCK_CHECK === 0 && isReadTurnOver()
     if (this.#isYielding) this.#turnSoon()
     if (this.#options.ratePerSecond !== undefined) this.deliveries.wake(this.#nowMs)
@@ -246,7 +246,7 @@ export class EachRun implements Contender {
     const error = timeoutError(this.#options.timeoutMs!)
     Call.abort(call, error)
     Call.end(call)
-    // A listener of the signal may have closed the consumer.
+    // An abort listener may have closed the consumer.
     if (this.#isStopped) return
     await this.#failed(delivery, error)
     this.#ended(delivery)

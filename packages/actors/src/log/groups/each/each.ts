@@ -47,7 +47,7 @@ export class Each {
   async finish(deadlineMs: number): Promise<void> {
     if (this.#running === undefined) return
     this.#run!.finish()
-    // `each` reports its own failure.
+    // Ignore a rejection here, because `each` reports its own failure.
     await withinDeadline(this.#running, deadlineMs).catch(() => {})
   }
 

@@ -32,7 +32,7 @@ export class Prefetcher {
     partitions: readonly AssignedPartition<unknown>[],
     fill: (partition: AssignedPartition<unknown>) => Promise<unknown>,
   ): Promise<void> {
-    // Handlers keep running during a `fill`, and ask for more records. Limit the fills, so that the consumer gets to rebalance.
+    // Handlers keep running during a `fill`, and ask for more records. Limit the number of fills, so that the consumer can still rebalance.
     let fills = partitions.length
     for (let idle = 0; idle < partitions.length && this.deliveries.wantsMore; ) {
       this.#turn = (this.#turn + 1) % partitions.length
@@ -60,7 +60,7 @@ export class Prefetcher {
       deliveries.offer(open, record.offset, this.#hasKeys ? record.keyId : undefined, record, storedBytes)
       offered += storedBytes
     }
-    // A record pins its whole batch, so a few long-waiting records could pin a thousand times their size.
+    // Copy the open records out of their batches. Otherwise a few long-waiting records could pin a thousand times their own size in memory.
     if (offered >= OPEN_BYTES_MAX) open.replaceItems((record) => record.alone())
     this.#offered.set(open, offered >= OPEN_BYTES_MAX ? 0 : offered)
     return count
