@@ -10,11 +10,11 @@ const TOPIC = { partitions: PARTITIONS.length }
 /** Offsets per block. Resets go to the start of a block, and consumers never leave their block. */
 const BLOCK = 10
 const BLOCKS = 8
-/** The block number that stands for a deleted group, or one that was recreated after a deletion. */
+/** The block number that means the group was deleted, and possibly recreated since. */
 const DELETED = 0
 const NOT_DONE = ['GROUP_ACTIVE', 'UNKNOWN_GROUP', 'NO_QUORUM', 'NOT_CONNECTED']
 
-/** A period in which the group is certainly paused. It lasts from the reply to the pause until the operator asks to end it. */
+/** A period in which the group is certainly paused: from the reply to the pause request until the operator asks to end the pause. */
 interface Pause {
   isOver: boolean
   /** Each partition's cursor when the resume was requested. Undefined if another reset or deletion may have taken effect since. */
@@ -96,7 +96,7 @@ export class AdministeredGroup implements Load {
     if (outcome === 'UNKNOWN_OUTCOME') this.#pausesInDoubt.push(isPaused)
     else if (outcome === 'paused' || outcome === 'resumed') [this.#isPaused, this.#pausesInDoubt] = [isPaused, []]
     else if (!NOT_DONE.includes(outcome)) await call
-    // A deletion that takes effect late would end the pause.
+    // Do not rely on the pause while a deletion is in doubt. The deletion could still take effect, which would end the pause.
     if (outcome === 'paused' && !this.#blocksInDoubt.includes(DELETED)) this.#pause = { isOver: false }
   }
 

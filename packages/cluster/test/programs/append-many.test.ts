@@ -52,7 +52,7 @@ test('a client falls back to appendAll when a node is rolled back, and uses appe
     expect(await done(client.read(topic, partition))).toEqual(['new', 'old', 'still old', 'new again'])
 })
 
-test("a backup's write hold also delays batches that share an appendMany call", async () => {
+test('an append waits while writes are held for a backup, even if its batch shares an appendMany call', async () => {
   const { world, node, appendToAll, done } = await scene()
   await done(node.holdWrites(1, 5000))
   let isAnswered = false
@@ -63,7 +63,7 @@ test("a backup's write hold also delays batches that share an appendMany call", 
   expect(await done(appended)).toEqual(all(0))
 })
 
-test('a shared call does not time out while slow replication makes progress', async () => {
+test('an appendMany call does not time out as long as slow replication makes progress', async () => {
   const { world, appendToAll, done } = await scene(3, 5000)
   await done(appendToAll('first'))
   const [from, ...others] = world.nodes

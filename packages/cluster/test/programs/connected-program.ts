@@ -20,7 +20,7 @@ type Watcher = Pick<ForwardedLogOptions, 'onShares' | 'onReleased'>
 /** Settings shared by a story's clients. */
 export interface Setting {
   world: World
-  /** Updated in place, like the addresses of a DNS name. */
+  /** The seed addresses. The story updates this array in place, as if a DNS record had changed. */
   seeds: Address[]
   timeoutMs: number
   /** Defaults to the world's credentials at the time the client starts. */

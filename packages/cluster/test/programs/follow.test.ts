@@ -18,7 +18,7 @@ async function scene(size = 1, threads = 1, rename?: (name: string) => string) {
   return { ...base, elsewhere, node, key, calls: watchCalls(rename) }
 }
 
-/** Starts a following reader, and returns the list to which it adds its values. */
+/** Starts a reader that follows the topic. Returns an array that collects the values that the reader receives. */
 function follow(topic: Topic): string[] {
   const values: string[] = []
   const read = async (): Promise<void> => {
@@ -34,27 +34,30 @@ test.each([
   ['another process', 0],
   ['the same process', 0],
   ['the same process', 1],
-])('caught-up readers and consumers receive the records of %s without read calls: thread %i', async (who, thread) => {
-  const { world, topic, elsewhere, key, calls, done } = await scene(3, 2)
-  await world.moveAll(key, thread)
-  const producer = who === 'the same process' ? topic.producer() : elsewhere
-  const consumer = topic.consumer('g', { checkpoint: 'manual' })
-  const readers = [follow(topic), follow(topic)]
-  const pass = async (value: string): Promise<void> => {
-    const consumed = consumer.read({ wait: true })
-    await world.pass(20)
-    await done(append(producer, value))
-    expect((await done(consumed)).map((record) => record.value)).toEqual([value])
-    await world.until('all have read it', () => readers.every((values) => values.at(-1) === value))
-  }
-  await pass('first')
-  await pass('second')
-  const before = calls('read').length
-  for (const value of numbered(20)) await pass(value)
-  expect(readers).toEqual(Array(2).fill(['first', 'second', ...numbered(20)]))
-  // Cached batches expire once a second, which may cost each of the three readers one read call.
-  expect(calls('read').length - before).toBeLessThanOrEqual(3)
-})
+])(
+  'caught-up readers and consumers need no read calls to receive records appended by %s (replicas on thread %i)',
+  async (who, thread) => {
+    const { world, topic, elsewhere, key, calls, done } = await scene(3, 2)
+    await world.moveAll(key, thread)
+    const producer = who === 'the same process' ? topic.producer() : elsewhere
+    const consumer = topic.consumer('g', { checkpoint: 'manual' })
+    const readers = [follow(topic), follow(topic)]
+    const pass = async (value: string): Promise<void> => {
+      const consumed = consumer.read({ wait: true })
+      await world.pass(20)
+      await done(append(producer, value))
+      expect((await done(consumed)).map((record) => record.value)).toEqual([value])
+      await world.until('all have read it', () => readers.every((values) => values.at(-1) === value))
+    }
+    await pass('first')
+    await pass('second')
+    const before = calls('read').length
+    for (const value of numbered(20)) await pass(value)
+    expect(readers).toEqual(Array(2).fill(['first', 'second', ...numbered(20)]))
+    // Cached batches expire once a second, which may cost each of the three readers one read call.
+    expect(calls('read').length - before).toBeLessThanOrEqual(3)
+  },
+)
 
 test('fetching stops while a reader does not pull records, and resumes once the reader has caught up', async () => {
   const { world, client, topic, elsewhere, calls, done } = await scene()

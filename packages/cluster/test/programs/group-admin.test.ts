@@ -11,7 +11,7 @@ import { AdministeredGroup } from './administered-group.js'
 import { ConnectedProgram } from './connected-program.js'
 import { settingOf } from './programs.js'
 
-// `pauseGroup` waits for the members on the thread's own timers.
+// Use virtual time, because `pauseGroup` uses the thread's own timers while it waits for the members.
 beforeEach(installVirtualTime)
 
 test('group resets, deletions and pauses are atomic and durable under random faults', { timeout: 0 }, async () => {
@@ -69,7 +69,7 @@ test('a deleted group stays deleted after a late commit, a trim of the cursor lo
   const first = await coordinator()
   const append = (value: Uint8Array) =>
     done(first.node!.parts.text.putsOf('__cursors/0').put(value, new AbortController().signal))
-  // Write more than 8 MiB, the size at which the log is shortened.
+  // Write more than 8 MiB, the size at which the cursor log is trimmed.
   await append(new Uint8Array(9 << 20))
   await done(operator.destination.shortenCursors())
   await world.pass(2000)
@@ -99,7 +99,7 @@ test('a pause survives a coordinator failover, and a reset succeeds only once th
   expect(await done(next)).toMatchObject([{ offset: 1 }, { offset: 2 }])
 })
 
-test('a durable pause resolves even if the cluster goes down while it waits for the members', async () => {
+test('a pause request resolves once the pause is durable, even if the cluster goes down before the members have stopped', async () => {
   const { world, topic, done } = await scene()
   const paused = topic.pauseGroup('g')
   await world.pass(1000)
@@ -145,7 +145,7 @@ test('a node refuses invalid group changes that the library would never send', a
   }
 })
 
-test('a cluster with a node of an earlier version may reset a group, but not delete, pause or resume one', () => {
+test('while a node runs an earlier version, a group can be reset, but not deleted, paused or resumed', () => {
   const nodes = new Map([
     [1, { canDeleteGroups: true, canPauseGroups: true }],
     [2, {}],

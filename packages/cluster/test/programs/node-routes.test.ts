@@ -72,7 +72,7 @@ test("messages go to a thread's port after the handshake, and back to the main p
   expect(await send(3)).toEqual([THREAD.port, RAFT_PORT, RAFT_PORT])
 })
 
-test('a thread neither greets nor accepts messages from a caller without its key', async () => {
+test("a thread's port sends no greeting to a caller that lacks the key, and accepts no messages from that caller", async () => {
   const { world, one, other, arrived, reached, refusals } = await scene()
   for (const key of [undefined, 'secreT', 'longer than the key', 7]) {
     const socket = one.machine.net.connect({ host: addressOf(other.host), port: THREAD.port })
@@ -91,7 +91,7 @@ test('a thread neither greets nor accepts messages from a caller without its key
   expect([arrived, reached, refusals]).toEqual([[], [], []])
 })
 
-test("a refusal from an unknown process at a thread's port does not exclude the node", async () => {
+test("a node is not excluded when an unknown process at its thread's port refuses the handshake", async () => {
   const { other, routes, refusals, warnings, send } = await scene()
   const refusal = encodeMessage({ refused: 'you are removed', isFinal: true })
   const stranger = other.machine.net.createServer((socket) => socket.on('error', () => {}).end(refusal))
@@ -152,7 +152,7 @@ test('malformed routes are ignored, and announced routes cause a bounded number 
   expect(dials(7002)).toHaveLength(256)
 })
 
-test("a turn's first message is sent at once, and the others share one write", async () => {
+test('the first message of a turn is sent at once, and the remaining messages share one socket write', async () => {
   const { world, sender, dials } = await scene()
   const writes: number[] = []
   const socket = dials(RAFT_PORT)[1]

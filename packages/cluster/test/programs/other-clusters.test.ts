@@ -85,7 +85,7 @@ test('a restarted forwarding thread stays bound to the same cluster', async () =
   })
 })
 
-test('a command that connects for each call stays bound to the cluster of its first call', async () => {
+test('a command that reconnects for each call rejects any cluster other than the one that answered its first call', async () => {
   const { world, own, done, swap } = await twoClusters()
   const [address, identity, { machine }] = [clientAddress(own), new ClusterIdentity(), world.program()]
   const cluster = clusterAt(address, machine)

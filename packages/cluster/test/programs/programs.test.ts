@@ -65,7 +65,7 @@ test.each(['dies', 'freezes'])("members keep their partitions when the coordinat
   await world.until('the second member has both partitions', async () => (await other.shares()).length === 2, 1000)
 })
 
-test('a joining consumer waits beyond its timeout while a new coordinator waits for the previous members', async () => {
+test('a joining consumer does not time out while a new coordinator is waiting for the previous members', async () => {
   const { world, topics, done, holderOf } = await connected(2000)
   await done(append(topics[0].producer({ partition: 0 }), 'a'))
   const first = topics[0].consumer('workers')
@@ -79,7 +79,7 @@ test('a joining consumer waits beyond its timeout while a new coordinator waits 
   expect(await done(topics[1].consumer('workers').read())).toMatchObject([{ value: 'a' }])
 })
 
-test('the partitions of a killed client are reassigned within seconds, at its last commit', async () => {
+test('the partitions of a killed client are reassigned within seconds, and resume from its last commit', async () => {
   const { world, topics, one, other, consumer, done } = await sharing()
   const [{ partition, generation }] = await one.shares()
   const producer = topics[0].producer({ partition })
@@ -101,7 +101,7 @@ test('without a majority, errors name the missing nodes and say whether the reco
   expect(await send('first')).toBe(0)
   for (const node of others) world.kill(node, false)
   expect(await send('doubtful')).toMatchObject({ code: 'UNKNOWN_OUTCOME', message: missing })
-  // The unanswered call closes its connection after 12 s, and anything in flight at that moment is also in doubt.
+  // Wait until the unanswered call has closed its connection (after 12 s). An append in flight at that moment would also be in doubt.
   await world.pass(3000)
   expect(await send('refused')).toMatchObject({ code: 'NO_QUORUM', message: missing })
   await expect(done(programs[1].destination.topics())).rejects.toMatchObject({ code: 'NO_QUORUM', message: missing })
@@ -149,7 +149,7 @@ test('a client switches to the next leader within seconds when the old leader fr
   expect(await world.settled('it is acknowledged', append(producer, 'a'), 7000)).toBe(0)
 })
 
-test('after a rescue, a group gets the records that replace the lost ones, and readers past the end fail', async () => {
+test('after a rescue, a group receives the records that replace the lost ones, and readers positioned past the new end fail', async () => {
   const { world, programs, topics, done } = await connected(30_000, 5)
   const statusOf = (topic: string) => done(world.serving[0].node!.parts.reads.partitionStatus(topic, 0))
   const rescue = async (topic: string): Promise<void> => {
@@ -202,6 +202,6 @@ test('after a rescue, a group gets the records that replace the lost ones, and r
   const handled: unknown[] = []
   while (handled.length < 2) for (const { value } of await done(consumer.read({ wait: true }))) handled.push(value)
   expect(handled).toEqual(['new', 'newer'])
-  // This producer's sequence is ahead of the last one that the partition remembers.
+  // The append must succeed although the producer's sequence number is ahead of the last one that the partition remembers.
   expect(await done(append(producer, 'last'))).toBe(3)
 })

@@ -6,10 +6,10 @@ import { addressOf, CLIENT_PORT, type World } from '../world/world.js'
 import type { Load } from '../world/world-story.js'
 import { ConnectedProgram, type Producer, type Setting, type Topic } from './connected-program.js'
 
-/** Only some stories add the last partition. */
+/** The last partition exists only in stories that add it while they run. */
 const PARTITIONS = [0, 1, 2]
 const TOPIC = { partitions: 2 }
-/** Stands for the unknown partition of an unacknowledged record, if the producer chooses the partition itself. */
+/** A placeholder for the partition of an unacknowledged record, which is unknown if the producer chooses the partition itself. */
 const ANY = -1
 const CHECKPOINTS: Checkpoint[] = ['each', { every: 4 }, 'manual']
 /** Error codes that guarantee that an append stored nothing. */
@@ -30,7 +30,7 @@ interface Sent {
 
 interface Worker {
   connected: ConnectedProgram
-  /** Functions that wake the worker from its pauses. */
+  /** Functions that wake the worker when it is sleeping. */
   wakes: (() => void)[]
   /** Resolves when the worker has stopped producing. */
   done: Promise<unknown>
@@ -120,7 +120,8 @@ export class Programs implements Load {
     this.#workers.add(worker)
     worker.done = opened.then((topic) => this.#produce(worker, topic)).catch(fail)
     opened.then((topic) => this.#read(worker, topic)).catch(fail)
-    // Only some clients have a tailing reader. It keeps the end offsets current, which would hide a missing refresh in other reads.
+    // Give only some clients a tailing reader. Such a reader keeps the end offsets current, which would hide other reads that fail to
+    // refresh them.
     if (followed !== undefined)
       opened.then((topic) => connected.insist(() => this.#follow(followed, topic), ...this.#overtaken)).catch(fail)
     opened.then((topic) => this.#consume(worker, topic)).catch(fail)

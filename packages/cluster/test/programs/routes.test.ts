@@ -105,7 +105,7 @@ test.each(Object.keys(BAD_PORTS))(
   },
 )
 
-test('a port that opens later is used from then on', async () => {
+test("a client starts using a thread's port that was unreachable at first", async () => {
   const { node, stream } = await scene()
   node.routes.set('t/0', FIRST)
   await stream(10, 500)
@@ -137,7 +137,7 @@ test('a connection to a thread stays open while in use, and closes when idle', a
   expect(warnings).toEqual([])
 })
 
-test('during a route change, a queued batch is credited with the progress of the slow upload ahead of it', async () => {
+test('during a route change, a queued batch reports progress while the slow upload ahead of it advances', async () => {
   const { world, node, program, client, attempt, done } = await scene()
   node.startThread(FIRST)
   node.routes.set('t/0', FIRST)
@@ -171,7 +171,7 @@ test('when leases move, a client looks up only the affected partitions, in one c
   expect(calls('leaders')).toEqual([[moved.map((partition) => `t/${partition}`)]])
 })
 
-test('a client finds the new leader through nodes that do not know the call `leaders`', async () => {
+test('a client finds the new leader even if the nodes do not support the `leaders` call', async () => {
   const { cluster, append, done } = await scene(100, 2)
   const calls = watchCalls((name) => (name === 'leaders' ? 'unknown' : name))
   cluster.leases.fill({ holder: 2, lease: 2 })
@@ -207,7 +207,7 @@ test('a hung partition does not block the other partitions that share its calls,
   const { node, attempt, done } = await scene(31)
   const calls = watchCalls()
   node.hanging.add('t/0')
-  // More than the 16 MiB that a connection may have in flight.
+  // In total, send more than the 16 MiB that a connection may have in flight.
   for (let round = 0; round < 20; round++) {
     attempt(round).catch(() => {})
     const others = Array.from({ length: 30 }, (_, index) => attempt(round, index + 1, 32_000))
@@ -216,14 +216,14 @@ test('a hung partition does not block the other partitions that share its calls,
   expect(calls('appendMany')).toHaveLength(20)
 })
 
-test('a client splits batches for too many partitions across several calls', async () => {
+test('a client uses several calls when it has batches for more partitions than one call allows', async () => {
   const { attempt, cluster, done } = await scene(2500)
   const calls = watchCalls()
   await done(Promise.all(cluster.leases.map((_, partition) => attempt(1, partition))))
   expect(calls('appendMany').map(([partitions]) => (partitions as string[]).length)).toEqual([1024, 1024, 452])
 })
 
-test("a thread's port does not greet or serve a client without the key", async () => {
+test("a thread's port does not greet or serve a client that lacks the key", async () => {
   const { world, node, program } = await scene()
   node.startThread(FIRST)
   node.routes.set('t/0', FIRST)

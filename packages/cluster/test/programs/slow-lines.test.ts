@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest'
 import { append } from './connected-program.js'
 import { batchWith, networkScene } from './network-scene.js'
 
-// Tests that timeouts count only the time during which the process was running but made no progress.
+// Tests that a timeout counts only the time during which the process is running and the call makes no progress.
 
 const TIMEOUT_MS = 5000
 /** This value takes 40 s to transfer at `SLOW`, which is longer than any client or node timeout. */

@@ -111,14 +111,14 @@ export function listen(
   machine.net.createServer(accept).listen(port, addressOf(host), () => {})
 }
 
-/** Records the sockets that a program opens from now on. Returns a lookup by port. */
+/** Records the sockets that a program opens from now on. Returns a function that finds them by port. */
 export function watchDials({ machine }: Program): (port: number) => Socket[] {
   const { calls, results } = vi.spyOn(machine.net, 'connect').mock
   const portOf = (index: number): number => (calls[index][0] as unknown as Route).port
   return (port) => results.filter((_, index) => portOf(index) === port).map(({ value }) => value)
 }
 
-/** Records calls from now on, and returns a lookup of their arguments by name. `rename` can turn a call into one that nodes do not know. */
+/** Starts recording calls. Returns a function that finds their arguments by call name. `rename` can turn a call into an unknown one. */
 export function watchCalls(rename = (name: string): string => name): (name: string) => unknown[][] {
   const { ask } = OpenCalls.prototype
   const spy = vi.spyOn(OpenCalls.prototype, 'ask').mockImplementation(function (this: OpenCalls, name, args, options) {

@@ -66,7 +66,7 @@ test('records that are corrupted in transit to a reader are fetched again', asyn
 })
 
 test.each([0, 1])(
-  'concurrent batches are written together, and replicated without a disk read: thread %i',
+  'concurrent batches are written together, and replicated without a disk read (replicas on thread %i)',
   async (thread) => {
     const { world, programs, topics, producer, done } = await withPrograms({ threads: 2 })
     await world.moveAll('jobs/0', thread)

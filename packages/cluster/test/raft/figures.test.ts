@@ -21,7 +21,7 @@ describe('Figures of the Raft paper', () => {
     for (const id of group.peers.keys()) expect(group.log(id)).toBe('1 1 1 4 4 5 5 6 6 6 8')
   })
 
-  it('figure 7: a candidate with an outdated log loses, and one that lacks term 7 can win with the votes of others', () => {
+  it('figure 7: a candidate with an outdated log loses, but a candidate that lacks only term 7 can still win a majority', () => {
     const group = new Group({ 1: '1 1 1 4 4 5 5 6 6 6', 2: '1 1 1 4', 3: '1 1 1 4 4 5 5 6 6 6 7 7' })
     group.elect(2)
     expect(group.status(2).role).not.toBe('leader')

@@ -105,7 +105,7 @@ export class Group {
     for (const [other, { raft }] of this.peers) {
       if (raft && other !== id && raft.status.role !== 'leader') this.tick(other, ELECTION_TICKS)
     }
-    // The first attempt may only tell the peer the current term.
+    // Try twice, because in the first attempt the peer may do no more than learn the current term.
     for (let attempt = 0; attempt < 2 && this.status(id).role !== 'leader'; attempt++) {
       this.tick(id, 2 * ELECTION_TICKS)
       this.settle()

@@ -46,7 +46,7 @@ describe('durability', () => {
     expect(raft!.take()).toMatchObject({ write: { term: 5, vote: 2 }, messages: [] })
   })
 
-  it('entries that overwrite others are applied only once the new entries are durable', () => {
+  it('entries that overwrite older entries are applied only once they are durable', () => {
     for (const isSyncedBefore of [true, false]) {
       const { raft } = new Group({ 1: '1', 2: '1', 3: '1' }).peer(2)
       const append = { type: 'append', to: 2, previousIndex: 1, previousTerm: 1, round: 1, matches: null } as const
@@ -140,7 +140,7 @@ describe('leader election', () => {
     expect(group.status(1).role).toBe('leader')
   })
 
-  it('the log with the later last term wins, and with equal terms the longer log wins', () => {
+  it('the candidate whose log has the later last term wins, and the longer log breaks a tie', () => {
     for (const better of ['1 2', '1 1 1 1']) {
       const group = new Group({ 1: '1 1 1', 2: better, 3: better })
       group.elect(1)
@@ -184,7 +184,7 @@ describe('leader election', () => {
     expect(raft.status).toMatchObject({ role: 'leader', term: 3 })
   })
 
-  it('a candidate that learns of its election too late commits nothing, and steps down', () => {
+  it('a candidate that learns too late that it was elected commits nothing, and steps down', () => {
     const group = new Group({ 1: '1', 2: '1', 3: '1' })
     const votes: Message[] = []
     group.loses = (message) => message.type === 'vote' && !message.isPreVote && votes.push(message) > 0
@@ -258,7 +258,7 @@ describe('leader election', () => {
 })
 
 describe('reads', () => {
-  it('are answered once a majority has confirmed the leader after their arrival', () => {
+  it('a read is answered only after a majority has confirmed the leader since the read arrived', () => {
     const group = three()
     group.loses = ({ type }) => type === 'appended'
     group.raft(1).read(1)
@@ -269,7 +269,7 @@ describe('reads', () => {
     expect(group.peer(1).reads).toEqual([{ id: 1, index: 2 }])
   })
 
-  it("wait for a new leader's first entry, because the leader may not know its predecessor's commit index yet", () => {
+  it("a read waits for a new leader's first entry, because the leader may not know its predecessor's commit index yet", () => {
     const group = new Group({ 1: '1', 2: '1', 3: '1' })
     group.loses = ({ type }) => type === 'append'
     group.elect(1)
@@ -366,7 +366,7 @@ describe('messages', () => {
     const late = { ...append, from: 1, term: 2, entries: [entryOf(2, 2), entryOf(3, 2)], committed: 1 }
     expect(deliver(late)).toMatchObject([{ type: 'appended', index: 3 }])
     expect(raft!.status).toMatchObject({ lastIndex: 4, committed: 2 })
-    // The next leader's log may differ after the index in its heartbeat.
+    // The next leader's log may differ from the follower's beyond the index that its heartbeat names.
     const heartbeat = { ...append, previousIndex: 2, previousTerm: 2, entries: [], committed: 2 }
     expect(deliver({ ...heartbeat, from: 3, term: 3 })).toMatchObject([{ type: 'appended', index: 2 }])
     expect(deliver(late)).toMatchObject([{ type: 'outdated', to: 1, term: 3 }])

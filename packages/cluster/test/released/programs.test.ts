@@ -27,7 +27,7 @@ const openers = {
 
 const cases = RELEASES.flatMap((release) => (['host', 'cluster'] as const).map((target) => [release, target] as const))
 
-test.each(cases)('an application resumes from the data of release %s: %s', async (release, target) => {
+test.each(cases)('an application resumes from the data that release %s wrote on a %s', async (release, target) => {
   const folder = fileURLToPath(new URL(FOLDERS[release], import.meta.url))
   const directory = temporaryDirectory()
   execFileSync('tar', ['-xzf', path.join(folder, 'programs.tar.gz'), '-C', directory])

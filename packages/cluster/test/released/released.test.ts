@@ -76,7 +76,7 @@ describe.each(Object.entries(FOLDERS))('release %s', (_version, release) => {
   it('new records are appended after the existing ones', async () => {
     const directory = unpack()
     const walrus = await open(directory)
-    // Only its actor may write to a journal.
+    // Skip journals, because only a journal's own actor may write to it.
     const names = Object.keys(content).filter((name) => !name.startsWith('journal.'))
     const places: { name: string; partition: number; offset: number }[] = []
     for (const name of names) {

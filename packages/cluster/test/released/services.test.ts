@@ -67,7 +67,7 @@ async function expectService(walrus: Walrus, pendingId: string): Promise<void> {
   expect(await historyOf('deleted')).toEqual([])
 }
 
-describe.each(RELEASES)('a service written by release %s', (release) => {
+describe.each(RELEASES)('a service whose data was written by release %s', (release) => {
   function unpack() {
     const directory = temporaryDirectory()
     execFileSync('tar', [
@@ -80,7 +80,7 @@ describe.each(RELEASES)('a service written by release %s', (release) => {
     return { inside, readJson: (name: string) => JSON.parse(fs.readFileSync(inside(name), 'utf8')) }
   }
 
-  test('resumes on a killed host, and keeps its Kafka offsets', async () => {
+  test('resumes on a host that was killed, and keeps its Kafka offsets', async () => {
     const { inside, readJson } = unpack()
     const walrus = await closedAtEnd(Walrus.open(inside('host')))
     await expectService(walrus, readJson('host.json').id)
@@ -94,7 +94,7 @@ describe.each(RELEASES)('a service written by release %s', (release) => {
     expect(offsets).toMatchObject([{ partitions: [{ offset: '7' }] }])
   })
 
-  test('resumes in a killed secured cluster, and keeps its tokens and rights', async () => {
+  test('resumes in a secured cluster that was killed, and keeps its tokens and rights', async () => {
     const { inside, readJson } = unpack()
     const { id, tokens } = readJson('nodes.json')
     const nodes = new NodeProcesses()
@@ -115,7 +115,7 @@ describe.each(RELEASES)('a service written by release %s', (release) => {
     await expect(connect(tokens.revoked)).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
   })
 
-  test('resumes on a new host that restores from the bucket', async () => {
+  test('resumes on a new host that restores its data from the bucket', async () => {
     const { inside, readJson } = unpack()
     const { options: store } = await testStore()
     const bucket = openStore(storeSettings(store, {}))

@@ -16,7 +16,7 @@ import { reservePort } from '../support/ports.js'
 import { TextConnection } from '../support/text-connection.js'
 
 // Runs real nodes and clients of two builds together. `npm run test:full` and `npm run faults -- --upgrades N` build the last release and
-// set this variable.
+// pass its location in an environment variable.
 
 const EARLIER = process.env['WALRUS_EARLIER_BUILD']
 const ROUNDS = Number(process.env['WALRUS_UPGRADES'] ?? 1)
@@ -42,9 +42,9 @@ const present: Build = { Cluster, defineJournaledActor, commandFile }
 
 /** Clients that run throughout an upgrade. */
 interface Workload {
-  /** Resolves once they have made further progress. */
+  /** Resolves once the clients have made further progress. */
   more(): Promise<unknown>
-  /** Stops them, and checks their results. */
+  /** Stops the clients, and checks their results. */
   end(): Promise<void>
 }
 
@@ -211,7 +211,7 @@ async function startKafkaGroup(kafka: Kafka, walrus: Walrus, name: string): Prom
       expect([...consumed]).toEqual(numbers(count))
       const cursor = async () =>
         (await topic.stats()).groups.find(({ group }) => group === 'kafka')?.partitions[0].cursor
-      // Opening the named producer took offset 0.
+      // Add 1 because opening the named producer used up offset 0.
       await expect.poll(cursor).toBe(count + 1)
       await consumer.disconnect()
       await walrus.close()
@@ -233,7 +233,7 @@ async function startTooEarly(walrus: Walrus): Promise<Workload> {
       await expect(letters.discard({ offset: 10_001 })).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE' })
     },
     async end() {
-      // All nodes run the earlier build again.
+      // By now the nodes have been rolled back, so they all run the earlier build again.
       await expect(letters.pauseGroup('held')).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE' })
       expect(await letters.discard({ offset: 10_000 })).toMatchObject({ discarded: 1 })
       expect(await letters.deadLetters({ limit: 0 })).toMatchObject({ count: 10_001 })
@@ -282,7 +282,7 @@ async function startNodes(
 }
 
 test.runIf(EARLIER !== undefined)(
-  'a rolling upgrade and rollback of three nodes under load loses and duplicates no records',
+  'no records are lost or duplicated during a rolling upgrade and rollback of three nodes under load',
   { timeout: ROUNDS * 600_000 },
   async () => {
     const nodes = new NodeProcesses()
@@ -313,7 +313,7 @@ test.runIf(EARLIER !== undefined)(
 )
 
 test.runIf(EARLIER !== undefined)(
-  'tokens, the tier, scheduled records, reminders and a Kafka group work throughout an upgrade and a rollback',
+  'tokens, tiered storage, scheduled records, reminders and a Kafka group all work throughout an upgrade and a rollback',
   { timeout: ROUNDS * 600_000 },
   async () => {
     const { options: store, env } = await testStore()

@@ -20,7 +20,7 @@ function appendForeign({ disk }: StoryNode, producerId: number): void {
   log.close()
 }
 
-/** Node 3 is down with four valid records and a foreign one. The newest lease wrote `count` records in the foreign record's epoch. */
+/** Sets up node 3, stopped, with four valid records and a foreign one. The new leader has written `count` records in the foreign record's epoch. */
 function diverged(producerId: number, count: number) {
   const story = new PartitionStory(1, { nodes: 3, copies: 3, isQuiet: true })
   const [leader, , replica] = story.nodes
@@ -43,7 +43,7 @@ describe('A replica with a record that no leader wrote', () => {
   ])('is rebuilt from the leader if its log ends %s, and its old files are kept', (_, count) => {
     const { story, replica } = diverged(NAMED, count)
     story.start(replica)
-    // Until it detects the divergence, it treats the foreign record as committed.
+    // Until the replica detects the divergence, it treats the foreign record as committed.
     replica.checked = 5
     story.until('its files are set aside', () => keptAt(replica).length > 0)
     replica.checked = 0
@@ -63,7 +63,7 @@ describe('A replica with a record that no leader wrote', () => {
   })
 
   it.each([0, 1, 3])(
-    'truncates that record if an unnamed producer appended it and the leader has %i more records',
+    'truncates that record if an unnamed producer appended it (records that the leader has written since: %i)',
     (count) => {
       const { story, replica } = diverged(NAMELESS, count)
       replica.watermark = 5

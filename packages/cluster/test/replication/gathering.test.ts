@@ -49,7 +49,7 @@ describe('the watermarks of a thread', () => {
     expect(offsets()).toEqual([2, 7, 2])
   })
 
-  it('are written before the answers that they cover are sent', async () => {
+  it('are written before the replies that depend on them are sent', async () => {
     const { thread, publisherOf, offsets } = setUp()
     const answers = [0, 1].map((partition) => {
       publisherOf(partition).publish(5)

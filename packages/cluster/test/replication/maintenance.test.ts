@@ -4,7 +4,7 @@ import { ReplicaMaintenance } from '#cluster/replication/maintenance/maintenance
 import { MaintenanceLock } from '#cluster/replication/maintenance/maintenance-lock.js'
 import type { Replica } from '#cluster/replication/replica.js'
 
-test('a segment is not rewritten while sealing it may be retried, because the retry would see it as corrupt', () => {
+test('a segment is not rewritten while a failed attempt to seal it awaits a retry, because the retry would find it corrupt', () => {
   const maintenanceLock = new MaintenanceLock()
   const rolled = [{ baseOffset: 10, offsetEnd: 20 }]
   const log = {

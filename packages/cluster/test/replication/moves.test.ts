@@ -37,7 +37,7 @@ test.each([
   story.heal()
 })
 
-test('the rotation of a full lease does not replace a replica with one that has not caught up', () => {
+test('when a full lease is rotated, no replica is replaced by one that has not caught up', () => {
   const { story, move, starve } = storyOf()
   starve(4)
   move([1, 2, 4], 1)
@@ -60,7 +60,7 @@ test.each([
   expect(story.nodes[3].partition!.log.next).toBe(0)
 })
 
-test('a move expires unless it is repeated', () => {
+test('a requested move expires unless the request is repeated', () => {
   const { story, move, starve, isFed } = storyOf()
   starve(4)
   for (let count = 0; count < 3; count++) {

@@ -40,11 +40,11 @@ export interface StoryNode {
   watermark: number
   isLeaving: boolean
   isDraining: boolean
-  /** The node receives no metadata updates. */
+  /** Whether the node is cut off from metadata updates. */
   isDeaf: boolean
-  /** The node's syncs never complete. */
+  /** Whether the node's syncs hang forever. */
   isStuck: boolean
-  /** An operator has removed the node from the cluster. */
+  /** Whether an operator has removed the node from the cluster. */
   isRemoved: boolean
 }
 
@@ -54,9 +54,9 @@ interface StoryOptions {
   copies: number
   copiesWanted?: number
   settings?: TopicRequest
-  /** No random faults or load: only the test acts. */
+  /** If true, there are no random faults and no random load, so only the test itself causes events. */
   isQuiet?: boolean
-  /** Each node has a write-ahead log, which its replica enters at once. */
+  /** Whether each node has a write-ahead log. If so, its replica uses that log from the start. */
   hasWal?: boolean
 }
 
@@ -74,7 +74,7 @@ export class PartitionStory {
   isLost: (from: number, to: number, message: ReplicaMessage) => boolean = () => false
   /** What happens to lease proposals. Late ones are held until `deliverProposals`. */
   proposals: 'delivered' | 'lost' | 'late' = 'delivered'
-  /** Imitates an older version, whose nodes do not report which peers they hear. */
+  /** Imitates an older version, whose nodes do not report which peers they can hear from. */
   isSilentAboutOthers = false
   readonly time = new VirtualClock()
   readonly network: VirtualNetwork
@@ -157,7 +157,7 @@ export class PartitionStory {
       resigned: isSameProcess ? this.chain.length : 0,
       services: {
         send: (to, given) => {
-          // The replica may free the bytes after this call.
+          // Copy the batches, because the replica may free their memory after this call.
           const message =
             given.type === 'feed' && given.batches ? { ...given, batches: new Uint8Array(given.batches) } : given
           this.trace?.(`${this.time.nowMs().toFixed(1)} ${id} -> ${to} ${summary(message)}`)
@@ -200,7 +200,7 @@ export class PartitionStory {
     try {
       replayWals(machine, '/data')
     } catch {
-      // A real node would fail to start, and be restarted.
+      // A real node would fail to start and be restarted, so replay again, this time without disk faults.
       node.disk.calmly(() => replayWals(machine, '/data'))
     }
     const storage = new ReplicaStorage(machine, { directory: '/data', thread: 0, filesMax: 100 })
@@ -285,7 +285,7 @@ export class PartitionStory {
   #maybeDamage(node: StoryNode): void {
     const { copies } = this.chain.at(-1)!
     const { synced = 0, epochFenced = 0 } = this.#damaged?.partition?.log ?? {}
-    // A replica under repair does not count until a later lease, whatever its files still contain.
+    // A corrupted replica counts as under repair until a later lease begins, whatever its files still contain.
     const isRepairing =
       this.#damaged !== undefined && (synced < this.committedRecords.length || epochFenced > this.chain.length + 1)
     const mayBeAlone = (this.#proposedAlone.get(node) ?? 0) > this.chain.length
@@ -333,7 +333,7 @@ export class PartitionStory {
     for (const { node, lease } of this.#late.splice(0)) this.#decide(node, lease)
   }
 
-  /** The metadata's compare-and-set. */
+  /** Accepts or rejects a proposed lease with a compare-and-set, as the metadata store does. */
   #decide(node: StoryNode, lease: Lease): void {
     if (lease.number !== this.chain.length + 1) return
     this.trace?.(`${this.time.nowMs().toFixed(1)} lease ${JSON.stringify(lease)}`)

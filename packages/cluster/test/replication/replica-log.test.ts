@@ -49,7 +49,7 @@ describe('a replica log', () => {
     expect(files.bytesRead - bytesBefore).toBeLessThanOrEqual((firsts.length + 1) * PIECE_BYTES)
   })
 
-  it('finds any offset in the open segment with a short scan', () => {
+  it('finds any offset in the open segment by scanning only a short range', () => {
     const { log, files } = openLog()
     for (let offset = 1; offset < log.next; offset += 99) {
       const bytesBefore = files.bytesRead
@@ -78,7 +78,7 @@ it('a replica log closes without an error if its disk fails, because other repli
   expect(disk.counts.get('metadata error')).toBe(1)
 })
 
-it('a replica log whose directory is missing detects that it had records, even after a power failure', async () => {
+it('a replica log detects that it used to have records if its directory is missing, even after a power failure', async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const disk = new SimulatedDisk()
     const paths = { directory: '/node/trips', markFile: '/node/.synced/trips.0' }

@@ -45,7 +45,7 @@ describe('busy replicas of one thread', () => {
     for (const topic of logs.keys()) expect(textOf(next.open(`t${topic}`))).toBe(`${'x'.repeat(15)}y`)
   })
 
-  it('leave no ticket and no WAL file when they close', () => {
+  it('leave no ticket or WAL file behind when they close', () => {
     const { thread, logs } = busy(5)
     expect(thread.storage.wal.tickets).toBe(5)
     for (const log of logs) log.close()
@@ -74,7 +74,7 @@ it('one busy replica never enters the WAL', () => {
 })
 
 describe('a replica in the WAL', () => {
-  it('does not count a sync that began before its last write', () => {
+  it('does not treat its last write as durable after a sync that began before that write', () => {
     const thread = new StorageThread()
     const log = thread.openInWal()
     thread.isHanging = isSegment
@@ -143,7 +143,7 @@ describe('a replica in the WAL', () => {
     expect(survived(thread)).toBe('abc')
   })
 
-  it('does not retain WAL files once it has failed and been deleted', () => {
+  it('no longer keeps WAL files from being removed once it has failed and been deleted', () => {
     const thread = new StorageThread()
     const log = thread.openInWal()
     log.fail()

@@ -17,8 +17,8 @@ function fill(story: PartitionStory, records: number, producer = 1): void {
 
 const segmentsOf = ({ disk }: StoryNode): string[] => disk.list(DIRECTORY).filter((name) => name.endsWith('.log'))
 
-describe('A replica that was down', () => {
-  it('during a trim resumes at the new start of the log, and knows all producers', () => {
+describe('A replica that restarts', () => {
+  it('after missing a trim resumes at the new start of the log, and knows all producers', () => {
     const story = storyOf()
     const [, , away] = story.nodes
     fill(story, 4, 2)
@@ -36,7 +36,7 @@ describe('A replica that was down', () => {
     story.heal()
   })
 
-  it('during compaction resumes in the middle of the compacted records', () => {
+  it('after missing a compaction resumes in the middle of the compacted records', () => {
     const story = storyOf({ cleanup: 'compact' })
     const [, , away] = story.nodes
     fill(story, 10)
@@ -50,7 +50,7 @@ describe('A replica that was down', () => {
     story.heal()
   })
 
-  it('while tombstones were purged does not keep the deleted records', () => {
+  it('after missing a purge of tombstones does not keep the deleted records', () => {
     const story = storyOf(COMPACTED)
     const [, , away] = story.nodes
     fill(story, 56)
@@ -81,13 +81,13 @@ describe('A trim', () => {
     story.heal()
   })
 
-  it('does not cause an offset to be reused if it is beyond the end of a rescued replica', () => {
+  it('beyond the end of a rescued replica does not cause any offset to be reused', () => {
     const story = storyOf()
     const [leader, other, last] = story.nodes
     fill(story, 10)
     story.pass(300)
     story.stop(last, false)
-    // The first lease is not full yet.
+    // Add few enough records that the first lease does not fill up.
     fill(story, 8, 2)
     story.trim(15)
     for (const node of [leader, other]) story.stop(node, false)
@@ -126,7 +126,7 @@ describe('An unnamed producer', () => {
     expect(known()).toEqual([0, 1])
     passHours(0.2)
     expect(known()).toEqual([-1, 1])
-    // The previous batch may have been lost in transit.
+    // A batch that is not marked as the first is refused, because the batch before it may have been lost in transit.
     submitOne(partition, batchOf(2))
     expect(known()).toEqual([-1, 1])
     submitOne(partition, batchOf(1), { isFirst: true })

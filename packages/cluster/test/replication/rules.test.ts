@@ -119,7 +119,7 @@ describe('A partition leader', () => {
 })
 
 describe('A leader with a broken link to one follower', () => {
-  it.each(['1>2', '2>1'])('continues with the other follower, and keeps its lease: %s', (way) => {
+  it.each(['1>2', '2>1'])('continues with the other follower, and keeps its lease (broken direction: %s)', (way) => {
     const story = replicasOn(3)
     story.fill(3)
     story.network.oneWay.add(way)
@@ -131,7 +131,7 @@ describe('A leader with a broken link to one follower', () => {
 })
 
 describe('A leader that hears from no follower', () => {
-  it('loses its lease, even though the followers hear it', () => {
+  it('loses its lease, even though the followers still receive its messages', () => {
     const story = replicasOn(3)
     story.fill(3)
     story.network.oneWay.add('2>1').add('3>1')
@@ -151,7 +151,7 @@ describe('A full lease', () => {
     story.pass(200)
     const { open } = story.producers[0]
     for (const { partition } of story.nodes) {
-      // The next leader does not accept them yet either.
+      // No node accepts the extra records yet, not even the next leader.
       submitOne(partition!, open[0].batch)
       expect(partition!.log.next).toBe(LEASE_RECORDS)
     }
@@ -171,7 +171,7 @@ describe('A full lease', () => {
     story.heal()
   })
 
-  it('holds twice as many records once there are a thousand leases, so that the metadata stays small', () => {
+  it('allows twice as many records once a partition has had a thousand leases, so that the metadata stays small', () => {
     const story = replicasOn(3)
     while (story.chain.length < 1000) story.chain.push({ ...story.chain[0], number: story.chain.length + 1 })
     story.pass(300)
@@ -220,7 +220,7 @@ describe('A full lease', () => {
     story.heal()
   })
 
-  it('is given up if it cannot end normally, so that one of two replicas continues alone', () => {
+  it('is given up if it cannot end normally because one of two replicas is down, so that the other continues alone', () => {
     const story = replicasOn(2)
     story.stop(story.nodes[1], false)
     const acknowledged = Array.from({ length: LEASE_RECORDS }, () => story.put())
@@ -375,7 +375,7 @@ describe('A failover', () => {
     story.heal()
   })
 
-  it('does not continue alone while a replica that has replied still lacks records', () => {
+  it('does not continue with a single replica while another replica that has replied still lacks records', () => {
     const story = replicasOn(3)
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message
     story.fill(3)
@@ -425,7 +425,7 @@ describe('A failover', () => {
     story.heal()
   })
 
-  it('repeats its lease proposal until it gets through', () => {
+  it('repeats its lease proposal until the proposal gets through', () => {
     const story = replicasOn(3)
     story.stop(story.nodes[0], false)
     story.proposals = 'lost'
@@ -448,7 +448,7 @@ describe('A failover', () => {
     story.heal()
   })
 
-  it('that was overtaken by another does not make its candidate the leader, even if it wins the lease', () => {
+  it('that was overtaken by another failover does not make its candidate the leader, even if its lease proposal is accepted', () => {
     const story = replicasOn(3)
     story.fill(3)
     // One record that only node 1 has.
@@ -467,7 +467,7 @@ describe('A failover', () => {
     story.heal()
   })
 
-  it('that wrongly considered the leader dead still ends with a new lease, even without writes', () => {
+  it('that was started by mistake while the leader was alive still ends with a new lease, even if there are no writes', () => {
     const story = replicasOn(3)
     story.fill(3)
     story.pass(300)
@@ -648,7 +648,7 @@ describe('A replica with corrupt files', () => {
   const SEGMENT = '00000000000000000000.log'
   const keptAt = ({ disk }: StoryNode): string[] => disk.list(DIRECTORY).filter((name) => name.includes('.damaged-'))
 
-  it('is replicated again, and its old files are kept', () => {
+  it('is rebuilt from another replica, and its old files are kept', () => {
     const story = replicasOn(3)
     const [, follower] = story.nodes
     story.fill(5)
@@ -661,7 +661,7 @@ describe('A replica with corrupt files', () => {
     story.heal()
   })
 
-  it('redirects readers to other replicas, and is replicated again with the next record', () => {
+  it('redirects readers to other replicas, and is rebuilt when the next record arrives', () => {
     const story = replicasOn(3)
     const [, follower] = story.nodes
     story.fill(5)
@@ -674,7 +674,7 @@ describe('A replica with corrupt files', () => {
     story.heal()
   })
 
-  it('gives up the lease if it cannot replicate to its followers', () => {
+  it('gives up its lease if the corruption prevents it from replicating to its followers', () => {
     const story = replicasOn(3)
     const [leader, , late] = story.nodes
     story.stop(late, false)
@@ -709,7 +709,7 @@ describe('A replica with corrupt files', () => {
   it.each([
     [0, 9, 10],
     [200, 2, 2],
-  ])('retries its repair less often the longer its files take to open: %i ms', (openingMs, least, most) => {
+  ])('retries its repair less often if its files are slow to open (here they take %i ms)', (openingMs, least, most) => {
     const story = replicasOn(1)
     const [only] = story.nodes
     story.fill(3)
@@ -842,7 +842,7 @@ describe('A replica with corrupt files', () => {
     story.heal()
   })
 
-  it('is reported if it has acknowledged records that the others have lost, and its old files are kept', () => {
+  it('reports an error if it has acknowledged records that the other replicas have lost, and keeps its old files', () => {
     const story = replicasOn(3)
     const [leader, follower] = story.nodes
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { StorageThread } from './storage-thread.js'
 
-/** Notes `count` simultaneous writes. Resolves to whether the storage turn ran before the next turn of the event loop. */
+/** Reports `count` simultaneous writes to the storage. Resolves to true if the storage turn ran before the next turn of the event loop. */
 async function isTurnPrompt({ storage, time }: StorageThread, count: number): Promise<boolean> {
   let turns = 0
   for (let write = 0; write < count; write++) storage.noteWrite()
@@ -25,7 +25,7 @@ test('a steady stream of single writes is flushed without waiting', async () => 
   expect(await promptTurns(thread, 100, 1)).toBe(100)
 })
 
-test('gathering resumes soon after writes start arriving together again', async () => {
+test('the storage goes back to batching writes soon after they start arriving together again', async () => {
   const thread = new StorageThread()
   await promptTurns(thread, 16, 1)
   expect(await promptTurns(thread, 128, 2)).toBe(128)

@@ -23,7 +23,7 @@ export class Producer {
   /** The number of unacknowledged batches sent since the last refusal. */
   sent = 0
   sentMs = 0
-  /** The end of the pause after a refusal. */
+  /** After a refusal, the producer waits until this time. */
   pausedUntilMs = 0
 
   constructor(number: number) {
@@ -37,7 +37,7 @@ export class Producer {
   }
 }
 
-/** A record's name and value are `PRODUCER:SEQUENCE`. Keys repeat for a while, and some end with a tombstone. */
+/** A record's name and value are `PRODUCER:SEQUENCE`. Each key is reused for a while, and the last record of some keys is a tombstone. */
 export function recordOf(name: string): { key: string; isTombstone: boolean } {
   const [producer, sequence] = name.split(':').map(Number)
   return { key: `${producer}.${Math.floor(sequence / 60)}.${sequence % 5}`, isTombstone: sequence % 60 > 56 }

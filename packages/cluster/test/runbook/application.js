@@ -1,4 +1,5 @@
-// Runs the workload in a separate process, which a test can kill or freeze. Each message calls a method of `Workload`, and gets its result.
+// Runs the workload in a separate process, which a test can kill or freeze. Each message from the test calls a method of `Workload`, and
+// the reply carries the result.
 
 import { Walrus } from '@walrus-log/actors'
 import { Cluster } from '#cluster/index.js'

@@ -23,7 +23,7 @@ onClusters((procedure, variant) => {
       await backUp(nodes)
       const later = await nodes.work()
 
-      // The interrupted backup leaves the previous one intact, so it still opens as an embedded log.
+      // An interrupted backup leaves the previous backup intact, so that backup can still be opened as an embedded log.
       await nodes.run(BACK_UP_CLUSTER, null, { WALRUS_TEST_KILL_AT: 'incoming/\\.plan' })
       site.shell('cp -a copy previous')
       site.revertTo(earlier)
@@ -132,7 +132,7 @@ onClusters((procedure, variant) => {
       await site.run('walrus ingest numbers --topic trips --partitions 1 --format lines --dir other')
       expect((await nodes.run(RESTORE.replace('copy', 'other'), 2)).stderr).toContain('TOPIC_MISMATCH')
 
-      // The topic's groups were deleted with it, so they handle its records again.
+      // Deleting the topic also deleted its groups' cursors, so the groups handle the restored records again.
       const application = await nodes.application()
       await application.expectRecords('trips')
       site.ledger.cursors.reports = [0]

@@ -161,7 +161,7 @@ export class Nodes {
     await this.run("walrus token grant billing --admin '*' --group '*'")
   }
 
-  /** The application keeps running through the procedures, unless they stop it. */
+  /** Returns the application, which keeps running across procedures unless a procedure stops it. */
   async application(): Promise<Application> {
     const env = this.variant.hasSecret ? { WALRUS_TOKEN_FILE: this.#tokenFile } : {}
     this.#application ??= await this.site.application({ addresses: this.addresses() }, env)
@@ -173,7 +173,7 @@ export class Nodes {
     this.#application = undefined
   }
 
-  /** Runs a round of the workload, and waits until every replica has it. Returns a copy of the ledger. */
+  /** Runs a round of the workload, and waits until every replica has the new records. Returns a copy of the ledger. */
   async work(): ReturnType<Application['work']> {
     const ledger = await (await this.application()).work()
     await this.wait()

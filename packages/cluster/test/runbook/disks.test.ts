@@ -73,7 +73,7 @@ onClusters((procedure, variant) => {
     await nodes.start(2)
     await nodes.wait()
     expect([1, 2].map((id) => nodes.firstTripOn(id))).toEqual([TRIMMED, TRIMMED])
-    // Until step 2, clients still get the trimmed records.
+    // Until step 2 of the procedure has been run, clients can still read the trimmed records.
     await (await nodes.application()).expectLedger()
 
     await nodes.run(TRIM_CLUSTER)

@@ -68,7 +68,7 @@ onClusters((procedure) => {
     await nodes.expectReplica(3)
     expect(site.files('disk3/node-3/trips', /\.damaged-/)).not.toEqual([])
 
-    // A node does not read a sealed segment unless a client or another replica needs it.
+    // A node reads a sealed segment only for a client or another replica, so it takes `walrus verify` to find this damage.
     await nodes.stop(3)
     site.damage(site.files('disk3/node-3/trips/0', /\.log$/).at(-3)!, 'trip 2')
     await site.run('walrus verify --dir disk3 --namespace node-3', 1)
@@ -86,7 +86,7 @@ onClusters((procedure) => {
       await nodes.work()
       await nodes.stop(1)
       site.shell('cp -a disk1 older1; mv disk1 unmounted1; mkdir disk1')
-      // The node has no --join, so it may bootstrap its own cluster before a member reaches it.
+      // The node was started without --join, so it may bootstrap its own cluster before an existing member contacts it.
       const { code, stderr } = await (await nodes.spawn(1)).ended
       expect([code, stderr]).toEqual([2, expect.stringMatching(/mount (that|its) disk/)])
       site.shell('rm -r disk1; mv unmounted1 disk1')

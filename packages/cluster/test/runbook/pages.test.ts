@@ -29,7 +29,7 @@ test.each(PAGES)('each section of %s has a test', (page) => {
   expect(headings.filter((heading) => !tested.includes(heading))).toEqual([])
 })
 
-test.each(PAGES)('each command in a code block of %s is run by a test', (page) => {
+test.each(PAGES)('each command in the code blocks of %s is run by a test', (page) => {
   const starts = literalsAfter('\\.command\\(')
   const commands = sectionsOf(page).flatMap(({ blockCommands }) => blockCommands)
   expect(commands.length).toBeGreaterThan(2)

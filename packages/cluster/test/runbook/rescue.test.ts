@@ -38,7 +38,7 @@ onClusters((procedure) => {
       await nodes.wait()
       const remaining = structuredClone(site.ledger)
 
-      // Node 1 misses the last trips, which a group has handled.
+      // Node 1 is down while the last trips are appended and a group handles them.
       await nodes.kill(1)
       application = await nodes.application()
       await application.call('appendTrips', 30)

@@ -14,7 +14,10 @@ export async function backUp(nodes: Nodes, target = 'copy'): Promise<void> {
   await nodes.site.run(taking.command('walrus verify').replace('copy', target))
 }
 
-/** Starts `count` nodes of a new cluster from the backup `copy`. The adoption is interrupted, rerun, and then repeated needlessly. */
+/**
+ * Starts `count` nodes of a new cluster from the backup `copy`. Runs `walrus cluster adopt` three times: the first run is killed, the
+ * second completes, and the third has nothing left to do.
+ */
 export async function adopt(nodes: Nodes, { flags = '', count = 3 } = {}): Promise<void> {
   const { site } = nodes
   const line = `${adopting.command('walrus cluster adopt')} ${flags}`.trim()
@@ -27,7 +30,7 @@ export async function adopt(nodes: Nodes, { flags = '', count = 3 } = {}): Promi
     // The operator uses the old cluster's prefix by mistake.
     const { store } = nodes
     nodes.store = STORE
-    // The old cluster may still be adding and deleting objects. A separate access key identifies this node's requests.
+    // The old cluster may still be adding and deleting objects, so use a separate access key to tell this node's requests apart.
     const before = site.bucket.requests.length
     expect(await nodes.expectRefused(1, serve, { AWS_ACCESS_KEY_ID: 'adopted' })).toContain(STORE)
     const requests = site.bucket.requests.slice(before).filter(({ accessKey }) => accessKey === 'adopted')

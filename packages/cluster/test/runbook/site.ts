@@ -23,7 +23,7 @@ type Methods = Omit<Workload, 'ledger'> & { open(target: Target): Promise<void> 
 /** A process that runs the workload. */
 export class Application {
   readonly child: ChildProcess
-  /** Its standard error, which includes its events. */
+  /** The process's standard error output, which includes its events. */
   output = ''
   readonly #site: Site
   readonly #ended: Promise<unknown>
@@ -43,7 +43,7 @@ export class Application {
     site.atEnd(() => this.kill())
   }
 
-  /** Make only one call at a time. Acknowledged writes are added to the site's ledger, even if the call then fails. */
+  /** Calls a workload method; only one call may run at a time. Acknowledged writes are added to the site's ledger, even if the call then fails. */
   async call<Name extends keyof Methods>(
     method: Name,
     ...args: Parameters<Methods[Name]>
@@ -75,7 +75,7 @@ export class Application {
     expect(rest).toEqual({ rounds, cursors, pending: pending.length, mails, accounts })
   }
 
-  /** Checks the ledger before and after another round, in which producers, groups, schedule ids and message ids must still work. */
+  /** Checks the ledger, runs another round and checks again. Producers, groups, schedule ids and message ids must all still work in that round. */
   async expectIntact(): Promise<void> {
     await this.expectLedger()
     await this.call('round')

@@ -13,7 +13,7 @@ const checkOf = (url: string): string => unavailable.command('walrus store check
 const SHORT_LEASE = { leaseMs: 1000 }
 const STANDBY = { lockWaitMs: 600_000 }
 
-/** Damages the trip at offset 2,300 in every object that has it. Returns the function that restores their earlier versions. */
+/** Damages the trip at offset 2,300 in every object that contains it. Returns a function that restores the undamaged objects. */
 function damageObjects({ bucket }: Site): () => void {
   const value = 'trip 2300'
   const earlier = [...bucket.objects].filter(([, bytes]) => bytes.includes(value))

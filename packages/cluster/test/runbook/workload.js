@@ -76,7 +76,10 @@ export const offsetOf = (line) => Number.parseInt(line, 10)
 /** @param {{ offset: number, timestamp: number, key: string | Uint8Array | null, value: unknown }} record */
 const lineOf = ({ offset, timestamp, key, value }) => `${offset} ${timestamp} ${Buffer.from(key ?? '-')} ${value}`
 
-/** Times out without an error, because the comparison that follows shows what is missing. @param {() => Promise<boolean>} isDone */
+/**
+ * Waits until `isDone` is true. A timeout is not an error, because the comparison that follows shows what is missing.
+ * @param {() => Promise<boolean>} isDone
+ */
 async function settle(isDone) {
   for (const endMs = Date.now() + PATIENCE_MS; !(await isDone()) && Date.now() < endMs; ) await sleep(50)
 }
@@ -102,7 +105,7 @@ export class Workload {
     await this.appendTrips(TRIMMED + 2500)
   }
 
-  /** Changes every kind of state, and asserts that each continues from the ledger. A scheduled record falls due after `dueMs`. */
+  /** Changes every kind of state, and asserts that each change builds on the state in the ledger. Schedules a record that is due after `dueMs`. */
   async round(dueMs = 0) {
     const { ledger } = this
     const round = ++ledger.rounds

@@ -24,7 +24,7 @@ const stateOf = (names: Record<string, NameAccess>, rest: Partial<AccessState> =
   ...rest,
 })
 
-/** An authenticator on virtual time. A refresh loads `decided`, or hangs if `decided` is undefined. */
+/** An authenticator that runs on virtual time. A metadata refresh loads the state in `decided`, or hangs if that is undefined. */
 class Node {
   readonly clock = new VirtualClock()
   readonly authenticator: Authenticator
@@ -68,7 +68,7 @@ class Node {
   }
 }
 
-test('token, certificate and anonymous clients get the rights of their names', () => {
+test('token, certificate and anonymous clients each get the rights that were granted to their name', () => {
   const node = new Node(stateOf({ billing: nameWith([TOKEN]), anonymous: nameWith([]) }))
   expect(node.connect('', { token: TOKEN })).toEqual({ kind: 'token', name: 'billing', rights: RIGHTS })
   expect(node.connect('', { certificateName: 'billing' })).toEqual({ kind: 'token', name: 'billing', rights: RIGHTS })
@@ -110,7 +110,7 @@ test('a new token works on a node that has not received it yet', async () => {
   expect(await node.outcome({ token: TOKEN })).toBe('done')
 })
 
-test('attempts with invalid tokens share rate-limited refreshes', async () => {
+test('authentication attempts with invalid tokens share metadata refreshes, which are rate-limited', async () => {
   const node = new Node(stateOf({}))
   const outcomes: Promise<string>[] = []
   for (let sent = 0; sent < 100; sent++, await node.pass(10))
@@ -148,7 +148,7 @@ test('a grant applies to open connections, and a revocation closes them', () => 
   expect(node.ended).toEqual(['second UNAUTHENTICATED', 'certificate UNAUTHENTICATED'])
 })
 
-test('a connection is closed immediately if its token was revoked before it was watched', () => {
+test('a connection is closed immediately if its token was revoked before the authenticator began watching the connection', () => {
   const { authenticator, ended } = new Node(stateOf({ billing: nameWith([TOKEN]) }))
   const caller = authenticator.authenticate({ isTls: true, token: TOKEN }) as TokenCaller
   authenticator.update(stateOf({}))
@@ -180,7 +180,7 @@ test('removing a line from the secret closes the connections whose tokens depend
 test.each([
   [{}, 'UNAUTHENTICATED'],
   [{ anonymous: nameWith([]) }, 'NOT_CONNECTED'],
-])('securing the cluster closes plain connections: %#', (names, code) => {
+])('securing the cluster closes plain connections (case %#)', (names, code) => {
   const node = new Node(stateOf(names, { isPlainAllowed: true }))
   expect(node.connect('plain', { isTls: false })).toEqual({ kind: 'plain' })
   node.authenticator.update(stateOf(names))
@@ -194,7 +194,7 @@ test("the error message suggests --again if the token's name still exists", asyn
   await expect(refusal(stateOf({ billing: nameWith([TOKEN]) }, {}, [NEXT_SECRET]))).rejects.toThrow('billing --again')
 })
 
-test("a certificate's name may contain dots, but cannot be a secret", async () => {
+test("a certificate's name may contain dots, but a secret is not accepted as a name", async () => {
   const name = 'app.example.com'
   const node = new Node(stateOf({ [name]: nameWith([]), [SECRET]: nameWith([]) }))
   expect(node.connect('', { certificateName: name })).toEqual({ kind: 'token', name, rights: RIGHTS })

@@ -30,7 +30,7 @@ async function port(secrets: string[]) {
   return started
 }
 
-test('nodes connect with the secret line that they share, and a silent link is reset without a crash', async () => {
+test('nodes connect using the secret line that they have in common, and a silent link is reset without a crash', async () => {
   let laterMs = 0
   const one = await node(1, [other, secret], false, { ...thisMachine, nowMs: () => thisMachine.nowMs() + laterMs })
   const two = await node(2, [secret])
@@ -80,7 +80,7 @@ test.each(Object.entries(CLIENTS))('a %s client verifies the node before it send
   const tls = { ca: caCertificateOf(secret) }
   for (const credentials of [{ token }, { token, tls }, { secret: `${other}\n${secret}` }])
     await ask(address, credentials)
-  // With standard verification, the client only tries the secret's next line after the node rejects one.
+  // With standard TLS verification, the client tries the next line of the secret only after the node has rejected the previous line.
   await ask(address, { secret: `${other}\n${secret}`, tls })
   await expect(ask(address, { secret: other, tls })).rejects.toThrow(/^UNAUTHENTICATED: .* does not have that secret/)
   await expect(ask(address, { token: makeToken('app', caKeyOf(secret)) })).rejects.toThrow(/^UNAUTHENTICATED/)

@@ -33,14 +33,14 @@ async function scene(hasSecret = true) {
 
 const denial = (code: string, text: RegExp) => ({ code, message: expect.stringMatching(text) })
 
-test("a token, a secret, and a secret's later line are accepted", async () => {
+test('a client can authenticate with a token, a secret, or a secret file in which only a later line matches', async () => {
   const { world, secret, other, token, ask } = await scene()
   world.files.set('/etc/secret', `${other}\n${secret}\n`)
   for (const credentials of [{ token }, { secret }, { secretFile: '/etc/secret' }])
     expect(await ask(credentials)).toEqual([])
 })
 
-test('each invalid credential fails immediately, with advice and without leaking the credential', async () => {
+test('each kind of invalid credential fails immediately, with an error that gives advice and does not leak the credential', async () => {
   const { other, renewed, node, ask } = await scene()
   const cases: [Credentials | undefined, string, RegExp][] = [
     [undefined, 'UNAUTHENTICATED', /needs a token.*WALRUS_TOKEN_FILE or --token-file \(tokenFile\)$/],
@@ -62,7 +62,7 @@ test('each invalid credential fails immediately, with advice and without leaking
   expect(node.calls).toEqual([])
 })
 
-test('a node without a secret is not trusted, and is sent no token even with allowPlain', async () => {
+test('a client does not trust a node that has no secret, and sends it no token even with allowPlain', async () => {
   const { token, client, ask } = await scene(false)
   const written: string[] = []
   const { net } = client.machine

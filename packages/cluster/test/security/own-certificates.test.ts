@@ -65,12 +65,12 @@ test('one file may hold the key and the certificate', () => {
   expect(readOwnCertificates(fs, write({ tlsCert: both, tlsKey: both }))).toEqual({ cert: both, key: both })
 })
 
-test('without files nothing is watched', () => {
+test('nothing is watched if no certificate files are configured', () => {
   const { watcher, clock } = watch({})
   expect([watcher.current, watcher.expiries(), clock.nextMs]).toEqual([undefined, [], Number.POSITIVE_INFINITY])
 })
 
-test('a half-renewed pair is reported once and ignored, and the fully renewed pair is loaded', () => {
+test('a renewed certificate is reported once and ignored while the key is still the old one, and is loaded once the key matches', () => {
   const { watcher, clock, changes, warnings, directory, compare } = watch({ tlsCert: node.cert, tlsKey: node.key })
   const old = watcher.current
   compare()
@@ -105,7 +105,7 @@ test('a file is reported each time it goes missing', () => {
   expect([watcher.current, changes]).toEqual([{ clientCa: root.cert }, []])
 })
 
-test('daily warnings begin 14 days before the first certificate in a file expires', () => {
+test('daily warnings begin 14 days before the earliest expiry of any certificate in a file', () => {
   const middle = root.issue('Intermediate', { ...lasting(80), isCa: true })
   const { cert, key } = middle.issue('node', lasting(90))
   const { watcher, warnings, compare } = watch({ tlsCert: cert + middle.cert, tlsKey: key, tlsClientCa: root.cert })

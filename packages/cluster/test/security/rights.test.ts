@@ -126,7 +126,7 @@ describe('rights', () => {
       expect(() => checkRights(rightsOf({ group }))).toThrow(/may have/)
   })
 
-  test('a client that may only message entities can neither read their states nor write their events', () => {
+  test('a client that may only send messages to entities can neither read their states nor write their events', () => {
     const rights = entityRights({ ask: ['carts'] })
     const topics = ['carts', 'carts.states', 'carts.answers', 'carts.inbox', 'carts.other']
     const having = (right: 'describe' | 'produce' | 'consume') =>
@@ -210,7 +210,7 @@ describe('opening a topic', () => {
     expect(catalog.configOf('trips')!.retention).toBeUndefined()
   })
 
-  test('REGISTER needs produce only for a new topic', async () => {
+  test('REGISTER needs the produce right only if the topic is new', async () => {
     const { text } = begin()
     const outcomes: string[] = []
     for (const caller of [reader, producer, reader])
@@ -218,7 +218,7 @@ describe('opening a topic', () => {
     expect(outcomes).toEqual(['FORBIDDEN', 'done', 'done'])
   })
 
-  test('a client that messages entities can create their topics, and set the owner of topics created by an earlier version', async () => {
+  test('a client that may send messages to entities can create their topics, and set the owner of topics created by an earlier version', async () => {
     const { open } = begin()
     const sender = tokenWith(entityRights({ ask: ['new', 'old'] }))
     const kind = Object.entries({ events: '', states: '.states', answers: '.answers', inbox: '.inbox' })

@@ -64,7 +64,7 @@ describe('a secret', () => {
 })
 
 describe('a secret file', () => {
-  test('is private, and is never overwritten', () => {
+  test('is accessible only to its owner, and is never overwritten', () => {
     const path = join(temporaryDirectory(), 'secret')
     const keyId = createSecretFile(path)
     expectRefusal(() => createSecretFile(path), /it exists/)
@@ -94,7 +94,7 @@ describe('a secret file', () => {
     expect(readFileSync(path, 'utf8').split('\n')[1]).toBe(secret)
   })
 
-  test('has a size limit, and a credential passed as its path is not echoed', () => {
+  test("has a size limit, and a credential that is mistakenly passed as the file's path is not echoed", () => {
     const path = join(temporaryDirectory(), 'secret')
     expectRefusal(() => readSecrets(fs, path), /secret: ENOENT/)
     writeFileSync(path, secret.repeat(100))

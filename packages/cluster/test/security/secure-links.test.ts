@@ -30,7 +30,7 @@ function scene() {
   const world = new World(1)
   const [old, next] = [world.makeSecret(), world.makeSecret()]
   const at = (node: number, port = RAFT_PORT) => ({ host: addressOf(node), port })
-  /** Starts node 1 or 2, which dials the other. */
+  /** Starts node 1 or 2, and makes it dial the other node. */
   const start = async (node: number, secrets: string[], { allowPlain = false, generation, ...more }: Start = {}) => {
     const program = world.program(node)
     const dials = watchDials(program)
@@ -100,7 +100,7 @@ test('a plain connection is rejected if its greeting arrives after plain links w
   const one = await start(1, [old], { allowPlain: true })
   const socket = world.program(2).machine.net.connect(at(1))
   const greeting = encodeMessage(greetingOf(2))
-  // `write` would buffer a partial frame.
+  // Bypass `write`, because it would hold back a partial frame.
   const send = (bytes: Buffer): void =>
     (socket as unknown as { sendHandshake(bytes: Buffer): void }).sendHandshake(bytes)
   send(greeting.subarray(0, 8))
@@ -176,7 +176,7 @@ test('a refused plain connection does not mark a node as gone', async () => {
   const { connect } = world.program(1).machine.net
   let dials = 0
   one.links.setAddresses(new Map())
-  // Both connections make a TLS attempt, then both make a plain one, which a firewall refuses.
+  // The two connections first try TLS, and then fall back to plain TCP, which a firewall refuses.
   net.connect = (() => connect(dials++ % 4 < 2 ? at(2) : at(2, 6001))) as typeof connect
   one.links.setAddresses(new Map([[2, at(2)]]))
   await world.pass(150)
@@ -206,7 +206,7 @@ test.each([
   ['over a plain link', true, false, false],
   ['without a secret', false, false, true],
 ])(
-  'a refusal is accepted as final, unless a node with a secret receives it over a plain link: %s',
+  'a refusal is treated as final, unless a node that has a secret receives it over a plain link (case: %s)',
   async (_name, hasSecret, hasOther, isFinal) => {
     const { old, start } = scene()
     await start(2, hasOther ? [old] : [], { check: () => ({ reason: 'removed', isFinal: true }) })

@@ -88,7 +88,7 @@ describe.each([
     ['a greeting', encodeMessage({ node: 1, version: 3 })],
     ['a refusal in the text protocol', frameOf('ERR INVALID_ARGUMENT: too long')],
     ['an HTTP response', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n')],
-  ])('a peer that answers with %s is detected as plain', async (_what, answer) => {
+  ])('a peer that answers with %s is recognised as not using TLS', async (_what, answer) => {
     const { tcp, other, outcome } = await dialling(rigOf())
     other.resume().end(answer)
     expect(await outcome).toMatchObject({ failure: 'plain' })
@@ -136,7 +136,7 @@ describe.each([
     expect(outcome).toMatchObject({ failure: 'lost', error: { code: 'ECONNREFUSED' } })
   })
 
-  test.each([0, 1])('end %d of a secured connection supports socket options and a reset', async (end) => {
+  test.each([0, 1])('either end of a secured connection supports socket options and a reset (end %d)', async (end) => {
     const ends = await rigOf().secure({ secret }, server)
     const [{ socket }, { socket: other }] = [ends[end], ends[1 - end]]
     ends[1].socket.write('greeting')
@@ -201,7 +201,7 @@ test('a simulated handshake takes a round trip of simulated time', async () => {
   const net = new SimulatedNet(new VirtualClock(), randomOf(1))
   net.delayMs = () => 10
   await simulatedRig(net).secure({ secret }, server)
-  // One delay to connect, and one for each of the three flights.
+  // One network delay to connect, and one for each of the three flights of the TLS handshake.
   expect(net.clock.nowMs()).toBe(40)
 })
 

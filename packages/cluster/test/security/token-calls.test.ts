@@ -107,7 +107,7 @@ test('bad requests are refused, and change nothing', async () => {
   expect(metadata.registers.state()).toEqual(before)
 })
 
-test('names and tokens are limited in number, and expired tokens do not count', async () => {
+test('the number of names and the number of tokens are limited, and expired tokens do not count', async () => {
   const { metadata, tried, clock } = begin()
   const create = (isAgain: boolean) => tried('createToken', 'billing', newToken({ isAgain, lifetimeMs: 10 }))
   for (let made = 0; made < TOKENS_MAX; made++) expect(await create(made > 0)).toBe('done')

@@ -7,7 +7,7 @@ import { walrusProcess } from '../../../command/test/support/walrus-command.js'
 import { NodeProcesses } from '../nodes/node-processes.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
-// One pass through each part of the product, with real files, threads and processes.
+// Exercises each part of the product once, with real files, threads and processes.
 
 async function open(directory: string): Promise<Walrus> {
   const walrus = await Walrus.open(directory)
@@ -42,7 +42,7 @@ test('a consumer group resumes after its last commit', async () => {
   expect(handled).toEqual(numbers(7))
 })
 
-test('an entity keeps its state across a restart, and handles a message with an id once', async () => {
+test('an entity keeps its state across a restart, and deduplicates messages by id', async () => {
   const directory = temporaryDirectory()
   const url = new URL('../released/customer.actor.js', import.meta.url)
   for (const balance of [11, 12]) {
@@ -55,7 +55,7 @@ test('an entity keeps its state across a restart, and handles a message with an 
   }
 })
 
-test('the command ingests a file, reads it back and verifies the log', async () => {
+test('the walrus command ingests a file, reads it back and verifies the log', async () => {
   const directory = temporaryDirectory()
   const file = path.join(directory, 'trips.ndjson')
   const lines = '{"km":1}\n{"km":2}\n'

@@ -30,7 +30,7 @@ export class MemoryHandler implements TextHandler {
     const sealed = Math.floor(entries.length / this.segmentEntries)
     const segments = Array.from({ length: sealed + 1 }, (_, index) => index + 1)
     return {
-      // Deliberately not in the protocol's order, which the server must restore.
+      // These fields are deliberately out of order, to check that the server sends them in the protocol's order.
       segment_leaders: Object.fromEntries(segments.map((segment) => [segment, 1])),
       sealed_segments: Object.fromEntries(segments.slice(0, sealed).map((segment) => [segment, this.segmentEntries])),
       leader_node: 1,

@@ -38,7 +38,7 @@ async function pendingPuts(count: number, options = {}) {
   return { ...served, client }
 }
 
-describe('requests in flight', () => {
+describe('pipelined requests', () => {
   it('are answered in order, even if they complete out of order', async () => {
     const { client, handler } = await pendingPuts(2)
     await handler.has(2)
@@ -49,7 +49,7 @@ describe('requests in flight', () => {
     expect(await client.answers(3)).toEqual(['OK', 'ERR DISK_FULL: no room', 'OK'])
   })
 
-  it('see the effects of earlier requests, even when they are pipelined', async () => {
+  it('see the effects of earlier requests', async () => {
     const { client, handler } = await pendingPuts(2)
     client.socket.write(Buffer.concat(['GET t', 'GET t', 'GET t', 'PUT t 3', 'GET t'].map((text) => frame(text))))
     await handler.has(2)
@@ -72,7 +72,7 @@ describe('requests in flight', () => {
     expect(handler.waiting.size).toBe(1)
   })
 
-  it('can be pipelined by the thousands', async () => {
+  it('can be sent by the thousands', async () => {
     const { connect, handler } = await serve()
     const client = connect()
     const count = 20_000
@@ -86,20 +86,23 @@ describe('requests in flight', () => {
   it.each([
     ['requests', { requestsMax: 3 }],
     ['bytes', { bytesMax: 3 * 'PUT t 1'.length }],
-  ])('are limited in %s, and the rest are read as earlier ones are answered', async (_, limits) => {
-    const { client, handler, connect } = await pendingPuts(9, limits)
-    await handler.has(3)
-    // Other clients are still served.
-    expect(await connect().ask('GET t')).toEqual(['EMPTY'])
-    expect([...handler.waiting.keys()]).toEqual(['1', '2', '3'])
-    for (let n = 1; n <= 9; n++) {
-      await handler.has(n)
-      handler.waiting.get(`${n}`)!.resolve()
-    }
-    expect(await client.answers(10)).toEqual(Array(10).fill('OK'))
-  })
+  ])(
+    'are read only up to the limit on %s in flight, and the rest are read as earlier ones are answered',
+    async (_, limits) => {
+      const { client, handler, connect } = await pendingPuts(9, limits)
+      await handler.has(3)
+      // Other clients are still served.
+      expect(await connect().ask('GET t')).toEqual(['EMPTY'])
+      expect([...handler.waiting.keys()]).toEqual(['1', '2', '3'])
+      for (let n = 1; n <= 9; n++) {
+        await handler.has(n)
+        handler.waiting.get(`${n}`)!.resolve()
+      }
+      expect(await client.answers(10)).toEqual(Array(10).fill('OK'))
+    },
+  )
 
-  it('pause while a client does not read its answers, and none is lost when it resumes', async () => {
+  it('are paused while a client does not read its answers, and none is lost when the client resumes', async () => {
     const { connect, handler } = await serve()
     const client = connect()
     await client.ask('REGISTER t')
@@ -141,7 +144,7 @@ describe('requests in flight', () => {
   })
 })
 
-describe('an append that fails', () => {
+describe('a failed append', () => {
   it('is answered with a one-line ERR if nothing was appended', async () => {
     const { client, handler } = await pendingPuts(1)
     await handler.has(1)

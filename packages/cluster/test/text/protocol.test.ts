@@ -28,7 +28,7 @@ describe('the text protocol', () => {
     expect(JSON.parse(metrics)).toEqual(await handler.metrics())
   })
 
-  it('answers FETCH without moving the cursor, and reads on past the end of a sealed segment', async () => {
+  it('answers FETCH without moving the cursor, and continues past the end of a sealed segment', async () => {
     const { connect } = await serve()
     const client = connect()
     await client.ask('REGISTER t', 'PUT t a', 'PUT t b', 'PUT t c', 'PUT t d  e')

@@ -26,7 +26,7 @@ export class Checks {
   readonly #entries = new Map<string, { entry: Entry; previousTerm: number | undefined }>()
   /** The term of each committed entry, by index. */
   readonly #committed: number[] = []
-  /** By index, the term of the leader that committed it. */
+  /** For each index, the term of the leader that committed the entry. */
   readonly #committedIn: number[] = []
   /** The applied or acknowledged number at each index. */
   readonly #numbers = new Map<number, number>()

@@ -6,7 +6,7 @@ import { SimulatedDisk } from '../../../../core/test/support/simulated-disk.js'
 
 /** Small enough that stories fill several segments. */
 const SEGMENT_BYTES = 8 * 1024
-/** The maximum probability of each fault, per call that it can affect. */
+/** The maximum probability that a given fault strikes a call. */
 const FAULT_RATE_MAX = 0.02
 
 /** A real `RaftStore` on a disk with I/O errors. `SimulatedStore`, in contrast, models only power failures. */

@@ -192,7 +192,7 @@ export class SimulatedCluster {
     })
   }
 
-  /** Prefers leaders, because their failure is more disruptive. */
+  /** Picks a node to fail. Prefers leaders, because their failure is more disruptive. */
   #victim(): SimulatedNode {
     const leaders = this.#leaders()
     return this.#random() < 0.5 && leaders.length > 0 ? leaders[below(this.#random, leaders.length)] : this.#any()

@@ -131,7 +131,7 @@ export class SimulatedNode {
   }
 
   #tick(): void {
-    // Clocks drift.
+    // Vary the tick interval slightly to simulate clock drift.
     this.#later(TICK_MS - 1 + below(this.#services.random, 3), (raft) => {
       raft.tick()
       this.#turnSoon()
