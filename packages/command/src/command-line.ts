@@ -154,7 +154,7 @@ function failed(
     // Commander has already printed its message. It also throws for --help and --version, with exit code 0.
     return error.exitCode === 0 ? EXIT_OK : EXIT_USAGE
   }
-  // A Ctrl-C that the subcommand did not handle.
+  // An `AbortError` comes from a Ctrl-C that the subcommand did not handle.
   if (error instanceof Error && error.name === 'AbortError') return EXIT_INTERRUPTED
   const message = error instanceof Error ? messageOf(error) : String(error)
   const text = isVerbose && error instanceof Error ? (error.stack ?? message) : message

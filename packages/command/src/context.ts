@@ -13,8 +13,8 @@ export interface CommandContext {
   stderr: Output
   env: NodeJS.ProcessEnv
   /**
-   * Returns a signal that the first Ctrl-C aborts. A second Ctrl-C exits at once, unless it is an echo of the first. A server also shuts
-   * down gracefully when its terminal closes.
+   * Returns a signal that is aborted by the first Ctrl-C. A second Ctrl-C exits at once, unless it is an echo of the first. A server also
+   * shuts down gracefully when its terminal closes.
    */
   interruptible(kind?: 'server'): AbortSignal
 }

@@ -149,12 +149,15 @@ describe('walrus register, put, get, state, metrics', () => {
     }
   })
 
-  it.each(['metrics', 'cluster status'])('report the address when the connection is refused: %s', async (words) => {
-    const { deafPort } = await foreign(() => {})
-    const { code, stderr } = await walrus([...words.split(' '), '--cluster', `127.0.0.1:${deafPort}`])
-    expect(stderr).toMatch(new RegExp(`^NOT_CONNECTED: .*127.0.0.1:${deafPort} \\(connection refused\\).*--cluster`))
-    expect(code).toBe(1)
-  })
+  it.each(['metrics', 'cluster status'])(
+    'report the address when the connection is refused (walrus %s)',
+    async (words) => {
+      const { deafPort } = await foreign(() => {})
+      const { code, stderr } = await walrus([...words.split(' '), '--cluster', `127.0.0.1:${deafPort}`])
+      expect(stderr).toMatch(new RegExp(`^NOT_CONNECTED: .*127.0.0.1:${deafPort} \\(connection refused\\).*--cluster`))
+      expect(code).toBe(1)
+    },
+  )
 
   it.each([
     [

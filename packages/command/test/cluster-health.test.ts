@@ -62,7 +62,7 @@ test('a status without any known node does not count as healthy', () => {
   expect(exitCodeOfHealth(status)).not.toBe(0)
 })
 
-test('the status reports replicas and leader under both their current and their former names', () => {
+test('the status reports the replicas and the leader under both the current and the former field names', () => {
   expect(healthOf(cluster(['up', 'up', 'up'], { holder: 2 })).topics).toMatchObject([
     {
       replicasWanted: 3,

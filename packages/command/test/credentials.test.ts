@@ -19,7 +19,7 @@ const token = makeToken('billing', caKeyOf(makeSecret()))
 const deadCluster = async (): Promise<string[]> => ['--cluster', `127.0.0.1:${await reservePort()}`]
 
 describe('walrus secret', () => {
-  it('creates a private file only once, prepends a new secret, and never prints a secret', async () => {
+  it('creates a private file but never overwrites it, adds new secrets at the top, and never prints a secret', async () => {
     const file = path.join(temporaryDirectory(), 'secret')
     const created = await walrus(['secret', 'create', file])
     const first = fs.readFileSync(file, 'utf8')
@@ -105,7 +105,7 @@ it('--token-file without --cluster is rejected', async () => {
   })
 })
 
-it('a lifetime requires a unit', () => {
+it('a token lifetime without a unit is rejected', () => {
   expect(['30s', '5m', '12h', '90d'].map(parseLifetime)).toEqual([30_000, 300_000, 43_200_000, 90 * DAY_MS])
   for (const text of ['90', '0d', '-1d', '1.5h', '1y', '36501d', '']) expect(() => parseLifetime(text)).toThrow(/90d/)
 })

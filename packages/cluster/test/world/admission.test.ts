@@ -54,7 +54,7 @@ test('a text client may stay idle for as long as plain connections are allowed',
   expect(late.isClosed).toBe(true)
 })
 
-test('a first frame of more than 4 KiB is refused by its length prefix, even without a secret', async () => {
+test('a first frame of more than 4 KiB is refused as soon as its length prefix arrives, even if the node has no secret', async () => {
   const { world, access, secure, listener, connections } = await portScene()
   const token = access.create('app', {})
   const long = greeting({ token, disk: 'x'.repeat(4096) })
@@ -120,7 +120,7 @@ test('a flood of connections from one address neither delays nor evicts connecti
   expect(notices).toEqual([{ reason: 'full', address: addressOf(busy.host) }])
 })
 
-test('a full port keeps its authenticated clients, and never answers a TLS handshake in plain text', async () => {
+test('a port at its connection limit keeps its authenticated clients, and never answers a TLS handshake in plain text', async () => {
   const { world, access, plain, secure, listener } = await portScene({ connectionsMax: 2 })
   const token = access.create('app', {})
   const known = [secure([greeting({ token })]), secure([requests(`AUTH ${token}`)])]

@@ -38,7 +38,7 @@ function openOn(disk: SimulatedDisk, producersSince?: number): PartitionLog {
   })
 }
 
-/** Writes a log that was opened four times and then trimmed. A named producer wrote during the last two openings. */
+/** Writes a log that was opened four times and then trimmed. A named producer wrote to it the last two times that it was open. */
 function writeLog(disk: SimulatedDisk): void {
   new TopicStore(disk, LOG).open('orders', { codec: 'utf8', segmentEntries: 5 }, { durability: 'none' }, 0)
   for (let from = 0; from < NEXT; from += 6) {
@@ -98,7 +98,7 @@ test('a power loss at any point of an adoption leaves either the original log or
   }
 })
 
-test('a backup whose update was killed at any point is adopted as either the old or the new version', () => {
+test('if an update of a backup is killed at any point, adopting the backup yields either the old or the new version', () => {
   const original = new SimulatedDisk()
   writeLog(original)
   const target = '/backup/default'
@@ -164,7 +164,7 @@ test('nodes that join an adopted log replicate its records and producer names, a
   )
   expect(sealed_segments).toMatchObject({ 4: NEXT })
   expect(current_segment).toBeGreaterThan(4)
-  // An added partition's leases start at the same number as those of the adopted ones.
+  // The lease numbers of an added partition start at the same value as those of the adopted partitions.
   await world.settled('a partition is added', cluster.alterTopic('orders', { partitions: 2 }, config.createdMs))
   const added = await world.settled('it has a leader', cluster.openProducer('till', [{ ...place, partition: 1 }]))
   expect(added.lastSequences).toEqual([-1])

@@ -111,7 +111,7 @@ function contentOf(original: SimulatedDisk, topic: string, directory = TARGET) {
 
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, index) => from + index)
 
-/** Asserts that the backup is one consistent cut. Returns the number of steps that had begun in it. */
+/** Asserts that the backup is one consistent cut. Returns how many steps had begun when the cut was taken. */
 function requireCut(fs: SimulatedDisk, suffix = '', directory = TARGET): number {
   const [orders, events, states] = ['orders', 'events', 'states'].map((name) => contentOf(fs, name + suffix, directory))
   const steps = orders.sequences
@@ -150,7 +150,7 @@ function backUp(world: World, fs: SimulatedDisk, options: Partial<ClusterBackupO
   return run.finally(() => cluster.close())
 }
 
-/** A source for a backup that waits for `action` between the first cut and the first read. */
+/** A backup source that runs `action`, and waits for it, between the first cut and the first read. */
 function withPauseAfterCut(world: World, action: () => Promise<void>): ClusterDestination {
   const { cluster } = connect(world)
   const { askLeader } = ClusterDestination.prototype
@@ -205,7 +205,7 @@ test('the next backup includes an added partition', async () => {
   expect(contentOf(disk, 'trips').values).toEqual([1, 2])
 })
 
-test('a backup that retries with a later cut includes a partition that was added meanwhile', async () => {
+test('a backup that retries with a later cut includes a partition that was added since the first cut', async () => {
   const world = await started(1, 1)
   const [client, disk] = [connect(world), new SimulatedDisk()]
   const before = await writerOf(world, client, 'trips', SMALL)
@@ -288,7 +288,7 @@ test('an interrupted first backup, or a backup that lacks a partition, is adopte
   expect(adoptOn(disk, true)).toHaveLength(3)
 })
 
-test('a write hold expires if its backup disappears', async () => {
+test('a hold on writes expires if the backup that requested it disappears', async () => {
   const world = await started(1, 1)
   const orders = await writerOf(world, connect(world), 'orders', {})
   await world.settled('writes are held', world.at(world.nodes[0]).holdWrites(1, 60_000))
@@ -302,7 +302,7 @@ test('a write hold expires if its backup disappears', async () => {
   expect([isStored, isTrimmed]).toEqual([true, true])
 })
 
-test('adoption rewinds a committed offset that is beyond the end, before it accepts any append', async () => {
+test('adoption rewinds a committed offset that is beyond the end of the log, before the node accepts any append', async () => {
   const old = await started(1, 1)
   const client = connect(old)
   const orders = await writerOf(old, client, 'orders', {})

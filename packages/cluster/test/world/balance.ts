@@ -4,7 +4,7 @@ import type { World } from './world.js'
 
 const ZONES = ['', '', 'ab', 'abc', 'aab']
 
-/** A node's zone for a seed. It draws no random number, so the rest of the story is unaffected. */
+/** Returns a node's zone for the given seed. Draws no random number, so that the rest of the story is unaffected. */
 export const zoneOf = (seed: number, node: number): string | undefined => {
   const zones = ZONES[seed % ZONES.length]
   return zones[node % zones.length]
@@ -43,7 +43,7 @@ export async function requireBalanced(world: World, withinMs?: number): Promise<
   const balance = await untilBalanced(world, limitMs)
   const status = await world.settled('the status', world.at(world.serving[0]).status())
   if (status.nodes.some(({ state }) => state === 'draining' || state === 'gone')) return
-  // A node counts as down for some seconds after a disk failure, even though it reports itself as up. Wait until it counts as up again.
+  // The balancer treats a node as down for a few seconds after a disk failure, although its status is up. Wait until that period ends.
   if (hasNodeDown(balance)) {
     await untilBalanced(world, limitMs, true)
     return requireBalanced(world, withinMs)

@@ -216,7 +216,7 @@ test('replicas move into a new zone, including those of the cursor topic', async
   expect(topics.map(({ name }) => name)).toContain('__cursors')
 })
 
-test("a partition moves into a new zone although its leader restarts after reaching the lease's entry limit", async () => {
+test("a partition moves into a new zone even if its leader restarts after reaching the lease's entry limit", async () => {
   // Lease checks are so rare that the lease does not rotate during the test.
   const world = await worldOf('aab', { leaseEntriesMax: 1, leaseCheckMs: 600_000 })
   const { placements, write } = await sceneOf(world, 1)
@@ -277,7 +277,7 @@ test('a replica is kept until its replacement has caught up, and the next planne
   expect(await counts()).toEqual(['3/1', '3/1', '3/1', '3/1'])
 })
 
-test('a replica that moves back to its former node keeps its records, even if its answers to the leader are delayed', async () => {
+test('a replica that moves back to its former node keeps its records, even if its replies to the leader are delayed', async () => {
   const world = await worldOf('---')
   const { done, placements, underLoad, read } = await sceneOf(world, 1, 1)
   await underLoad(() => world.pass(1000))
@@ -303,7 +303,7 @@ test('a replica that moves back to its former node keeps its records, even if it
   expect(await read()).toEqual(values)
 })
 
-test('a former replica keeps its records while a current one is down, and removes them after its own restart', async () => {
+test('a former replica keeps its records while a current replica is down, and later removes them even if it has restarted', async () => {
   const world = await worldOf('----')
   const { done, placements, underLoad, storedOn } = await sceneOf(world, 1)
   await underLoad(() => world.pass(1000))
@@ -347,7 +347,7 @@ test('a node that returns after a rescue keeps the records that the rescue disca
   const lost = world.nodes[(await placements())[0].holder - 1]
   world.kill(lost, false)
   await world.pass(1000)
-  // The rules do not allow for a rescue that discards records.
+  // Disable the invariant checks, because they would fail on a rescue that discards records.
   world.rules = undefined
   await done(world.at(world.serving[0]).rescue('orders', 0, 0))
   world.start(lost)
@@ -367,7 +367,7 @@ test('a former replica keeps its records if a rescue discarded them after it had
   const lost = await leader()
   for (const node of [former, lost]) world.kill(node, false)
   await world.pass(5000)
-  // A rescue needs a replica. Any replication message makes a node create an empty one.
+  // A rescue needs a replica, so send the node a replication message, which makes it create an empty one.
   const [other] = world.serving
   const vacant = { type: 'vacant', lease: 1 } as const
   const { send } = Links.prototype
@@ -402,7 +402,7 @@ test('a node does not remove the records of another topic with the same name', a
   expect(storedOn(other)).toEqual([0])
 })
 
-test('a former replica keeps its records if the new one was trimmed by hand, and readers get them', async () => {
+test('a former replica keeps its records if the new replica was trimmed by hand, and readers can still read them', async () => {
   const world = await worldOf('---')
   const { done, placements, underLoad, read } = await sceneOf(world, 1, 1)
   await underLoad(() => world.pass(1000))
@@ -464,7 +464,7 @@ test('a node is ready again once a replica that failed to start has started', as
 
 test('a planner whose disk has just failed reports itself as down, gets no leases, and later gets its share', async () => {
   const world = new World(1)
-  // This also shortens the wait for a node that is down.
+  // A low entry limit also shortens the wait for a node that is down.
   world.ways.entriesMax = 3
   await world.grow(3)
   const { done, counts } = await sceneOf(world, 6)

@@ -10,7 +10,7 @@ const RETRY_MS = 100
 interface Wanted {
   /** Replicas per partition. */
   copiesMin?: number
-  /** Counts members rather than serving nodes, because a frozen node may not know that it was removed. */
+  /** The minimum number of members. This counts members, not serving nodes, because a frozen node may not know that it was removed. */
   nodesMin?: number
   /** Called for each node that is draining. */
   onDraining?: (node: number) => Promise<unknown>
@@ -53,7 +53,7 @@ async function entriesOf(world: World, replica: WorldNode, topic: string, next: 
   const entries: string[] = []
   const reader = world.program()
   while (entries.length < next) {
-    // The node has just been removed.
+    // Give up if the node has just been removed.
     if (replica.isExcluded || replica.isLost) return undefined
     const batches = await replica.node?.parts.reads.methods.read(`${topic}/0`, entries.length).catch(() => null)
     if (!batches) {
@@ -66,7 +66,7 @@ async function entriesOf(world: World, replica: WorldNode, topic: string, next: 
   return entries
 }
 
-/** Asserts that all replicas have the same entries: each acknowledged one once and in order, and none that was refused or never sent. */
+/** Asserts that all replicas have the same entries: every acknowledged entry once and in order, and no entry that was refused or never sent. */
 export async function requireKept(world: World, ledger: Ledger): Promise<string[]> {
   const { topic, puts } = ledger
   let { copies, next }: Pick<PartitionStatus, 'copies' | 'next'> = { copies: [], next: null }
@@ -76,7 +76,7 @@ export async function requireKept(world: World, ledger: Ledger): Promise<string[
     // `state` makes the node learn the newest lease.
     const asked = text.state(topic).then(() => reads.partitionStatus(topic, 0))
     ;({ copies, next } = await world.settled(`the status of ${topic}`, asked))
-    // A node that has just been cut off may still answer from an older lease.
+    // Ask again if the end is too low, because a node that has just been cut off may still answer from an older lease.
     return next !== null && next >= acknowledged
   })
   const reads = copies.map((replica) => entriesOf(world, world.nodes[replica - 1], topic, next!))

@@ -33,7 +33,7 @@ test('the node greets only a client that it accepts, and runs calls as that clie
   expect(JSON.stringify([notices, refused.map(({ messages }) => messages)])).not.toContain('wtk1')
 })
 
-test('a token without TLS is refused while plain connections are allowed', async () => {
+test('a token that is sent without TLS is refused, even while plain connections are allowed', async () => {
   const { world, access, plain } = await portScene()
   access.change({ isPlainAllowed: true })
   const token = access.create('app', {})
@@ -120,7 +120,7 @@ test('a PUT in flight during a revocation gets no ERR, and later requests are no
   expect([client.texts, client.isClosed, door.topics.size]).toEqual([['OK'], true, 0])
 })
 
-test('token expiry, disallowing plain connections and removing a secret each close the affected connections', async () => {
+test('the affected connections are closed when a token expires, plain connections are disallowed, or a secret is removed', async () => {
   const { world, access, plain, secure, onNode } = await portScene()
   access.change({ isPlainAllowed: true })
   const clients = [
@@ -196,7 +196,7 @@ test('routes and receipts include only partitions that the caller may access', a
   ])
 })
 
-test("errors include no stack, and include the node's file paths only for operators", async () => {
+test("errors never include a stack trace, and include the node's file paths only for operators", async () => {
   const file = '/var/lib/walrus/t/0/0.log'
   const fail = (): never => {
     const cause = Object.assign(new Error(`EIO: read '${file}'`), { code: 'EIO', path: file })

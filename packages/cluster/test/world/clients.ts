@@ -117,7 +117,7 @@ export class Client {
     this.#socket = socket.on('error', () => {})
     if (token === undefined) serve()
     else {
-      // Requests follow `AUTH` without waiting, so the node has to queue them.
+      // Send requests right after `AUTH`, without waiting for its reply, so that the node has to queue them.
       this.#unsent = [frameOf(`AUTH ${token}`)]
       tls.connect(tcp, { caKey: parseToken(token)!.caKey }, ({ failure }) => {
         if (failure !== undefined) {

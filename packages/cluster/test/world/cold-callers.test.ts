@@ -53,7 +53,7 @@ test('FETCH and GET need the right to consume, and do not mistake a store outage
 })
 
 test.each(['the backup', 'the folder without its store marker'])(
-  "%s of a log with durability 'store' is adopted, and moves into the cluster's store",
+  "%s of a log with durability 'store' can be adopted, and its segments move into the cluster's store",
   async (source) => {
     const world = new World(1)
     new WorldStore(world)
@@ -86,7 +86,7 @@ test.each(['the backup', 'the folder without its store marker'])(
     const config = await world.settled('it is open', world.at(node).openTopic(TOPIC, TIERED))
     expect(config.durability).toBe('disk')
     await world.until('the disk has only the tail', () => firstOnDisk(node) >= 24)
-    // A log without watermarks counts as restored, so its first lease is above the epoch of its records.
+    // A log without watermarks is treated as restored, so its first lease number is higher than the epoch of its records.
     expect(await fetchAll(world, new Client(world, node), 2)).toEqual(values(40))
   },
 )

@@ -163,7 +163,7 @@ function restart({ world, node }: Scene): undefined {
 function mountLate({ world, node }: Scene): (() => void) | undefined {
   if (world.serving.length < 2 || !world.serving.includes(node)) return undefined
   const endFault = down(world, [node], false)
-  // Marked as astray, so that the rules do not mistake it for the real node.
+  // Set `isAstray`, so that the invariant checks do not mistake this process for the real node.
   const empty: WorldNode = { ...node, disk: new SimulatedDisk(), isAstray: true }
   world.move(empty)
   world.start(empty)
@@ -283,7 +283,7 @@ function join(world: World, isJoinForgotten: boolean): (() => void) | undefined 
   if (!isJoinForgotten) return undefined
   return () => {
     if (!node.isAstray) return
-    // Wipe the node's directory, as its error message would advise if it has founded its own cluster.
+    // If the node has founded its own cluster, wipe its directory, as its error message would advise.
     if (node.isAlone) {
       world.kill(node, false)
       node.disk.calmly(() => node.disk.removeTree('/data'))
@@ -293,7 +293,7 @@ function join(world: World, isJoinForgotten: boolean): (() => void) | undefined 
   }
 }
 
-/** Worlds in which a disk is being damaged, or has been. */
+/** The worlds in which a disk is being damaged or has already been damaged. */
 const harmed = new WeakSet<World>()
 
 /**
@@ -312,7 +312,7 @@ export async function damage(scene: Scene, harm: (scene: Scene) => void, nodesMi
     harmed.delete(world)
     return
   }
-  // A flipped bit may be detected much later, so no other disk in this world is damaged.
+  // This world stays in `harmed`, so no other disk is damaged. A flipped bit may go undetected for a long time.
   world.kill(node, false)
   node.disk.calmly(() => harm(scene))
   world.rules?.harmed.add(node.id)
@@ -327,7 +327,7 @@ function rotRecords({ world: { random }, node: { id, disk }, topics }: Scene): v
 
 function loseRecords({ world, node: { id, disk }, topics }: Scene): void {
   disk.removeTree(`/data/node-${id}/${oneOf(world.random, topics)}`)
-  // The operator accepts the loss. Otherwise a node with a write-ahead log waits for the folder.
+  // Accept the loss, as an operator would. Otherwise a node with a write-ahead log would wait for the missing folder to return.
   disk.removeTree(`/data/node-${id}/.partitions`)
 }
 

@@ -61,7 +61,7 @@ async function trimmedLeader(shorten: (node: WorldNode) => unknown = trim) {
 test.each([
   ['the trim command', trim],
   ['an earlier version', (node: WorldNode) => writeState(node.disk, folderOf(node), { offsetFirst: VALUES.length })],
-])('if %s has trimmed entries from the only replica of a lease, GET waits for them', async (_, shorten) => {
+])('GET waits for the missing entries if %s has trimmed them from the only replica of a lease', async (_, shorten) => {
   const { world, intact, trimmed, ask, lines } = await trimmedLeader(shorten)
   expect(await ask(trimmed, 'PUT orders later')).toEqual(['OK'])
   const got = new Client(world, trimmed).ask('GET orders')
@@ -141,7 +141,7 @@ test('a trimmed replica is refilled once its folder is removed', async () => {
   expect(firstOf(trimmed)).toBe(0)
 })
 
-test.each([1, 3])('records that all %i replicas have lost are trimmed in the metadata', async (count) => {
+test.each([1, 3])('records that every replica has lost are trimmed in the metadata (replicas: %i)', async (count) => {
   const { world, replicas, ask, status, topic, done, program } = await filled(count, count)
   for (const node of replicas) world.kill(node, false)
   for (const [index, node] of replicas.entries()) {
@@ -168,7 +168,7 @@ test('a cluster-wide trim discards the records that only an absent replica has',
   await world.until('there are two replicas again', async () => (await status()).copies.length === 2)
 })
 
-test('a cluster-wide trim works on a hand-trimmed leader, even if the topic could be a journal', async () => {
+test("a cluster-wide trim works on a leader that was trimmed by hand, even if the topic's settings resemble those of a journal", async () => {
   const { world, ask } = await quietCluster(3, NO_CHECKS)
   const done = <Value>(call: Value | Promise<Value>): Promise<Value> =>
     world.settled('the call completes', Promise.resolve(call))

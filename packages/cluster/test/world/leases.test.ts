@@ -20,13 +20,13 @@ test('the GETs of a connection stay in order when the first ones find too few en
   expect(await world.settled('all are answered', Promise.all(gets))).toEqual(['OK one', 'OK two', 'EMPTY'])
 })
 
-test('a leader that wakes up cannot commit with a follower that was fenced meanwhile', async () => {
+test('a leader that resumes after a freeze cannot commit with a follower that was fenced in the meantime', async () => {
   const { world, ask, holderOf } = await quietCluster(3)
   const rules = world.rules!
   await ask(world.nodes[1], 'REGISTER orders', 'PUT orders one')
   await world.pass(500)
   const leader = await holderOf('orders')
-  // The Raft leader must keep running.
+  // The node that is about to be frozen must not be the Raft leader.
   expect(leader).not.toBe(world.nodes[0])
   const client = new Client(world, leader)
   await world.settled('it is connected', client.ask('STATE orders'))

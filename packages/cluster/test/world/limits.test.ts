@@ -61,10 +61,10 @@ test('requests that wait for a Raft leader share one poll, and each change is pr
   expect(proposals.mock.calls.length).toBeLessThan(5 * topics.length)
 })
 
-test('saturating a slow network with records does not get a node declared gone, or trigger a Raft election', async () => {
+test('a node is not declared gone, and no Raft election starts, when records saturate a slow network', async () => {
   const { world, lines, ask, statusAt, holderOf } = await quietCluster(3, { segmentBytes: MIB })
   const leader = world.nodes[(await statusAt(world.nodes[0])).nodes.findIndex(({ isLeader }) => isLeader)]
-  // Find a topic that the Raft leader leads, so that heartbeats and records share a link.
+  // Find a topic whose leader is also the Raft leader, so that heartbeats and records share a link.
   let topic = 'trips'
   while ((await holderOf(topic)) !== leader) {
     topic += 's'
@@ -132,7 +132,7 @@ test('a read near the end of a large open segment does not scan from its first b
   world.rules = undefined
   const count = Math.ceil((INDEX_PART_INTERVAL_BYTES + MIB) / LARGE.length)
   await ask(node, ...Array.from({ length: count }, () => `PUT trips ${LARGE}`))
-  // Restart, because a replica caches the positions of its last writes.
+  // Restart the node, because a replica caches the positions of its last writes.
   world.kill(node, false)
   world.start(node)
   await world.until('the node serves', () => node.node !== undefined)
@@ -143,7 +143,7 @@ test('a read near the end of a large open segment does not scan from its first b
 })
 
 test.each([0, 1])(
-  'a thousand readers waiting at the end of a topic do not block the next append: thread %i',
+  'a thousand readers waiting at the end of a topic do not block the next append (replicas on thread %i)',
   async (thread) => {
     const { world, ask, holderOf } = await quietCluster(3, { threads: 2 })
     await world.moveAll('trips/0', thread)

@@ -37,7 +37,7 @@ export class SimulatedLog {
     this.#log.line(text)
   }
 
-  /** Resolves once every line is written or reported as lost. The log reports losses along with its next line. */
+  /** Resolves once every line is written or reported as lost. Keeps logging, because losses are reported only along with the next line. */
   async requireCounted(): Promise<void> {
     while (this.#counted !== this.#logged) {
       this.line('all is well')

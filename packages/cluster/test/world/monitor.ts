@@ -15,7 +15,8 @@ export async function monitor(world: World, rules: Rules): Promise<void> {
     await pause(program.machine, SETTLED_MS)
     const asked = oneOf(world.random, world.serving)
     const status = await (asked && world.at(asked, program).status())?.catch(() => undefined)
-    // A leader that was frozen may answer before it has checked its followers.
+    // Ignore the status if a node was frozen recently, because a leader that has just resumed may answer before it has checked its
+    // followers.
     if (status === undefined || world.unpausedMs >= sinceMs) continue
     const up = status.nodes.filter(({ state }) => state === 'up')
     for (const { name, partitions } of status.topics) {

@@ -13,7 +13,7 @@ import type { World, WorldNode } from './world.js'
 
 afterEach(() => void vi.restoreAllMocks())
 
-/** Makes these nodes greet like a later release whose oldest supported version is `versionMin`. */
+/** Makes these nodes send the greeting of a later release whose oldest supported version is `versionMin`. */
 function greetAsLater(ids: ReadonlySet<number>, versionMin: number): void {
   const { hello } = NodeMembership.prototype
   vi.spyOn(NodeMembership.prototype, 'hello').mockImplementation(function (this: NodeMembership) {
@@ -55,7 +55,7 @@ test('nodes tolerate unknown fields and messages during a rolling upgrade and a 
   expect(lines.join('\n')).not.toContain('refuses')
 })
 
-test('short messages are not sent to a node of version 4, but are still used between the other nodes', async () => {
+test('the short message format is not used with a node of protocol version 4, but is still used between the other nodes', async () => {
   const { hello } = NodeMembership.prototype
   vi.spyOn(NodeMembership.prototype, 'hello').mockImplementation(function (this: NodeMembership) {
     const own = hello.call(this)

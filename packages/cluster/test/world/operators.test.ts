@@ -43,7 +43,7 @@ test('a node whose replica was trimmed while it was stopped serves the records f
   expect(await ask(node, 'FETCH trips 1 1', 'GET trips', 'GET trips')).toEqual(['OK 2 one', 'OK one', 'OK two'])
 })
 
-test('a node restarts although its disk was briefly full each time a Raft segment was sealed', async () => {
+test('a node can restart even if its disk was briefly full each time a Raft segment was sealed', async () => {
   const { world, requireNew } = await quietCluster(1, { entriesMax: 2 })
   const [node] = world.nodes
   const { disk } = node
@@ -52,7 +52,7 @@ test('a node restarts although its disk was briefly full each time a Raft segmen
   disk.trace = (call) => {
     if (/write .* of \d+\.\w+\.tmp$/.test(call)) disk.coming.set('disk full', 0)
   }
-  // A snapshot makes that segment superfluous.
+  // Keep changing the metadata until a snapshot makes the first segment unnecessary and it is deleted.
   while (hasFirstSegment()) await change()
   expect(disk.timesFull).toBeGreaterThan(0)
   disk.trace = undefined
@@ -69,7 +69,7 @@ test('a node that advertises an unreachable address does not join, and its error
   expect(node.ending).toContain('--raft-advertise-host')
 })
 
-test('a node logs an error if the host that it should join cannot be resolved', async () => {
+test('a node logs an error if the host name in its join address cannot be resolved', async () => {
   const { world, lines } = await quietCluster(1)
   world.add(false, { flags: { join: [{ host: 'nowhere', port: RAFT_PORT }] } })
   await world.pass(500)
@@ -87,7 +87,7 @@ test('a dead node is detected at once, even if its name resolves to several addr
   expect(await state()).toBe('gone')
 })
 
-test('a node that first started without --join logs once if its join address does not answer', async () => {
+test('a node that was first started without --join logs one message if its join address does not answer', async () => {
   const { world, lines } = await quietCluster(1)
   const astray = world.add(true)
   await world.until('the node serves alone', () => astray.node !== undefined)
@@ -111,7 +111,7 @@ test('nodes that have all changed addresses find each other, even if their join 
   await requireNew()
 })
 
-test('a leader is not removed until the only other node has refilled the topic that it lost', async () => {
+test('a leader is not removed until the only other node, which lost its files, has replicated the topic again', async () => {
   const { world, holderOf, requireNew } = await quietCluster(2)
   const leader = await holderOf('trips')
   const other = world.nodes.find((node) => node !== leader)!

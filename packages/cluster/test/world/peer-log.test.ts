@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { quietCluster } from './quiet-cluster.js'
 
-/** Three nodes. `news` returns what they have logged about each other since its previous call. */
+/** Starts three nodes. `news` returns what they have logged about each other since `news` was last called. */
 async function logging() {
   const { world, lines } = await quietCluster(3)
   await world.pass(3000)
@@ -31,7 +31,7 @@ test('a planned stop is logged as a stop rather than a failure', async () => {
   expect(await news()).toEqual(both('has stopped'))
 })
 
-test('a node that was frozen does not report its peers as unresponsive', async () => {
+test('a node that resumes after a freeze does not report its peers as unresponsive', async () => {
   const { world, node, news } = await logging()
   world.pause(node)
   expect(await news()).toEqual(both('does not answer'))

@@ -66,7 +66,7 @@ export async function portScene(options: PortOptions = {}) {
     world,
     plain: (first: Buffer[] = [], from = home) => new RawClient(from, host, first),
     secure: (first: Buffer[] = [], from = home) => new RawClient(from, host, first, port.access.caKey),
-    /** Runs the action on the node, and lets its effects arrive. */
+    /** Runs the action on the node, and waits for its effects to reach the clients. */
     async onNode(action: () => void): Promise<void> {
       node.machine.soon(action)
       await world.pass(50)

@@ -3,9 +3,9 @@ import type { Owner } from '../../../core/test/support/virtual-clock.js'
 /** One incarnation of a node's extra data thread. It owns timers, sockets and files, and can die or hang independently of its process. */
 export class ProgramThread<Program extends Owner = Owner> implements Owner {
   readonly program: Program
-  /** Its index among the node's data threads. */
+  /** The thread's index among the node's data threads. */
   readonly number: number
-  /** Its index among the actor system's threads. */
+  /** The thread's index among the actor system's threads. */
   readonly actorThread: number
   hasEnded = false
   isHanging = false

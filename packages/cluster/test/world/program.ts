@@ -82,7 +82,7 @@ export class Program implements Owner {
   #onEvent: NonNullable<ActorOptions>['onEvent']
   /** The first actor that the process spawned in its main thread. */
   #ownActor: ActorRef<object> | undefined
-  /** Excludes the files of the Raft journal. */
+  /** The number of files that each thread has open, not counting the files of the Raft journal. */
   readonly #filesOpen = new Map<Owner, number>()
   bytesRead = 0
   #eventsForwarded = 0
@@ -155,7 +155,7 @@ export class Program implements Owner {
     let counted = path.includes('raft') ? 0 : 1
     const count = (more: number): void => void this.#filesOpen.set(owner, (this.#filesOpen.get(owner) ?? 0) + more)
     count(counted)
-    // However low the limit is, each thread may open a file.
+    // Each thread gets an extra allowance, because it may open a file however low the limit is.
     const open = [this, ...this.threads].reduce((sum, one) => sum + (this.#filesOpen.get(one) ?? 0), 0)
     if (open > ways.filesMax + FILES_EXTRA + this.threads.length * FILES_EXTRA)
       onFailed?.(
@@ -242,7 +242,7 @@ export class Program implements Owner {
 
   /** Runs the promises, actors and stream callbacks that the last event has triggered. */
   async settle(): Promise<void> {
-    // The actors may start meanwhile.
+    // If there is no actor system yet, let pending promises settle, because they may start it.
     if (this.#system === undefined) await ticks()
     const system = this.#system
     if (system === undefined) return

@@ -31,7 +31,7 @@ export async function joinedCluster(count: number, ways: Partial<Ways> = {}) {
   return { world, lines, requireNew, requireWell, ask, statusAt, holderOf }
 }
 
-/** Like `joinedCluster`, but waits until the nodes are connected to each other. Before that, they may take each other's leases. */
+/** Like `joinedCluster`, but waits until the nodes are connected to each other. Until then, they may take over each other's leases. */
 export async function quietCluster(count: number, ways: Partial<Ways> = {}) {
   const cluster = await joinedCluster(count, ways)
   await cluster.world.pass(2000)

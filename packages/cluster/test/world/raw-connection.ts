@@ -40,7 +40,7 @@ export class RawConnection {
     })
   }
 
-  /** Sends the bytes as handshake data, because the simulated network accepts only whole frames as ordinary writes to a Raft port. */
+  /** Sends the bytes as handshake data, because on a Raft port the simulated network requires ordinary writes to be whole frames. */
   write(bytes: Uint8Array): void {
     if (this.#unsent !== undefined) this.#unsent.push(bytes)
     else if (this.#socket.writable) this.#socket.sendHandshake(Buffer.from(bytes))

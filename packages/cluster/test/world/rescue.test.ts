@@ -37,7 +37,7 @@ async function begin(size: number, seed = 1, threads?: number) {
 }
 
 test.each([1, 2])(
-  'a rescue continues a topic from its last replica once the operator confirms: seed %i',
+  'a rescue restores a topic from its only surviving replica once the operator confirms (seed %i)',
   async (seed) => {
     const { world, ask, fill, partition, rescue, nodesOf, lose } = await begin(5, seed)
     const [leader, other, late] = (await nodesOf()) as [WorldNode, WorldNode, WorldNode]

@@ -39,7 +39,7 @@ class History {
   readonly files = new Map<number, Written[]>()
   /** The highest epoch at which each node's replica was fenced. */
   readonly fences = new Map<number, number>()
-  /** By node: the offset that it has reported as synced, lowered by later truncations. */
+  /** For each node, the offset that it has reported as synced. A later truncation lowers that offset. */
   readonly kept = new Map<number, number>()
 }
 
@@ -68,7 +68,7 @@ interface WatchedReplica {
  * - A lease begins after all previously committed records, and a majority of its replicas has synced those records.
  * - A record that any replica considers committed is within its lease, was synced by a majority, and never differs between replicas.
  *
- * The rules do not allow for rescues that discard records, or for deleted topics. The guarantees to clients are in `ledger.ts`.
+ * These invariants do not hold after a rescue that discards records, or for deleted topics. The guarantees to clients are in `ledger.ts`.
  */
 export class Rules {
   /** Counts new terms, leases and fences. Faults at these transitions are the most likely to reveal bugs. */
@@ -87,7 +87,7 @@ export class Rules {
   readonly #applied: Entry[] = []
   #broken: string | undefined
 
-  /** Call for each new incarnation of the node. */
+  /** Returns the hooks through which a node is watched. Call this for each new incarnation of the node. */
   watch(node: number): Pick<ProgramOptions, 'onCopy' | 'onPeer'> {
     const copies = new Map<string, WatchedReplica>()
     this.#replicas.set(node, copies)
@@ -161,7 +161,7 @@ export class Rules {
       this.#note(replica, region, [from, from + bytes], epoch)
       append(region, bytes, epoch, from)
     }
-    // Record syncs and commits immediately, because a replica replies at once and its files may fail before the event ends.
+    // Track syncs and commits as they happen, because a replica replies at once and its files may fail before the event ends.
     const sync = log.sync.bind(log)
     let shared = 0
     log.sync = (done) =>
@@ -243,7 +243,7 @@ export class Rules {
     return broken && `${key}: ${broken}`
   }
 
-  /** Checks for lost records, which other replicas would otherwise mask. */
+  /** Checks that this replica has lost no records. The other replicas would otherwise mask such a loss. */
   #intact({ history, partition: { node, log, failure } }: WatchedReplica): string | undefined {
     if (this.harmed.size > 0) return undefined
     if (systemErrorCode(failure) === 'SEGMENT_CORRUPT')

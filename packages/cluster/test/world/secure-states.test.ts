@@ -56,7 +56,7 @@ test('a cluster that is founded with a secret is secure, even on a node that joi
   await requireRefusedStart(nodes[0])
 })
 
-test('a node without a secret shows as exposed, and keeps the cluster from being secured even while it is down', async () => {
+test('a node without a secret is reported as exposed, and prevents securing the cluster even while that node is down', async () => {
   const { nodes, stop, restart, secure, status } = await cluster(BOTH)
   await restart(nodes[2], NONE)
   const { security, nodes: shown } = await status(nodes[0])
@@ -96,7 +96,7 @@ test('a node that was down when the cluster was secured gives a plain client no 
   expect(await askPlain(nodes[2])).toMatch(/^ERR UNAUTHENTICATED/)
 })
 
-test('a node that restarts without its secret during the secure command either makes the command fail or never serves', async () => {
+test('if a node restarts without its secret during the secure command, either the command fails or the node never serves', async () => {
   const outcomes = new Set<string>()
   for (const delayMs of [-20, -5, 0, 5, 20, 2000]) {
     const { world, nodes, stop, start, secure } = await cluster(BOTH)
@@ -115,7 +115,7 @@ test('a node that restarts without its secret during the secure command either m
   expect(outcomes).toEqual(new Set(['secured', 'INVALID_ARGUMENT']))
 })
 
-test('a cluster can drop its secret, and a new node is not misled by the old metadata', async () => {
+test('a cluster can stop using a secret, and a node that joins later is not misled by the old metadata', async () => {
   const { world, nodes, serves, restart, askPlain, secure } = await cluster(BOTH)
   // Force a snapshot that marks the cluster as secure, so that every later start loads that stale state first.
   world.ways.entriesMax = 1
@@ -131,7 +131,7 @@ test('a cluster can drop its secret, and a new node is not misled by the old met
   expect((await world.settled('the status', world.at(nodes[3]).status())).security).toBe('none')
 })
 
-test('a node that missed the undo of the secure command learns of it from a follower that still has the secret', async () => {
+test('a node that was down during secure --undo learns of the change from a follower that still has the secret', async () => {
   const { world, nodes, stop, start, serves, restart, askPlain, secure, status } = await cluster(BOTH)
   await secure(nodes[0])
   await stop(nodes[2])
@@ -147,7 +147,7 @@ test('a node that missed the undo of the secure command learns of it from a foll
   expect(await askPlain(nodes[2])).toBe('OK')
 })
 
-test('a node that missed the undo of the secure command logs how to recover without the old secret, and accepts any new one', async () => {
+test('a node that was down during secure --undo logs how to recover without the old secret, and accepts any new secret', async () => {
   const { world, lines, nodes, stop, start, serves, restart, askPlain, secure } = await cluster(BOTH)
   await secure(nodes[0])
   await stop(nodes[2])

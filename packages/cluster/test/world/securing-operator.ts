@@ -109,7 +109,7 @@ export class SecuringOperator {
     for (const node of this.#shuffledNodes()) await this.restart(node, flags)
   }
 
-  /** Resolves when the node serves again, or when `hasEnded` returns true. */
+  /** Restarts the node. Resolves when it is serving again, or when `hasEnded` returns true. */
   async restart(node: WorldNode, flags: Partial<FilledNodeOptions>, hasEnded = (): boolean => false): Promise<void> {
     const world = this.#world
     if (this.#isCareful && node.node !== undefined)

@@ -21,7 +21,7 @@ const DENIAL = /^ERR (UNAUTHENTICATED|FORBIDDEN|UNTRUSTED_NODE)/
 /** The longest allowed gap between acknowledgements in a story without faults. A failover would exceed it. */
 const GAP_MS_MAX = 1500
 const PUT_EVERY_MS = 250
-/** The story runs without faults for one out of this many seeds. */
+/** One seed in this many runs without faults. */
 const FAULTLESS_EVERY = 4
 
 /** Faults that these stories omit. Without them, no node has a valid reason to be excluded from the cluster. */

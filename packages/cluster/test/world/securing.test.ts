@@ -7,7 +7,7 @@ import { SecuringStory } from './securing-story.js'
 const SEEDS_FOR_ALL = 40
 const STEPS = ['(undone)', '(revoked)', '(secret changed)', '(text requests denied)', 'stale callers at thread ports']
 
-test('a running cluster is secured, revokes tokens and rotates its secret under random faults', {
+test('an operator can secure a running cluster, revoke tokens and rotate the secret under random faults', {
   timeout: 0,
 }, async () => {
   const { failed, counts } = await runSeeds(

@@ -75,7 +75,7 @@ export class SimulatedNet {
     this.random = random
   }
 
-  /** Whether a connection has begun or ended since the last call. */
+  /** Whether a connection has opened or closed since the last call. */
   takeStir(): boolean {
     const { isStirred } = this
     this.isStirred = false
@@ -105,7 +105,7 @@ export class SimulatedNet {
       new SimulatedServer(
         { owner, accept: args.at(-1), options: args.at(-2) ?? {} } as Listener,
         this.#listeners,
-        // Only the listener for clients passes options. That extra argument makes its port odd.
+        // Only the listener for clients passes options, so the argument count gives it an odd port and the listener for nodes an even one.
         () => THREAD_PORT_MIN + 2 * this.#ports++ + args.length - 1,
       ) as unknown as Server
     return { connect, createServer } as unknown as NodeMachine['net']
@@ -331,7 +331,7 @@ export class SimulatedSocket extends Duplex {
     for (let time = 0; time < times; time++) {
       this.#put(chunk, hasRoom || time > 0 ? undefined : onSent)
     }
-    // Replication and Raft must also tolerate reordering.
+    // Sometimes deliver another copy much later, because replication and Raft must also tolerate reordering.
     if (times === 2 && /copy|raft|^.{8}\xc1/s.test(chunk.toString('latin1', 0, ADDRESS_BYTES)))
       this.#net.clock.after(random() * this.#net.lateMsMax, () => this.writable && this.#put(chunk))
   }
@@ -367,7 +367,7 @@ export class SimulatedSocket extends Duplex {
     if (!this.#isMoving) this.#move(atMs - clock.nowMs())
   }
 
-  /** The kernel keeps sending even after the process has exited. */
+  /** Delivers queued data after `ms`, even if the process has exited by then, because the kernel keeps sending. */
   #move(ms: number): void {
     this.#isMoving = true
     const { clock } = this.#net

@@ -19,9 +19,9 @@ interface Line {
 }
 
 /**
- * Callers that keep reading a partition at every port of every node, with access that an operator is about to withdraw. They ignore
- * refusals. A node has *applied* the withdrawal once it has refused a caller or confirmed it to the operator. From then on it must not
- * answer a new call on any connection, even after a restart.
+ * Callers that keep reading a partition through every port of every node, using access that an operator is about to withdraw. They ignore
+ * refusals. A node has *applied* the withdrawal once it has refused a caller or confirmed the withdrawal to the operator. From then on,
+ * that node must not answer a new call on any connection, even after a restart.
  */
 export class StaleCallers {
   readonly #world: World
@@ -76,7 +76,7 @@ export class StaleCallers {
         if (route !== undefined) this.#call(node, route.port, route.key)
         if (this.#access.token === undefined) this.#call(node, RAFT_PORT)
       }
-      // A node that is starting may still have an older state.
+      // Call more often while a node is starting, because it may still have an outdated view of who has access.
       const isStarting = nodes.some(({ program, node }) => program !== undefined && node === undefined)
       await pause(this.#program.machine, (0.5 + random()) * (isStarting ? ROUND_MS / 5 : ROUND_MS))
     }

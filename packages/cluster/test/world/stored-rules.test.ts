@@ -36,7 +36,7 @@ async function startCluster(count = 1) {
 }
 
 test.each(['marked', 'unmarked'])(
-  'the %s topics of entities refuse operations that would destroy their state',
+  'the topics of entities refuse operations that would destroy entity state (with %s topics)',
   async (age) => {
     const { open, codeOf, calls, client, ask } = await startCluster()
     const places = []
@@ -59,7 +59,7 @@ test.each(['marked', 'unmarked'])(
   },
 )
 
-test('an unmarked journal is recognized by its records, and may be trimmed up to its snapshot', async () => {
+test('a journal without an owner mark is recognized by its records, and may be trimmed up to its snapshot', async () => {
   const { open, done, codeOf, calls, client } = await startCluster()
   const value = Uint8Array.of(1)
   const headers = new Packr({ useRecords: false }).pack({ kind: 'snapshot' })
@@ -98,7 +98,7 @@ test('both protocols refuse topic names that a node could not store', async () =
   }
 })
 
-test('when two nodes concurrently create names that differ only in case, only one succeeds', async () => {
+test('when two nodes concurrently create topics whose names differ only in case, only one succeeds', async () => {
   const { world, done } = await startCluster(3)
   const opened = ['cars', 'Cars'].map((name, index) => world.nodes[index].node!.parts.text.register(name))
   const results = await done(Promise.allSettled(opened))

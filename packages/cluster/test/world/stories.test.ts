@@ -74,7 +74,7 @@ test('concurrent removals of two nodes leave no topic without replicas', async (
   onTestFinished(() => asking.mockRestore())
   const late = world.at(last).remove(holder.id)
   await world.pass(100)
-  // The partition leader does not learn of the other removal, and continues with the same replicas.
+  // Hang the partition leader's disk, so that it does not learn of the other removal and continues with the same replicas.
   holder.isHanging = true
   const early = world.at(leader).remove(copy.id)
   await world.pass(1500)
@@ -94,7 +94,7 @@ test('a node that cannot write the metadata loses its leases, even on idle parti
   expect(await ask(other, 'GET orders')).toEqual(['OK one'])
 })
 
-test('a node that first started without --join rejoins even if the given member is unresponsive at first', async () => {
+test('a node that was first started without --join can join later, even if the member that it contacts is unresponsive at first', async () => {
   const { world } = await quietClusterOf(1)
   const [member] = world.nodes
   const astray = world.add(true)
@@ -147,7 +147,7 @@ test("a leader continues when both followers have lost the topic's files", async
 
 test('after a disk is rolled back, the last replica with the acknowledged records keeps them and reports the problem', async () => {
   const { world, lines, ask, holderOf, requireWell } = await quietClusterOf(3)
-  // Rolling a disk back violates the rules.
+  // Disable the invariant checks, because rolling a disk back would violate them.
   world.rules = undefined
   const last = await holderOf('trips')
   const [old, absent] = world.nodes.filter((node) => node !== last)
@@ -168,7 +168,7 @@ test('after a disk is rolled back, the last replica with the acknowledged record
 
 test("no entry is delivered twice when the coordinator's commit is very slow", async () => {
   const { world, ask, holderOf } = await quietClusterOf(3)
-  // Until new nodes are connected to each other, they may take each other's leases.
+  // Wait until the new nodes are connected to each other. Until then, they may take over each other's leases.
   await world.pass(2000)
   const coordinator = await holderOf('__cursors')
   const others = world.nodes.filter((node) => node !== coordinator)
@@ -185,7 +185,7 @@ test("no entry is delivered twice when the coordinator's commit is very slow", a
   await world.pass(500)
   for (const node of others) node.slowMs = 0
   await world.settled('one is answered', second)
-  // The next coordinator finds the reply for the first client's node in the cursor log.
+  // Stop the coordinator. Its successor must find the reply meant for the first client's node in the cursor log.
   await world.settled('the coordinator has stopped', world.stop(coordinator))
   world.unpause(others[0])
   expect((await world.settled('both are answered', Promise.all([first, second]))).sort()).toEqual([
@@ -194,7 +194,7 @@ test("no entry is delivered twice when the coordinator's commit is very slow", a
   ])
 })
 
-test('an entry is not acknowledged early when its node installs a metadata snapshot meanwhile', async () => {
+test('an entry is not acknowledged prematurely if its node installs a metadata snapshot while the entry is in flight', async () => {
   const { world, ask, holderOf } = await quietClusterOf(3, 2)
   await world.pass(2000)
   const holder = await holderOf('trips')
@@ -218,7 +218,7 @@ test('an entry is not acknowledged early when its node installs a metadata snaps
   expect(isAnswered).toBe(false)
 })
 
-test('the only node accepts new topics even when it is drained', async () => {
+test('the only node of a cluster accepts new topics even when it is drained', async () => {
   const { world, ask } = await quietClusterOf(1)
   const [node] = world.nodes
   await world.settled('it is drained', world.at(node).drain(node.id))
@@ -251,7 +251,7 @@ test('a node with a full disk still finds a peer that has changed its address', 
 })
 
 test.each(['restarted', 'drained'])(
-  'a node with a slow disk syncs all records before it takes a lease: %s',
+  'a node with a slow disk syncs all records before it takes a lease (scenario: %s)',
   async (what) => {
     const { world, ask, holderOf } = await quietClusterOf(3)
     // Avoid the Raft leader, whose restart would outlast the slow sync.
@@ -353,7 +353,7 @@ test.each([0, 1])(
   },
 )
 
-test('a lease is refused if its node is removed while the proposal is pending', async () => {
+test('a lease is refused if its proposed leader is removed while the proposal is pending', async () => {
   onTestFinished(() => void vi.restoreAllMocks())
   const { world, requireNew, requireWell, statusAt } = await quietClusterOf(3)
   const [first, , last] = world.nodes

@@ -57,14 +57,14 @@ test('replicas move back to thread 0 when it is the least busy', () => {
   expect(planOf([IDLE, threadOf(1, equal(2)), { load: 0.3, costs: [] }])).toEqual([{ partition: 'p0', to: 0 }])
 })
 
-test('replicas that share their syncs stay together unless a core is idle', () => {
+test('replicas that share their syncs stay on one thread unless a CPU core is idle', () => {
   const busy = threadOf(0.9, equal(8))
   const threads = [{ ...busy, sharing: busy.costs.map(([partition]) => partition) }, IDLE, IDLE]
   expect(planOf(threads)).toEqual([])
   expect(countsOf(planOf(threads, { idleCores: 1 }))).toEqual([0, 2, 0, 0])
 })
 
-test('one slow round does not make a small replica count as large', () => {
+test('a single load spike does not make a small replica count as large', () => {
   const placement = new Placement()
   for (const shares of [equal(40), [30, ...equal(39)], equal(40)]) {
     const threads = [threadOf(0.9, shares), IDLE]
@@ -102,7 +102,7 @@ test('a slight imbalance is corrected only if a replica has moved recently', () 
   expect([movesAt(CORRECTION_MS - 1), movesAt(CORRECTION_MS)]).toEqual([[{ partition: 'p0', to: 1 }], []])
 })
 
-test('a cancelled move is retried soon, but only once', () => {
+test('a cancelled move is retried soon, but after a second cancellation it waits for the full delay', () => {
   const placement = new Placement()
   const given = { mayMove: (partition: string) => partition === 'p0' }
   const movesAt = (nowMs: number): number => planOf([threadOf(1, [3, 2]), IDLE], { ...given, nowMs }, placement).length

@@ -66,7 +66,7 @@ async function scene(size = 3, ways: Partial<Ways> = {}, partitions = 1) {
 }
 
 test.each([1, 3])(
-  'a leader that changes threads under load stays the leader, and delays appends only briefly: %i nodes',
+  'a leader that moves to another thread under load stays the leader, and delays appends only briefly (cluster size %i)',
   async (size) => {
     const { world, add, done, keepAdding, requireAllStored, leaseOf, threadOf, holderOf } = await scene(size)
     const leader = await holderOf('jobs')
@@ -130,7 +130,7 @@ test("nodes and clients use the threads' ports, and appends through them appear 
   await requireAllStored()
 })
 
-test("a follower reads from a leader in a data thread while it replicates through that thread's port", async () => {
+test("a follower can read from a leader that runs in a data thread, while replication uses that thread's port", async () => {
   const { world, done, keepAdding, holderOf } = await scene()
   const leader = await holderOf('jobs')
   await world.until('it moves', () => done(world.moveReplica(leader, JOBS, 1)))
@@ -159,7 +159,7 @@ test('a quiet node starts no thread, and a busy one spreads its replicas', async
 })
 
 test.each(['refuses', 'drops'] as const)(
-  'no replica moves to a thread whose port is unreachable: the firewall %s',
+  "no replica moves to a thread if a firewall %s connections to that thread's port",
   async (way) => {
     const { world, done, linesWith } = await scene()
     const [node] = world.nodes
@@ -198,7 +198,7 @@ test('with an advertised address, clients are not routed to ephemeral thread por
 })
 
 test.each([1, 3])(
-  'a thread that dies loses no records, and thread 0 takes over its replicas: %i nodes',
+  'no records are lost when a thread dies, and thread 0 takes over its replicas (cluster size %i)',
   async (size) => {
     const { world, keepAdding, spread, requireAllStored, threadOf, linesWith } = await scene(size, { entriesMax: 10 })
     const leader = await spread()
@@ -225,7 +225,7 @@ test('a leader that is idle when its thread dies does not resume the same lease'
   expect((await leaseOf()).lease).toBeGreaterThan(before.lease)
 })
 
-test('a reader that waits in a thread that dies gets no error', async () => {
+test('a waiting reader gets no error when the thread that serves it dies', async () => {
   const { world, client, topic, add, done, spread } = await scene()
   const leader = await spread()
   const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
@@ -289,7 +289,7 @@ test("without a majority, a thread's port refuses appends before they are writte
   expect(submissions).not.toHaveBeenCalled()
 })
 
-test('deleting a topic removes its files even if it runs in a data thread', async () => {
+test('deleting a topic removes its files even if its replica runs in a data thread', async () => {
   const { world, client, add, done, spread } = await scene()
   await spread()
   await done(client.destination.deleteTopic('jobs'))

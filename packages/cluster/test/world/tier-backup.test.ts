@@ -17,7 +17,7 @@ async function tiered(nodes: number, settings = {}) {
   onTestFailed(() => console.error(lines.join('\n')))
   const world = new World(1, (line) => lines.push(line))
   world.ways.leaseCheckMs = 3_600_000
-  // Split the metadata between a snapshot and later entries.
+  // Take snapshots often, so that part of the metadata is in a snapshot and the rest is in later entries.
   world.ways.entriesMax = 7
   const store = new WorldStore(world)
   const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
@@ -33,22 +33,25 @@ async function tiered(nodes: number, settings = {}) {
   return { world, store, client, done, stop }
 }
 
-test.each([1, 3])("the backup of one of %i nodes includes the bucket's records, and can be repeated", async (nodes) => {
-  const { world, store, client, done, stop } = await tiered(nodes, { compression: 'lz4' })
-  await done(client.cluster.trim(client.place, 14))
-  await world.pass(2000)
-  const node = await stop(world.nodes.at(-1)!)
-  expect(firstOnDisk(node)).toBeGreaterThan(40)
-  const report = await store.backUp(node)
-  expect(JSON.stringify(report).includes("a stopped node's files")).toBe(nodes > 1)
-  expect(await store.backUp(node)).toMatchObject({ copied: 0 })
-  expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 14, next: 61 })
-  const config = new TopicStore(node.disk, BACKUP).get(TOPIC)
-  const log = openPartition({ fs: node.disk, dateMs: () => 0 }, `${BACKUP}/${TOPIC}/0`, config, 0)
-  expect(log.producers.lastSequence(producerIdOf('till'))).toBe(59)
-})
+test.each([1, 3])(
+  'a backup of one node includes the records in the bucket, and can be repeated (cluster size %i)',
+  async (nodes) => {
+    const { world, store, client, done, stop } = await tiered(nodes, { compression: 'lz4' })
+    await done(client.cluster.trim(client.place, 14))
+    await world.pass(2000)
+    const node = await stop(world.nodes.at(-1)!)
+    expect(firstOnDisk(node)).toBeGreaterThan(40)
+    const report = await store.backUp(node)
+    expect(JSON.stringify(report).includes("a stopped node's files")).toBe(nodes > 1)
+    expect(await store.backUp(node)).toMatchObject({ copied: 0 })
+    expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 14, next: 61 })
+    const config = new TopicStore(node.disk, BACKUP).get(TOPIC)
+    const log = openPartition({ fs: node.disk, dateMs: () => 0 }, `${BACKUP}/${TOPIC}/0`, config, 0)
+    expect(log.producers.lastSequence(producerIdOf('till'))).toBe(59)
+  },
+)
 
-test('an interrupted backup is not adopted, and resumes', async () => {
+test('an interrupted backup cannot be adopted, but can be resumed', async () => {
   const { world, store, client, stop } = await tiered(1)
   const node = await stop(world.nodes[0])
   const { get } = store.bucket.counts
@@ -59,7 +62,7 @@ test('an interrupted backup is not adopted, and resumes', async () => {
   expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 0, next: 61 })
 })
 
-test('a backup made by an earlier release gets the missing records from the bucket', async () => {
+test('updating a backup made by an earlier release fetches the missing records from the bucket', async () => {
   const { world, store, client, stop } = await tiered(1)
   const node = await stop(world.nodes[0])
   node.disk.makeDirectory(BACKUP)
@@ -120,7 +123,7 @@ test('wrong credentials make even a partial backup fail', async () => {
   await expect(store.backUp(node, true)).rejects.toThrow('AWS_ variables')
 })
 
-test("a node's own folder is not adopted, even without its raft folder", async () => {
+test("a node's own folder cannot be adopted, even if its raft folder has been removed", async () => {
   const { world, stop } = await tiered(1)
   const { disk } = await stop(world.nodes[0])
   disk.removeTree('/data/node-1/raft')

@@ -69,7 +69,7 @@ async function tiered(nodes: number, settings = {}) {
 }
 
 test.each([1, 3])(
-  'a trial run of %i copied nodes leaves the bucket unchanged while the original is stopped',
+  'a trial run of a copied cluster leaves the bucket unchanged while the original is stopped (cluster size %i)',
   async (nodes) => {
     const { original, copyOf, logged } = await tiered(nodes)
     const copy = await copyOf(original.stop())
@@ -87,19 +87,22 @@ test.each([1, 3])(
 test.each([
   ['a copy of the files', false, COPIED],
   ['a clone of the disks', true, SUPERSEDED],
-])('%s leaves the bucket unchanged while the original is running', async (_, areClones, reason) => {
-  const { original, copyOf, logged } = await tiered(3)
-  const backup = original.stop()
-  await original.start()
-  await original.offload()
-  const copy = await copyOf(backup, { areClones })
-  await copy.done(copy.client.append(12))
-  await copy.trim(70)
-  expect(logged(reason)).toBe(true)
-  expect(copy.changes).toEqual([])
-  await original.offload()
-  expect(await original.done(original.client.readAll())).toBe(0)
-})
+])(
+  'a cluster started from %s leaves the bucket unchanged while the original is running',
+  async (_, areClones, reason) => {
+    const { original, copyOf, logged } = await tiered(3)
+    const backup = original.stop()
+    await original.start()
+    await original.offload()
+    const copy = await copyOf(backup, { areClones })
+    await copy.done(copy.client.append(12))
+    await copy.trim(70)
+    expect(logged(reason)).toBe(true)
+    expect(copy.changes).toEqual([])
+    await original.offload()
+    expect(await original.done(original.client.readAll())).toBe(0)
+  },
+)
 
 test('a disk snapshot of running nodes is recognized as a copy even if the original is idle', async () => {
   const { original, copyOf, logged } = await tiered(1)
@@ -127,7 +130,7 @@ test('no takeover is needed if the disks are moved one at a time', async () => {
   expect(logged('neither uploads')).toBe(false)
 })
 
-test('a claim is completed after a restart if its node died before the store replied', async () => {
+test('a node that died before the store replied to its claim completes the claim after a restart', async () => {
   const { original, logged } = await tiered(1)
   const { world, store, changes } = original
   store.bucket.intercept = ({ method }) => (method === 'put' ? 'lost' : undefined)
@@ -140,32 +143,35 @@ test('a claim is completed after a restart if its node died before the store rep
   expect(logged('neither uploads')).toBe(false)
 })
 
-test.each([1, 3])('a takeover fences the running original of %i nodes, and can be repeated', async (nodes) => {
-  const { original, copyOf, logged } = await tiered(nodes)
-  const backup = original.stop()
-  await original.start()
-  await original.offload()
-  await original.done(original.client.cluster.openTopic('later', { segmentEntries: 1 }))
-  for (const value of ['a', 'b', 'c'])
-    await original.done(
-      original.world.nodes[0].node!.parts.text.put('later', Buffer.from(value), new AbortController().signal),
-    )
-  await original.world.until('it is uploaded', () => original.store.bucket.keys('shop/topics/later').length > 0)
-  const copy = await copyOf(backup)
-  for (const _ of [1, 2]) expect(await copy.takeOver()).toMatchObject({ isDone: true, lost: [] })
-  original.changes.length = 0
-  await original.done(original.client.append(12))
-  await original.trim(70)
-  expect(logged(SUPERSEDED)).toBe(true)
-  expect(original.changes).toEqual([])
-  await copy.offload(20)
-  await copy.world.pass(10_000)
-  expect(await copy.done(copy.client.readAll())).toBe(0)
-  const objects = copy.store.objects().filter(({ level }) => level === 0)
-  expect(objects.map(({ first }) => first)).toEqual([0, ...objects.slice(0, -1).map(({ next }) => next)])
-})
+test.each([1, 3])(
+  'a takeover fences the original cluster while it is running, and can be repeated (cluster size %i)',
+  async (nodes) => {
+    const { original, copyOf, logged } = await tiered(nodes)
+    const backup = original.stop()
+    await original.start()
+    await original.offload()
+    await original.done(original.client.cluster.openTopic('later', { segmentEntries: 1 }))
+    for (const value of ['a', 'b', 'c'])
+      await original.done(
+        original.world.nodes[0].node!.parts.text.put('later', Buffer.from(value), new AbortController().signal),
+      )
+    await original.world.until('it is uploaded', () => original.store.bucket.keys('shop/topics/later').length > 0)
+    const copy = await copyOf(backup)
+    for (const _ of [1, 2]) expect(await copy.takeOver()).toMatchObject({ isDone: true, lost: [] })
+    original.changes.length = 0
+    await original.done(original.client.append(12))
+    await original.trim(70)
+    expect(logged(SUPERSEDED)).toBe(true)
+    expect(original.changes).toEqual([])
+    await copy.offload(20)
+    await copy.world.pass(10_000)
+    expect(await copy.done(copy.client.readAll())).toBe(0)
+    const objects = copy.store.objects().filter(({ level }) => level === 0)
+    expect(objects.map(({ first }) => first)).toEqual([0, ...objects.slice(0, -1).map(({ next }) => next)])
+  },
+)
 
-test("an original that has not noticed a takeover deletes none of the new owner's objects", async () => {
+test("an original cluster that has not noticed a takeover deletes none of the new owner's objects", async () => {
   const { original, copyOf } = await tiered(1)
   const backup = original.stop()
   await original.start()
@@ -179,7 +185,7 @@ test("an original that has not noticed a takeover deletes none of the new owner'
 })
 
 test.each([5, 14, 23, 36, 47, 58, 80])(
-  'a restored backup loses only the records that the original deleted by trimming to %i',
+  'a restored backup loses only the records that the original cluster deleted by trimming to offset %i',
   async (before) => {
     const { original, copyOf } = await tiered(1)
     const backup = original.stop()

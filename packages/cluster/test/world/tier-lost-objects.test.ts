@@ -26,7 +26,7 @@ test.each([
   ['the first object', 0, 0],
   ['an object below a page', 0, 2],
   ['an index page', 1, 0],
-])('%s is uploaded again before the replicas drop its records', async (_, level, place) => {
+])('if %s is lost, it is uploaded again before the replicas drop its records', async (_, level, place) => {
   const { store, client, lines, done, retain, dropped } = await uploaded()
   const { key, name } = store.objects().filter((object) => object.level === level)[place]
   store.bucket.objects.delete(key)
@@ -37,7 +37,7 @@ test.each([
 })
 
 test.each(['put back', 'trimmed'])(
-  'if an index page for offloaded records is lost, the remaining records stay on disk until the page is %s',
+  'after an index page for offloaded records is lost, no more records leave the disk until the page is %s',
   async (how) => {
     const { world, store, client, lines, done, retain, dropped } = await uploaded()
     const page = store.objects().findLast(({ level, first }) => level === 2 && first < 16)!

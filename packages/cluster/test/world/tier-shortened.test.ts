@@ -48,7 +48,7 @@ async function shortened(loss: string, midway = async (_client: TierClient): Pro
   return { world, node, client, bucket: store.bucket, store, storedEnd, lines, done }
 }
 
-test.each(Object.keys(LOSSES))('the only replica continues where the bucket ends, if %s', async (loss) => {
+test.each(Object.keys(LOSSES))('the only replica continues from the last offset in the bucket, if %s', async (loss) => {
   const { world, node, client, storedEnd, done } = await shortened(loss)
   world.start(node)
   await world.until('the node serves', () => node.node !== undefined)
@@ -64,21 +64,24 @@ test.each(Object.keys(LOSSES))('the only replica continues where the bucket ends
   expect(read).toEqual([...client.records.slice(1, storedEnd).map((record) => record!.value), ...written])
 })
 
-test.each(Object.keys(LOSSES))('the only replica waits for the producer state in the bucket, if %s', async (loss) => {
-  const { world, node, client, bucket, storedEnd, lines, done } = await shortened(loss)
-  bucket.outage = 'transient'
-  world.start(node)
-  let isOpen = false
-  const reopened = client.reopen().finally(() => {
-    isOpen = true
-  })
-  await world.until('it says why it waits', () => lines.some((line) => line.includes("its producers' sequences")))
-  await world.pass(5000)
-  expect(isOpen).toBe(false)
-  bucket.heal()
-  // Sequence 0 is at offset 1.
-  expect(await done(reopened)).toEqual({ epoch: 2, lastSequence: storedEnd - 2 })
-})
+test.each(Object.keys(LOSSES))(
+  'the only replica waits until it can read the producer state from the bucket, if %s',
+  async (loss) => {
+    const { world, node, client, bucket, storedEnd, lines, done } = await shortened(loss)
+    bucket.outage = 'transient'
+    world.start(node)
+    let isOpen = false
+    const reopened = client.reopen().finally(() => {
+      isOpen = true
+    })
+    await world.until('it says why it waits', () => lines.some((line) => line.includes("its producers' sequences")))
+    await world.pass(5000)
+    expect(isOpen).toBe(false)
+    bucket.heal()
+    // The last offset is `storedEnd - 1`, and sequences are one lower than offsets, because sequence 0 is at offset 1.
+    expect(await done(reopened)).toEqual({ epoch: 2, lastSequence: storedEnd - 2 })
+  },
+)
 
 test.each(Object.keys(LOSSES))(
   'an unnamed producer does not duplicate a batch that is in the bucket, if %s',

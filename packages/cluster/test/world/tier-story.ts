@@ -41,9 +41,9 @@ interface Snapshot {
 }
 
 /**
- * A client appends to a tiered topic, reads, seeks, trims and deletes it, while nodes and the store fail. In the end it must be able to
- * read every record that it has not discarded. The bucket must have each of those offsets once and nothing else, and the disks only the
- * tail.
+ * A client appends to a tiered topic, reads, seeks, trims and deletes it, while nodes and the store fail. In the end the client must be
+ * able to read every record that it has not discarded. The bucket must contain each of those offsets once and nothing else, and the disks
+ * must contain only the tail.
  *
  * Meanwhile the disks are copied, and the copies are started for trial runs, which must not change the bucket. The last copy then takes
  * over the store while the original is running, and must satisfy the same checks.

@@ -146,7 +146,7 @@ test('reads that wait for an unresponsive store do not block other reads on thei
 })
 
 test.each(['flip', 'cut', 'remove'] as const)(
-  'the error names a corrupt object, and a trim can skip that object: %s',
+  'a read error names the damaged object, and a trim can skip that object (damage: %s)',
   async (how) => {
     const { client, done, store, bucket, logged } = await tiered(1)
     const { key, name, next } = store.objects()[0]
@@ -231,7 +231,7 @@ test("a sweep invalidates a pending upload before it deletes the upload's object
   expect(await done(client.readAll())).toBe(0)
 })
 
-test('a manual trim of the only replica loses nothing that the bucket has', async () => {
+test('trimming the only replica by hand loses no records that are in the bucket', async () => {
   const { world, client, done, bucket, restart, logged, status } = await tiered(1)
   const [node] = world.nodes
   const trim = async (before: number): Promise<void> => {
@@ -283,11 +283,11 @@ async function rescued(missed: number) {
   return { stored, end, reopen: () => done(client.reopen()) }
 }
 
-test('a rescue continues where the bucket ends', async () => {
+test('after a rescue, the partition continues from the last offset in the bucket', async () => {
   const { stored, end, reopen } = await rescued(10)
   expect(stored).toBeGreaterThan(61)
   expect(end).toBe(stored)
-  // Sequence 0 is at offset 1.
+  // The last offset is `stored - 1`, and sequences are one lower than offsets, because sequence 0 is at offset 1.
   expect(await reopen()).toEqual({ epoch: 2, lastSequence: stored - 2 })
 })
 
@@ -306,7 +306,7 @@ test('garbage collection spares an upload that can still be committed to the met
   expect(await garbage(last.version + 1)).toEqual([`topics/${last.partition}/${last.name}`])
 })
 
-test("a backup starts at an offset that only the bucket has, and includes the producers' sequences", async () => {
+test("a backup includes old offsets that exist only in the bucket, as well as the producers' sequences", async () => {
   const { world, client, done } = await tiered(1)
   await done(client.cluster.trim(client.place, 14))
   const fs = new SimulatedDisk()
@@ -339,7 +339,7 @@ test('a compacted topic stays local, and a topic with offloaded records cannot b
   )
 })
 
-test('nothing is uploaded until all members have the store, and afterwards no node runs without it', async () => {
+test('nothing is uploaded until all members are configured with the store, and from then on no node can run without it', async () => {
   const { world, store, done, logged, restart } = begin()
   world.flags.store = undefined
   await world.grow(3)
@@ -364,7 +364,7 @@ test('nothing is uploaded until all members have the store, and afterwards no no
 
   expect(await restart(one, { store: undefined })).toContain(`keeps records in the object store ${STORE_URL}`)
   expect(await restart(one, { store: 's3://bucket/empty' })).toContain('start node 1 with that store')
-  // An earlier release would exit with this message.
+  // The node's file now contains a message that would make an earlier release exit.
   const file = one.disk.open('/data/node-1/node.json', 'read')
   const text = Buffer.alloc(4096)
   expect(JSON.parse(text.toString('utf8', 0, file.read(text, 0, text.length, 0))).excluded).toContain('cannot read')

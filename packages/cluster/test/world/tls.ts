@@ -9,9 +9,9 @@ const HEADER = Buffer.from([0x16, 0x03, 0x01, 0x01, 0x00])
 const RECORD_BYTES = HEADER.length + 256
 
 /**
- * TLS without cryptography. As in TLS 1.3 there are three flights, which travel like any other bytes: the dialler asks for a CA, the server
- * names the CA of its certificate, and the dialler names that of its own. The secured socket is the TCP socket itself, marked `isEncrypted`.
- * The operator's certificates are not simulated.
+ * Simulates TLS without cryptography. As in TLS 1.3, the handshake has three flights, which travel like any other bytes: the dialler asks
+ * for a CA, the server names the CA of its certificate, and the dialler names the CA of its own certificate. The secured socket is the TCP
+ * socket itself, marked `isEncrypted`. The operator's certificates are not simulated.
  */
 export const simulatedTls: Tls = {
   connect(tcp, settings, done) {

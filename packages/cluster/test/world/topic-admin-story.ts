@@ -247,7 +247,7 @@ export class TopicAdminStory {
     const isClean = ({ id, disk }: WorldNode): boolean => {
       const folders = disk.list(`/data/node-${id}`).filter((name) => name.includes(TOPIC))
       return folders.every(
-        // A node may have died between making the folder and writing its settings.
+        // Check that `topic.json` exists, because a node may have died between creating the folder and writing that file.
         (name) =>
           name === TOPIC &&
           disk.exists(`/data/node-${id}/${name}/topic.json`) &&
@@ -277,7 +277,7 @@ export class TopicAdminStory {
     const delivered: string[] = []
     for (let value = await text.get(TOPIC, signal); value !== undefined; value = await text.get(TOPIC, signal))
       if (value.length > 0) delivered.push(Buffer.from(value).toString())
-    // Reopening a producer leaves an offset without a record.
+    // Reopening a producer uses up an offset that has no record.
     const kept = Array.from(records).slice(trimmed)
     const values = kept.map((record) => record?.value)
     if (delivered.join() !== values.filter((value) => delivered.includes(value!)).join())

@@ -24,7 +24,7 @@ const OUTAGE_SHARE = 1 / 8
 /** The share of stories that poll the status during the faults. */
 const MONITORED_SHARE = 1 / 3
 
-/** How long faults continue while a load is busy. The load then gets the same amount of time to finish without faults. */
+/** How long faults continue while a workload is busy. The workload then gets the same amount of time to finish without faults. */
 const BUSY_MS = 100_000
 
 /** An additional workload on a story's cluster. */

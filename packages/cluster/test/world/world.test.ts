@@ -3,7 +3,7 @@ import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { maybeSecured, runStory } from './run-story.js'
 import { WorldStory } from './world-story.js'
 
-/** The number of seeds needed to exercise the WAL. A third of the stories use the real thresholds, and have too few partitions to reach them. */
+/** The number of seeds needed to exercise the WAL. A third of the stories never use it: they have too few partitions for the real thresholds. */
 const SEEDS_FOR_WAL = 20
 
 describe('clusters with clients, under node, disk and network faults', () => {

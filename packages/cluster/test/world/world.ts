@@ -49,26 +49,26 @@ export interface WorldNode {
   node: ClusterNode | undefined
   /** Whether the node is restarted when it exits. */
   isWanted: boolean
-  /** The node has reported that it is no longer a member of the cluster. */
+  /** Whether the node has reported that it is no longer a member of the cluster. */
   isExcluded: boolean
-  /** The node refuses to start, and asks to be replaced. */
+  /** Whether the node refuses to start and asks to be replaced. */
   isLost: boolean
   isHanging: boolean
   /** The extra delay of topic syncs. */
   slowMs: number
   /** The log output of the current or last incarnation. */
   log: SimulatedLog | undefined
-  /** Nothing is reading the node's log output, as after Ctrl-S. */
+  /** True while nothing is reading the node's log output, as when a terminal is paused with Ctrl-S. */
   isUnread: boolean
   /** Flags that override the defaults. They take effect at the next start. */
   flags: Partial<FilledNodeOptions>
-  /** The node's `--join` address does not answer. */
+  /** Whether the node's `--join` address fails to answer. */
   isMisled: boolean
   /** Why the node's last process exited. */
   ending: string
-  /** The node starts without `--join` until it first serves clients. Either it is the first node, or the operator forgot the flag. */
+  /** If true, the node starts without `--join` until it has first served clients. Either it is the first node, or the operator forgot the flag. */
   isAlone: boolean
-  /** The node has founded its own cluster by mistake, and clients ignore it. */
+  /** Whether the node has founded its own cluster by mistake. Clients ignore such a node. */
   isAstray: boolean
 }
 
@@ -173,7 +173,7 @@ export class World {
     return this.nodes.filter(({ node, isAstray }) => node !== undefined && !isAstray)
   }
 
-  /** Starts a process other than a node, such as a client or a command, on a new host. With `host`, adds a thread to that host. */
+  /** Starts a process that is not a node, such as a client or a command, on a new host. If `host` is given, adds a thread to that host instead. */
   program(host = ++this.#hosts, disk = new SimulatedDisk()): Program {
     return this.#program(host, { disk, files: this.files, isHanging: () => false })
   }
@@ -233,7 +233,7 @@ export class World {
     node.ending = ''
     node.isMisled = false
     this.say(`node ${id} starts`)
-    // As the docs advise, a node is started with a member to join and its peers' addresses, unless it founds the cluster.
+    // As the docs advise, give the node the address of a member to join and the addresses of its peers, unless it founds the cluster.
     const isMember = (other: WorldNode): boolean =>
       other !== node && !other.isExcluded && !other.isLost && !other.isAstray
     const others = node.isAlone ? [] : this.nodes.filter(isMember)
@@ -303,7 +303,7 @@ export class World {
     await this.pass(1000)
   }
 
-  /** Returns a function that resumes the thread, unless its node has terminated it by then. */
+  /** Makes the thread hang. Returns a function that resumes the thread, unless its node has terminated it by then. */
   hangThread(thread: ProgramThread<Program>): () => void {
     thread.program.pauseThread(thread, true)
     return () => {

@@ -23,7 +23,7 @@ export function listText(
   const memberColumn = (cell: string): string[] => (hasMembers ? [cell] : [])
   const rows = groups.map((each) => [
     each.topic,
-    // Kafka clients can put any character in a group's name.
+    // Escape the group's name, because Kafka clients can put any character in it.
     printable(each.group) + (each.isPaused ? ' (paused)' : ''),
     ...memberColumn(count(each.members.length)),
     count(each.lag),

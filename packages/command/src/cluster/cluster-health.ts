@@ -8,7 +8,7 @@ import { counted } from '../output/numbers.js'
 
 /** A cluster's status, with the health derived from it. */
 export interface ClusterHealth extends ClusterStatus {
-  /** `neededFor` lists the partitions or metadata that would stop accepting writes without the node. If it is empty, the node may be stopped. */
+  /** `neededFor` lists the partitions or metadata that would stop accepting writes without the node. A node with an empty list may be stopped. */
   nodes: (ClusterStatus['nodes'][number] & { neededFor: string[] })[]
   /** The parts that currently accept no writes: partitions, or the metadata. */
   stopped: string[]
@@ -36,7 +36,7 @@ export function exitCodeOfHealth({ stopped, lacks }: ClusterHealth): number {
 function stoppedWithout({ nodes, topics }: ClusterStatus, answering: readonly number[], stopped?: number): string[] {
   const available = new Set(answering.filter((id) => id !== stopped))
   const isStopped = ({ copies, behind, next }: PartitionStatus): boolean => {
-    // The replicas' offsets are unknown.
+    // The replicas' offsets are unknown, so assume that the partition needs every one of its replicas.
     if (next === null) return stopped === undefined || copies.includes(stopped)
     return isMajoritySilent(
       copies,

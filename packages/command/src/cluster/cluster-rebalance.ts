@@ -71,7 +71,7 @@ async function waitFor(options: ClusterOptions, seconds: number, { stderr }: Com
   let printed = { text: '', atMs: performance.now() }
   for (;;) {
     const leftMs = endMs - performance.now()
-    // The queried node, or the node that plans the moves, may be restarting.
+    // Tolerate errors for a while, because the queried node, or the node that plans the moves, may be restarting.
     const seen = await fetchStatus(options, Math.min(Math.max(leftMs / 1000, 1), ALIVE_S)).catch(
       (error: Error) => error,
     )

@@ -90,7 +90,7 @@ async function waitFor(
   for (;;) {
     const leftS = seconds - (performance.now() - beganMs) / 1000
     const isLast = leftS * 1000 < POLL_MS
-    // The queried node may still be starting.
+    // Tolerate errors for a while, because the queried node may still be starting.
     const seen = await fetchHealth(options, Math.min(Math.max(leftS, POLL_TIMEOUT_S_MIN), ALIVE_S)).catch(
       (error: Error) => error,
     )

@@ -31,7 +31,7 @@ export function addCluster(program: Command, context: CommandContext, action: Co
       .argument('<node>', 'id of the node', countFrom(1, Number.MAX_SAFE_INTEGER))
       .addOption(timeoutOption().default(ALIVE_S))
       .addOption(clusterOption())
-  /** Waits without a timeout of its own. The call already has one, whose error explains what may still happen. */
+  /** Waits for the answer without adding a timeout. The call has its own timeout, whose error explains what may still happen. */
   const patiently = <Answer>(answer: Promise<Answer>, { cluster }: NodeOptions): Promise<Answer> =>
     awaitAnswer(answer, { cluster }, context)
   nodeCommand('drain', "move a node's leases and replicas to other nodes")
@@ -63,7 +63,7 @@ export function addCluster(program: Command, context: CommandContext, action: Co
   return cluster
 }
 
-/** `missing`: how many nodes must join before the drained node's replicas can move. */
+/** The message for a drain. `missing` is the number of nodes that must join before the drained node's replicas can move. */
 function drainText(node: number, missing: number): string {
   if (missing === 0)
     return `node ${node} is handing over its leases, and drops its replicas once other nodes have copied them`

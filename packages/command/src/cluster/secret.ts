@@ -1,4 +1,4 @@
-// `walrus secret`: creates and changes the file with a cluster's secret. It needs no node.
+// `walrus secret`: creates and changes the file that holds a cluster's secret. It does not contact any node.
 
 import { NodeFileSystem } from '@walrus-log/core'
 import type { Command } from 'commander'
@@ -6,7 +6,7 @@ import type { CommandAction } from '../action.js'
 import type { CommandContext } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
 
-/** Loaded on demand, so that the other subcommands start without cryptography. */
+/** Imported on demand, so that the other subcommands do not load the cryptography code. */
 const secretFiles = () => import('@walrus-log/cluster/internal/security/secret-file.js')
 
 export function addSecret(program: Command, { stdout }: CommandContext, action: CommandAction): void {

@@ -217,7 +217,7 @@ async function run(
   const log = (message: string, level: Level = 'info', event?: string): void => write(lineOf(level, message, event))
   const signal = context.interruptible('server')
   const { port: oldPort, clientPort, join, initialPeer } = options
-  // Loaded here, so that the other subcommands start without it.
+  // Imported here, so that the other subcommands do not load the node's code.
   const { runNode } = await import('@walrus-log/cluster/internal/node/run-node.js')
   const settings = {
     ...options,

@@ -44,7 +44,7 @@ async function dump(file: string, options: DumpOptions, context: CommandContext)
   if (!statSync(file, { throwIfNoEntry: false })?.isFile()) {
     throw new WalrusError('INVALID_ARGUMENT', `there is no file ${file}`, { field: 'file' })
   }
-  // An intact write-ahead log would look corrupt if it were read as a segment.
+  // Refuse a write-ahead log file, because even an intact one would look corrupt if it were read as a segment.
   if (path.basename(path.dirname(path.resolve(file))) === WAL_FOLDER) {
     const message = `${file} is a write-ahead log, which dump does not decode; 'walrus verify' checks it`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'file' })

@@ -51,7 +51,7 @@ async function verify(topics: string[], options: VerifyCommandOptions, context: 
   const check = (directory: string, beside: boolean): Promise<number> =>
     withFiles(directory, (fs) => verifyFiles({ fs, directory, topics: chosen, beside }, options, context))
   if (isUrl(options.dir)) {
-    // Open the log as stubs in a scratch directory. That directory keeps following the bucket's commits during the check.
+    // Open the log in a scratch directory, with stubs for its segments. That directory follows new commits in the bucket during the check.
     return withLog(options, ({ directory }) => check(directory, true), { readOnly: true, stderr: context.stderr })
   }
   const directory = existingLogDirectory(options)
@@ -63,7 +63,7 @@ interface Files {
   fs: FileSystem
   directory: string
   topics: string[] | undefined
-  /** Another process is writing the log, so the files may change during the check. */
+  /** Whether another process is writing the log, in which case the files may change during the check. */
   beside: boolean
 }
 

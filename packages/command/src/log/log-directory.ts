@@ -1,4 +1,4 @@
-// Finds the existing log that `--dir` and `--namespace` name, without creating one.
+// Finds the existing log specified by `--dir` and `--namespace`, without creating one.
 
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
@@ -7,24 +7,24 @@ import type { CommonOptions } from '../context.js'
 
 const NAMESPACE_DEFAULT = 'default'
 
-/** Also matches a mistyped URL, which must not become a folder name. A single letter before the colon is a Windows drive. */
+/** Whether `dir` is a URL, even a mistyped one, which must not become a folder name. A single letter before the colon is a Windows drive. */
 export const isUrl = (dir: string): boolean => /^(s3:|[a-z][a-z0-9+.-]+:\/\/)/i.test(dir)
 
-/** The message does not quote the URL, which may contain a password. */
+/** Rejects an unsupported URL. The message does not quote the URL, which may contain a password. */
 export function refuseOtherUrl(dir: string): void {
   if (!isUrl(dir) || /^s3:\/\//i.test(dir)) return
   throw refused('dir', "--dir takes a directory or s3://bucket/prefix; put a store's address into AWS_ENDPOINT_URL")
 }
 
-/** The directory that `--dir` and `--namespace` name, whether or not it exists. */
+/** The directory specified by `--dir` and `--namespace`, whether or not it exists. */
 export function logDirectory({ dir, namespace = NAMESPACE_DEFAULT }: CommonOptions): string {
   checkName('namespace', namespace)
   return path.resolve(dir, namespace)
 }
 
 /**
- * The directory that `--dir` and `--namespace` name. It must exist, because opening a missing log would create it. Otherwise throws
- * `INVALID_ARGUMENT`, listing the namespaces that do exist.
+ * Returns the directory specified by `--dir` and `--namespace`. If it does not exist, throws `INVALID_ARGUMENT` and lists the namespaces
+ * that do, because opening a missing log would create it.
  */
 export function existingLogDirectory(options: CommonOptions): string {
   const { dir, namespace = NAMESPACE_DEFAULT } = options

@@ -43,7 +43,7 @@ export async function withLog<Result>(
   }
 }
 
-/** Returns a listener that shows store events on `reporter`. It also warns of other failures, as the log does without a listener. */
+/** Returns a listener that shows store events on `reporter`. It also warns of other failures, as the log itself does if it has no listener. */
 export async function eventReporter(
   options: CommonOptions,
   reporter: ProgressReporter | undefined,
@@ -65,7 +65,7 @@ async function closingAfter<Result>(walrus: Walrus, use: (walrus: Walrus) => Pro
 
 /** Imports the log's code lazily, so that help and usage errors appear without delay. */
 export async function openLog(options: CommonOptions, opening: Opening): Promise<Walrus> {
-  // Most commands write little, and finish before writer threads would have started.
+  // Default to inline writers, because most commands write little and would finish before writer threads had started.
   const { readOnly = false, writers = 'inline', onEvent, signal, create } = opening
   const { dir, namespace, cluster, credentials } = options
   if (cluster === undefined) {
@@ -81,7 +81,7 @@ export async function openLog(options: CommonOptions, opening: Opening): Promise
   return Cluster.connect(cluster, { ...credentials, onEvent, signal, timeoutMs: timeoutMsOf(options) })
 }
 
-/** Rewords a `LOCKED` error. The library advises `readOnly`, which is not a flag and does not help a command that writes. */
+/** Rewords a `LOCKED` error. The library's message suggests `readOnly`, which is not a flag and does not help a command that writes. */
 function explainLock(error: unknown): never {
   if (!isWalrusError(error) || error.code !== 'LOCKED' || error.pid === undefined) throw error
   const message = `process ${error.pid} writes the log; stop it first, or use the API in that application`

@@ -12,7 +12,7 @@ interface Performing extends Opening, Partial<Call> {
   reader?: Walrus | undefined
 }
 
-/** How long the application may take to answer a ping. A query waits less than an action, because it can fall back on the files. */
+/** How long the application may take to answer a ping. The limit is shorter for a query than for an action, as a query can read the files. */
 const QUERY_WAIT_MS = 5000
 const ACTION_WAIT_MS = 30_000
 const NEVER = new AbortController().signal

@@ -1,4 +1,4 @@
-// Warns that a tiered node's folder only looks like a complete log: its older records are in the cluster's object store.
+// Warns that a tiered node's folder is not a complete log, although it looks like one: its older records are in the cluster's object store.
 
 import path from 'node:path'
 import { NodeFileSystem, nodeFolderOf, WalrusError } from '@walrus-log/core'

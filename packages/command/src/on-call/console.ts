@@ -38,7 +38,7 @@ async function serve(options: ConsoleOptions, { stdout, interruptible }: Command
   const { serveConsole } = await import('@walrus-log/console/internal/server/listen.js')
   const { operationOf, performOn } = await import('@walrus-log/console/internal/operations/table.js')
   const reader = await openReader(options, signal)
-  // Concurrent actions would conflict on the log's lock.
+  // Run actions one at a time, because concurrent actions would conflict on the log's lock.
   const oneByOne = inOrder()
   const performAnywhere: Perform = async (name, input, call) => {
     const walrus = await reader.current()
@@ -63,7 +63,7 @@ async function serve(options: ConsoleOptions, { stdout, interruptible }: Command
   return EXIT_OK
 }
 
-/** Reopens the log when its directory has been replaced, as by a restore. */
+/** Opens a read-only log, and reopens it whenever its directory is replaced, for example by a restore. */
 async function openReader(
   options: CommonOptions,
   signal: AbortSignal,

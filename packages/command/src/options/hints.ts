@@ -10,7 +10,7 @@ export const CLUSTER_DEFAULT: Address = { host: '127.0.0.1', port: 8080 }
 /** The value of `--cluster`: one address or several. */
 export type GivenCluster = Address | readonly (Address | string)[] | undefined
 
-/** The credential flags of the running command. `hasSecretVariable`: the secret is in the environment, so later commands need no flag. */
+/** The credential flags of the running command. `hasSecretVariable` means that the secret is in the environment, so no flag is needed for it. */
 export type GivenCredentials = CredentialFlags & { hasSecretVariable?: boolean }
 
 /** Matches a quoted cluster command in a message. A command followed by "printed" is only mentioned, not suggested. */

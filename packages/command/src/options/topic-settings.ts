@@ -1,4 +1,4 @@
-// The topic settings flags that `walrus topic create` and `alter` share, and the formatting of settings.
+// The flags for topic settings, shared by `walrus topic create` and `alter`, and the code that formats those settings.
 
 import type { AlterOptions } from '@walrus-log/actors'
 import type { SettingChanges } from '@walrus-log/console/internal/operations/topics.js'
@@ -49,7 +49,7 @@ export function settingsOf(flags: SettingFlags): SettingChanges {
   return {
     partitions,
     durability,
-    // The command may run in an older application, which knows only `copies`.
+    // Use the former name `copies`, because the operation may run in an older application that knows only that name.
     copies: replicasAsCopies(flags).copies,
     segmentBytes,
     segmentEntries,

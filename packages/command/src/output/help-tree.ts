@@ -36,7 +36,7 @@ export function formatHelpTree(program: Command, help: Help): string {
   const width = Math.max(...[...options, ...sections.flatMap(({ rows }) => rows)].map(({ term }) => term.length))
   const block = (title: string, rows: Row[]): string =>
     [title, ...rows.map(({ term, description }) => help.formatItem(term, width, description, help))].join('\n')
-  // As in commander's own layout, which scripts parse: the commands come last, below one heading and indented by two.
+  // Scripts parse commander's default layout, so keep it: the commands come last, under one heading, indented by two spaces.
   return `${[
     `Usage: ${help.commandUsage(program)}`,
     program.description(),

@@ -34,7 +34,7 @@ export class LineLog {
   #hasFailed = false
   #wake: () => void = () => {}
 
-  /** `lostOf` formats the line that reports dropped lines. `onFailed` is called only for the first of consecutive write failures. */
+  /** `lostOf` formats the line that reports dropped lines. `onFailed` is called only for the first failure in a run of failed writes. */
   constructor(
     file: number,
     lostOf: (count: number) => string,
@@ -55,7 +55,7 @@ export class LineLog {
     try {
       if (!isFile(2)) return new LineLog(fs.openSync('/dev/fd/2', NON_BLOCKING), lostOf)
     } catch {
-      // The stream belongs to another user, or the system has no /dev/fd.
+      // Reopening fails if the stream belongs to another user or the system has no /dev/fd. Use the stream as it is.
     }
     return new LineLog(2, lostOf)
   }

@@ -23,7 +23,7 @@ export const isFile = (fd: number): boolean => fs.fstatSync(fd, { bigint: true }
  */
 export class Output {
   readonly #stream: NodeJS.WriteStream
-  /** The descriptor, if the stream is a file. It is written directly, because Node's stream treats a partial write to a full disk as success. */
+  /** The descriptor, if the stream is a file. Writes bypass Node's stream, which treats a partial write to a full disk as success. */
   readonly #file: number | undefined
   readonly colours: Colours
   /** The error is saved here, because Node's standard streams clear it after emitting it. */
@@ -48,7 +48,7 @@ export class Output {
     return this.#stream.isTTY === true
   }
 
-  /** Whether the stream is closed. Detects an error before it is emitted, so that an unwritten record does not count as consumed. */
+  /** Whether the stream is closed. Sees an error even before the stream emits it, so that an unwritten record does not count as consumed. */
   get isClosed(): boolean {
     this.#error ??= this.#stream.errored ?? undefined
     return this.#error !== undefined

@@ -36,7 +36,7 @@ export class ProgressReporter {
   #isBarShown = false
   readonly #onExit = () => this.end()
 
-  /** `isBlocking`: the run blocks this thread, so no timer fires, and Ctrl-C ends the process without a handler. */
+  /** Set `isBlocking` if the work blocks this thread. In that case no timer fires, and Ctrl-C ends the process without running a handler. */
   constructor(output: Output, { isBlocking = false } = {}) {
     this.#output = output
     this.#isBlocking = isBlocking
@@ -67,7 +67,7 @@ export class ProgressReporter {
     this.clear()
   }
 
-  /** Shows nothing until the next update, so that standard output can use the terminal. */
+  /** Hides the progress until the next update, so that standard output can use the terminal. */
   clear(): void {
     this.#progress = undefined
     if (this.#isBarShown) this.#bar?.stop()

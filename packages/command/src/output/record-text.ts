@@ -18,8 +18,8 @@ const LINE_ENDS = /[\r\n]+/g
 type ValueText = (record: Pick<PrintedRecord, 'value' | 'bytes'>) => string
 
 /**
- * A lookup table works around a bug in Node 22: while it optimizes a comparison with a string from another thread, such as the codec's
- * name, it occasionally gets the wrong result.
+ * A lookup table avoids a bug in Node 22, which occasionally gets the wrong result while optimizing a comparison with a string from another
+ * thread, such as the codec's name.
  */
 const VALUE_TEXTS: Record<Codec, ValueText> = {
   utf8: ({ value }) => String(value),

@@ -28,7 +28,7 @@ export function renderTable(
     const table = new Table({
       head: shown.map((column) => wrapped(head[column], widths[column], colours.bold)),
       colAligns: shown.map((column) => (rows.every((row) => /^[\d.,-]/.test(row[column])) ? 'right' : 'left')),
-      // The library would use its own colours even without a terminal.
+      // Disable the library's own colours, which it would use even without a terminal.
       style: { head: [], border: [], compact: true },
     })
     table.push(...rows.map((row) => shown.map((column) => wrapped(row[column], widths[column]))))

@@ -83,7 +83,7 @@ export function recordAsNdjson(record: LogRecord, codec: Codec): string {
   return `${line}}`
 }
 
-/** `redriven` is last because it is never empty: spreadsheets drop empty cells at the end of a row. */
+/** `redriven`, which is never empty, comes last because spreadsheets drop empty cells at the end of a row. */
 export const CSV_HEADER = `${EXPORT_FIELD},partition,offset,timestamp,key,value,headers,keyBase64,valueBase64,headersBase64,redriven`
 
 /** Spreadsheets drop these characters, and other programs treat a file that contains them as binary. */

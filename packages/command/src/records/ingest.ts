@@ -115,7 +115,7 @@ async function runIngest(files: string[], options: IngestCommandOptions, context
       ? { dir, namespace, store: await storeOfDirectory(options) }
       : { ...credentials, cluster, timeoutMs: timeoutMsOf(options) }
   const signal = context.interruptible()
-  // Loaded here, so that the other subcommands start without it.
+  // Imported here, so that the other subcommands do not load the ingest code.
   const { ingest } = await import('@walrus-log/cluster')
   const reporter = new ProgressReporter(stderr)
   let isInApplication = false
@@ -159,8 +159,8 @@ async function runIngest(files: string[], options: IngestCommandOptions, context
 }
 
 /**
- * Ingests in the application that holds the lock. It reads the files itself, so it needs absolute paths and cannot read this command's
- * standard input.
+ * Runs the ingest in the application that holds the lock. That application reads the files itself, so it needs absolute paths and cannot
+ * read this command's standard input.
  */
 async function ingestInApplication(
   locked: WalrusError,

@@ -1,4 +1,4 @@
-// `walrus kafka`: serves an embedded log to Kafka's clients until it is stopped by a signal.
+// `walrus kafka`: serves an embedded log to Kafka clients until a signal stops the command.
 
 import { createHash, timingSafeEqual, X509Certificate } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'

@@ -5,7 +5,7 @@ import { counted } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { ProgressReporter } from '../output/progress-reporter.js'
 
-/** Progress is shown only once a read has run for this long, because the records may be piped to the same terminal. */
+/** How long a read runs before progress is shown. The delay keeps the bar away from records that are piped to the same terminal. */
 const QUIET_MS = 1000
 
 export class ReadProgress {

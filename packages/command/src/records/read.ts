@@ -125,7 +125,7 @@ function readLog(
         if (options.format === 'csv') await context.stdout.write(`${CSV_HEADER}\n`)
         if (options.group !== undefined) await consumeRecords(topic, options.group, options, signal, context, beside)
         else {
-          // On a terminal the records themselves show the progress.
+          // If the records are printed to a terminal, they show the progress themselves, so no bar is needed.
           const isShown = hasStore(options) && !options.follow && !context.stdout.isTerminal
           progress = isShown ? new ReadProgress(context.stderr, await topic.stats({ signal }), options) : undefined
           await printRecords(topic, options, signal, context, progress)

@@ -16,7 +16,7 @@ export function lagText({ lagBytes, lagSeconds }: { lagBytes: number; lagSeconds
   return `store: the bucket lags by ${count(lagBytes)} bytes and ${decimal(lagSeconds)} s`
 }
 
-/** `isRemote`: the writer is a cluster or another host, so its process statistics are unavailable. */
+/** `isRemote` means that the writer is a cluster or another host, so its process statistics are unavailable. */
 export function sampleTables(
   { topics, process }: Sample,
   output: Pick<Output, 'colours' | 'columns'>,

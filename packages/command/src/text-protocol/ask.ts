@@ -16,7 +16,7 @@ import { parseAddresses, parseSeconds, parseTopicWord } from '../options/option-
 export interface ClusterOptions {
   /** The client addresses of one or more nodes. */
   cluster: readonly Address[]
-  /** In seconds. By default, a command waits as long as the connection stays open. */
+  /** The timeout in seconds. By default, a command waits as long as the connection stays open. */
   timeout?: number | undefined
   credentials: Credentials
 }

@@ -44,7 +44,7 @@ async function repl(options: ClusterOptions, context: CommandContext): Promise<n
     const words = line.toString().trim()
     if (['exit', 'quit', 'q'].includes(words)) break
     if (AUTH.test(words)) {
-      // Without TLS the token would be sent in clear text. With TLS the connection is already authenticated.
+      // Never send AUTH. Without TLS it would expose the token, and with TLS the connection is already authenticated.
       stderr.line(stderr.colours.red('AUTH was not sent; start the command with --token-file PATH instead'))
       if (prompt === undefined) {
         exitCode = EXIT_USAGE
@@ -77,7 +77,7 @@ export function forgetAuth(history: string[]): void {
   if (AUTH.test(history[0] ?? '') || looksSecret(history[0] ?? '')) history.shift()
 }
 
-/** Returns a check that accepts only the cluster that responded first. */
+/** Returns a function that checks that an address belongs to the same cluster as the first node that responded. */
 async function clusterCheck(credentials: Credentials): Promise<(address: Address) => Promise<void>> {
   const { requireSameCluster } = await import('@walrus-log/cluster/internal/net/calls/ask-cluster.js')
   const identity = new ClusterIdentity()
