@@ -16,7 +16,7 @@ const tab = defineJournaledActor<
   }),
 })
 
-test('entity lists and reads a log that is open elsewhere, and shows the events after the last snapshot', async () => {
+test('walrus entity lists and reads the entities of a log that is open elsewhere, and shows the events after the last snapshot', async () => {
   const dir = temporaryDirectory()
   const log = await Walrus.open(dir, { writerThreadsMax: 1 })
   onTestFinished(() => log.close())
@@ -51,7 +51,7 @@ test('entity lists and reads a log that is open elsewhere, and shows the events 
   })
 })
 
-test('entity shows pending reminders and omits deleted keys, before and after the states are stored', async () => {
+test('walrus entity shows pending reminders and omits deleted keys, both before and after the states are stored', async () => {
   const dir = temporaryDirectory()
   const log = await Walrus.open(dir, { writerThreadsMax: 1 })
   onTestFinished(() => log.close())

@@ -95,7 +95,7 @@ function recordsOf(codec: Codec): fc.Arbitrary<Given[]> {
   return fc.array(record, { minLength: 1, maxLength: 60, size: 'max' })
 }
 
-describe.each(FORMATS)('an export as %s', (format) => {
+describe.each(FORMATS)('an export in %s format', (format) => {
   it.each(CODECS)('round-trips the partitions, keys, values, headers and timestamps of a %s topic', async (codec) => {
     const { log } = await openLog()
     let runs = 0
@@ -111,7 +111,7 @@ describe.each(FORMATS)('an export as %s', (format) => {
     await fc.assert(property, { numRuns: 3 })
   })
 
-  it('can be ingested with --resume after it has grown', async () => {
+  it('can be ingested again with --resume after more records were appended to it', async () => {
     const { log, dir } = await openLog()
     const values = ['"=\n'.repeat(100_000), 'b', 'c', 'd', 'e']
     const records = values.map((value, at) => ({ value, key: at % 2 ? 'k' : null, headers: { at } }))
@@ -186,7 +186,7 @@ it('a redriven record is marked in the output, and reaches every group after it 
   expect(JSON.parse(stdout).headers).toEqual({ 'walrus-was-redriven': { topic: 't', group: 'g' } })
 })
 
-it('the output of --json is ingested as plain NDJSON, and is rejected if it is declared to be an export', async () => {
+it('the output of --json is ingested as plain NDJSON, and is rejected if the export format is requested', async () => {
   const { log } = await openLog()
   const line = '{"partition":0,"offset":0,"timestamp":5,"key":"k","value":{"walrusExport":"json"}}'
   const files = [fileOf(`${line}\n`)]
@@ -195,7 +195,7 @@ it('the output of --json is ingested as plain NDJSON, and is rejected if it is d
   expect(await contentOf(await log.topic('export'))).toMatchObject([{ key: null, value: line }])
 })
 
-it('an export saved by a spreadsheet is ingested, and its malformed rows are rejected', async () => {
+it('an export that was saved again by a spreadsheet is ingested, and its malformed rows are rejected', async () => {
   const { log } = await openLog()
   const rows = [
     '\ufeffOrders;;',
@@ -221,7 +221,7 @@ it('an export saved by a spreadsheet is ingested, and its malformed rows are rej
   expect(await contentOf(await log.topic('t'))).toMatchObject([{ key: '=k', value: '{"a":1}', timestamp: 5 }])
 })
 
-it('an ingest into an open log leaves it usable, counts only its own records, and locks out a concurrent run', async () => {
+it('an ingest into an open log leaves the log usable, counts only its own records, and locks out a concurrent run', async () => {
   const { log, dir } = await openLog()
   const producer = (await fill(log, 't', 'json', [{ value: 'before' }])).producer()
   const options = { walrus: log, files: [fileOf('{"a":1}\n{"a":2}\n', 't.ndjson')], resume: true }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { Sample } from '#command/records/watch.js'
 import { sampleLines, sampleTables } from '#command/records/watch-text.js'
 
-test("stats --watch escapes the control characters that Kafka's clients may put into a group's name", () => {
+test("stats --watch escapes any control characters that a Kafka client puts in a group's name", () => {
   const groups = [{ group: 'a\u001b[2J\nb', lag: 0, recordsPerSecond: 0 }]
   const topics = [{ topic: 't', records: 0, bytes: 0, recordsPerSecond: 0, bytesPerSecond: 0, groups }]
   const sample = { timeMs: 0, topics, process: null } as Sample

@@ -17,7 +17,7 @@ async function handledLog() {
   return { dir, log, run, json }
 }
 
-test('walrus group lists and describes groups, and previews changes, while another process writes the log', async () => {
+test('walrus group lists and describes groups, and previews changes, while another process writes to the log', async () => {
   const { dir, run, json } = await handledLog()
   const described = { topic: 'trips', group: 'billing', lag: 0, partitions: [{ cursor: 3 }, { cursor: 3 }] }
   expect(await json('list')).toMatchObject({ dir, groups: [described] })

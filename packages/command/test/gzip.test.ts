@@ -66,7 +66,7 @@ describe('ingest writes nothing from a gzip file', () => {
 })
 
 describe('--resume', () => {
-  it('ingests the rest of a file that has since been compressed, and nothing on the next run', async () => {
+  it('ingests the rest of a file that was compressed after the last run, and ingests nothing on the next run', async () => {
     const { write, remove, run, values } = setUp()
     const lines = linesOf(30_000)
     write('export.txt', textOf(lines.slice(0, 12_345)))
@@ -103,7 +103,7 @@ describe('--resume', () => {
     expect(await values()).toEqual(['first', 'second', 'third', 'fourth'].map((day) => `the ${day} day`))
   })
 
-  it('does not mistake a multi-member gzip file for its last member', async () => {
+  it('does not skip a multi-member gzip file whose last member matches a file that was already ingested', async () => {
     const { write, run } = setUp()
     write('old.txt', 'an old line\n')
     write('other.txt', 'another line\n')
@@ -112,7 +112,7 @@ describe('--resume', () => {
     expect(await run(['both.txt.gz', 'other.txt'], resume)).toMatchObject({ records: 3, verified: true })
   })
 
-  it('rejects a log that is given both compressed and uncompressed', async () => {
+  it('rejects a run that is given both the compressed and the uncompressed version of a file', async () => {
     const { write, run } = setUp()
     write('app.log.1', 'the first day\n')
     write('app.log.1.gz', gzipSync('the first day\n'))

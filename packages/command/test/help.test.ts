@@ -9,7 +9,7 @@ test('--help shows subcommands below their commands, in sections', async () => {
   expect(stdout.split('\n').filter((line) => line.length > 100)).toEqual([])
 })
 
-test("--help sets the text protocol apart, and explains that 'get' consumes and 'read' does not", async () => {
+test("--help lists the text protocol commands separately, and explains that 'get' consumes entries while 'read' does not", async () => {
   const [, section] = (await walrus(['--help'])).stdout.split('\nText protocol of the original Walrus')
   expect(section).toContain("'get' consumes an entry for every client. To look at records, use 'read'.")
   expect(section.match(/(?<=^ {2})[a-z]+/gm)).toEqual(['register', 'put', 'get', 'state', 'metrics', 'repl'])

@@ -21,7 +21,7 @@ function setUp(files: Record<string, string | Uint8Array> = {}) {
 const sorted = (values: string[]) => [...values].sort()
 
 describe('a JSON array', () => {
-  it('is stored, read back and verified, and a second run appends', async () => {
+  it('is stored, read back and verified, and a second run appends it again', async () => {
     const { dir } = setUp()
     const first = await walrusIngest([flightsFile, '--dir', dir, '--partitions', '3', '--producers', '2'])
     expect(first.stderr).toContain('verified: 10,000 records')
@@ -74,7 +74,7 @@ describe('a JSON array', () => {
 })
 
 describe('an ingest with --cleanup compact', () => {
-  it('is verified before compaction, and the topic keeps the setting until another run changes it', async () => {
+  it('is verified before compaction runs, and the topic keeps the setting until another run changes it', async () => {
     const source = Array.from({ length: 5_000 }, (_, n) => `{"k":"${n % 3}","n":${n}}`).join('\n')
     const { dir, file } = setUp({ 'a.ndjson': source })
     const cleanups: unknown[] = []
@@ -103,7 +103,7 @@ describe('malformed lines', () => {
     expect(sorted(await valuesOf(dir, 'a'))).toEqual(['{"n":1}', '{"n":2}', '{"n":3}'])
   })
 
-  it('stop a strict run, which writes everything before the first one and nothing after it', async () => {
+  it('stop a strict run, which writes everything before the first malformed line and nothing after it', async () => {
     const good = Array.from({ length: 60_000 }, (_, n) => `{"n":${n}}`)
     const source = [...good.slice(0, 30_000), '{"n":', ...good.slice(30_000)]
     const { dir, file } = setUp({ 'a.ndjson': source.join('\n') })

@@ -9,7 +9,7 @@ import { ECHO_MS, Interrupts } from '#command/interrupts.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { startWalrus } from './support/walrus-command.js'
 
-/** Writes consecutive numbers from 0, one per line, until stopped. It is throttled, because the test reads them all back. */
+/** Writes consecutive numbers from 0, one per line, until stopped. The rate is limited, because the test reads all the numbers back. */
 function countInto(stream: Writable): { stop(): void } {
   let next = 0
   const timer = setInterval(() => {
@@ -52,7 +52,7 @@ it.each(['SIGINT', 'SIGTERM'] as const)('%s ends an ingest once every sent recor
   expect(summary.position).toMatchObject({ file: '<stdin>', line: numbers.length })
 })
 
-it('an idle source does not delay an interrupt, or the records that were already read', async () => {
+it('an idle source delays neither an interrupt nor the writing of records that were already read', async () => {
   const dir = temporaryDirectory()
   const {
     child,
@@ -101,7 +101,7 @@ it.runIf(process.platform === 'linux')('an idle named pipe does not delay an int
   expect(JSON.parse(stdout)).toMatchObject({ topic: 'pipe', records: 2, interrupted: true })
 })
 
-describe('Ctrl-C', () => {
+describe('a Ctrl-C', () => {
   it('counts once even if several processes forward it, and a later Ctrl-C forces an exit', () => {
     const interrupts = new Interrupts()
     expect([5000, 5000, 5003, 5000 + ECHO_MS - 1].map((nowMs) => interrupts.take(nowMs))).toEqual([
@@ -117,7 +117,7 @@ describe('Ctrl-C', () => {
   it.each([
     ['the whole process group', (pid: number) => process.kill(-pid, 'SIGINT')],
     ['the outermost process alone', (pid: number) => process.kill(pid, 'SIGINT')],
-  ])('sent to %s without a terminal ends an ingest with its report', async (_, interrupt) => {
+  ])('that is sent to %s without a terminal ends an ingest, which still prints its report', async (_, interrupt) => {
     const dir = temporaryDirectory()
     const options = ['--format', 'ndjson', '--json', '--dir', dir]
     const { child, waitForStderr: told, ended } = startWalrus(['ingest', '-', ...options], { launchersCount: 2 })
@@ -133,7 +133,7 @@ describe('Ctrl-C', () => {
     expect(await numbersIn(dir)).toHaveLength(summary.records)
   })
 
-  it('before the first record prints no table of zeros', async () => {
+  it('that arrives before the first record does not cause a table of zeros to be printed', async () => {
     const {
       child,
       waitForStderr: told,

@@ -22,7 +22,7 @@ async function produce(address: string, sasl?: KafkaConfig['sasl']): Promise<voi
   }
 }
 
-test('walrus kafka serves a new log that other commands can read meanwhile, and stops on a signal', async () => {
+test('walrus kafka serves a new log, lets other commands read it while it runs, and stops on a signal', async () => {
   const dir = join(temporaryDirectory(), 'log')
   const { address, child, ended } = await serving(['--dir', dir, '--partitions', '3'])
   await produce(address)
@@ -48,7 +48,7 @@ test.each(['SIGINT', 'SIGHUP'] as const)('--temporary leaves nothing behind afte
   expect(readdirSync(TMPDIR)).toEqual([])
 })
 
-test('--users-file admits only its users', async () => {
+test('--users-file admits only the users listed in the file', async () => {
   const file = join(temporaryDirectory(), 'users.json')
   writeFileSync(file, '{"ada": "right"}')
   const { address, waitForStderr: told } = await serving(['--temporary', '--users-file', file], {

@@ -16,7 +16,7 @@ describe('a .json file', () => {
     ['in the middle', '{"n":1}\n{"n":\n{"n":3}\n{"n":4}\n', 2, ['{"n":1}', '{"n":3}', '{"n":4}']],
     ['at the beginning', '{"n":[{"a\r\n{"n":2}\r\n', 1, ['{"n":2}']],
     ['that starts like an array', '[1,2]}\n{"n":2}\n{"n":3}\n', 1, ['{"n":2}', '{"n":3}']],
-  ])('with one object per line loses only the truncated line %s', async (_, content, line, expected) => {
+  ])('with one object per line loses only the truncated line (a line %s)', async (_, content, line, expected) => {
     const { dir, words } = setUp('a.json', content)
     expect((await walrusIngest(words)).summary).toMatchObject({ rejected: 1, rejects: [{ line }] })
     expect(await valuesOf(dir, 't')).toEqual(expected)
@@ -27,18 +27,18 @@ describe('a .json file', () => {
     ['two objects in a line', '{"n":1}\n{"n":2}\n{"n":3}{"n":4}\n', 4],
     ['an array whose commas are on separate lines', '[\n{"n":1}\n,\n{"n":2}\n]\n', 2],
     ['a line that is an object within another', '{"a":\n{"n":1}\n}\n', 1],
-  ])('with %s is split by its brackets', async (_, content, records) => {
+  ])('with %s is split into values by matching brackets', async (_, content, records) => {
     expect((await walrusIngest(setUp('a.json', content).words)).summary).toMatchObject({ records, rejected: 0 })
   })
 
-  it('that is split by its brackets reports how many lines a malformed value spans', async () => {
+  it('that is split by matching brackets has each malformed value reported with the number of lines that it spans', async () => {
     const { words } = setUp('a.json', '{"n":1}\n{"n":\n{"n":3}\n{"n":4}\n')
     const { summary } = await walrusIngest([...words, '--format', 'json'])
     expect(summary.rejects[0].reason).toContain('all its 3 lines are left out')
   })
 })
 
-it.each([[[]], [['--strict']]])('the empty lines of a log are counted, with the flags %j', async (flags) => {
+it.each([[[]], [['--strict']]])('the empty lines of a .log file are skipped and counted (flags: %j)', async (flags) => {
   const { words } = setUp('a.log', 'first\n\n\r\nthird\n')
   expect((await walrusIngest([...words, ...flags])).summary).toMatchObject({ records: 2, emptyLines: 2, rejected: 0 })
   const { code, stdout, stderr } = await walrus(['ingest', ...words, ...flags])

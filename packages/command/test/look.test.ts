@@ -62,7 +62,7 @@ describe('walrus topics and stats', () => {
     expect(stderr).toContain('there is no log in')
   })
 
-  it('work while another process writes the log, whereas a writing command fails and names that process', async () => {
+  it('work while another process writes to the log, whereas a command that writes fails and names that process', async () => {
     const log = await Walrus.open(dir)
     const stats = await walrusProcess(['stats', 'trips', '--dir', dir, '--json'])
     const topics = await walrus(['topics', '--dir', dir, '--json'])
@@ -202,7 +202,7 @@ describe('walrus read', () => {
     expect([status, String(stderr)]).toEqual([1, expect.stringContaining('EFBIG')])
   })
 
-  it('follows until it is interrupted', async () => {
+  it('keeps printing new records with --follow until it is interrupted', async () => {
     const { child, ended } = startWalrus(['read', 'raw', '--dir', dir, '--follow', '--values'])
     await new Promise((resolve) => child.stdout!.once('data', resolve))
     child.kill('SIGINT')

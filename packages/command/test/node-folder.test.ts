@@ -31,7 +31,7 @@ function contentOf(folder: string): Record<string, string> {
 }
 
 describe("A node's folder", () => {
-  it.each(['node.json', '.adopted'])('with %s can only be opened read-only', async (marker) => {
+  it.each(['node.json', '.adopted'])('that contains %s can only be opened read-only', async (marker) => {
     const { dir, folder } = await nodeFolder(marker)
     const before = contentOf(folder)
     await expect(Walrus.open(dir, { namespace: 'node-2' })).rejects.toMatchObject({

@@ -9,7 +9,7 @@ import { until } from '../../cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { commandFile, type RunningCommand, startWalrus } from './support/walrus-command.js'
 
-test("a full pipe does not block the node's log, and dropped lines are reported once it is read again", async () => {
+test("a full pipe does not block the node's logging, and dropped lines are reported once the pipe is read again", async () => {
   const pipe = path.join(temporaryDirectory(), 'pipe')
   execFileSync('mkfifo', [pipe])
   const reader = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK)
@@ -39,11 +39,11 @@ test("a full pipe does not block the node's log, and dropped lines are reported 
   expect(kept.length).toBeLessThan(written)
 })
 
-/** `script` of util-linux runs a command in a terminal. */
+/** The `script` utility from util-linux runs a command in a terminal. */
 const hasScript = spawnSync('script', ['--version']).stdout?.includes('util-linux') === true
 const CTRL_S = '\x13'
 
-test.runIf(hasScript)('a node exits on SIGTERM even while its terminal is stopped', async () => {
+test.runIf(hasScript)('a node exits on SIGTERM even while output to its terminal is paused', async () => {
   const cwd = temporaryDirectory()
   const command = 'read line; echo $$ >out; exec "$NODE" "$WALRUS" serve --client-port 0 --raft-port 0 >>out'
   const env = { ...process.env, SHELL: '/bin/sh', NODE: process.execPath, WALRUS: commandFile }

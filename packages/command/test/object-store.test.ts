@@ -183,7 +183,7 @@ test('commands that cannot work with an object store are rejected, and create no
   expect(existsSync(path.join(dir, 'node-1'))).toBe(false)
 })
 
-test('store check passes a working store, and reports wrong credentials', async () => {
+test('store check succeeds for a working store, and reports wrong credentials', async () => {
   const { url, runWith, json } = await emptyBucket()
   expect(await json('store', 'check', url)).toMatchObject({ url, ok: true })
   const { code, stdout } = await runWith({ AWS_SECRET_ACCESS_KEY: 'made-up-and-wrong' }, 'store', 'check', url)

@@ -154,7 +154,7 @@ test('topics are created, filled, consumed, trimmed and deleted in the running a
   expect((await log.topics()).map(({ name }) => name)).not.toContain('rows')
 })
 
-test('two commands that read as one group through the application print each record once', async () => {
+test('two commands that read as the same group through the application print each record only once between them', async () => {
   const { walrus: log, dir } = await openLog()
   await using _console = await listenConsole(log)
   const numbers = Array.from({ length: 200 }, (_, n) => n)
@@ -202,7 +202,7 @@ test('a LOCKED error explains why the application cannot run the command', async
     [noteOf(process.pid + 1, closedPort), /call listenConsole/],
     [noteOf(process.pid, closedPort), /cannot be reached \(connect ECONNREFUSED/],
     [noteOf(process.pid, (other.address() as AddressInfo).port), /another server has its port/],
-    // This note was copied from another directory.
+    // Simulate a console note that was copied from another log's directory.
     [noteOf(process.pid, closedPort, '0'), /call listenConsole/],
     ['{"pid":', /call listenConsole/],
   ] as const) {
@@ -267,7 +267,7 @@ test('walrus console holds no lock, and runs its actions in whichever process ha
   expect(await command.ended).toMatchObject({ code: 0, stderr: '' })
 })
 
-test('read accepts filters and --to, and truncates nothing in a pipe', async () => {
+test('walrus read accepts filters and --to, and does not truncate records when its output is a pipe', async () => {
   const { walrus: log, dir } = await openLog()
   const producer = (await log.topic('t', { codec: 'json' })).producer()
   for (let n = 0; n < 6; n++) {

@@ -127,7 +127,7 @@ describe('an ingest that resumes', () => {
     expect(await run('a.ndjson', true, 3)).toMatchObject({ records: 4000, resumed: 5000, verified: true })
     fs.appendFileSync(file('a.ndjson'), lines(10, 9000))
     expect(await run('a.ndjson', true)).toMatchObject({ records: 10, resumed: 9000, verified: true })
-    // Without `resume`, the whole file is appended again, and later runs resume from that run.
+    // Without `resume`, the whole file is appended again. Later runs then resume from where this run ended.
     expect(await run('a.ndjson', false)).toMatchObject({ records: 9010, resumed: 0, verified: true })
     expect(await run('a.ndjson', true)).toMatchObject({ records: 0, resumed: 9010, verified: true })
     expect(await run('b.ndjson', true)).toMatchObject({ records: 0, resumed: 3000, verified: true })
@@ -150,24 +150,27 @@ describe('an ingest that resumes', () => {
   it.each([
     ['lines', ''],
     ['csv', 'n\n'],
-  ] as const)('does not duplicate a last line that has since received its newline: %s', async (format, head) => {
-    // Long enough for several chunks.
-    const text = (from: number, to: number) =>
-      range(to - from)
-        .map((n) => String(from + n).padEnd(60))
-        .join('\n')
-    const { dir, file } = setUp({ a: `${head}${text(0, 6000)}` })
-    const run = () =>
-      ingest({ files: [file('a')], topic: 't', format, dir, resume: true, durability: 'os', partitions: 3 })
-    expect(await run()).toMatchObject({ records: 6000, resumed: 0, verified: true })
-    fs.appendFileSync(file('a'), `\n${text(6000, 12_000)}`)
-    expect(await run()).toMatchObject({ records: 6000, resumed: 6000, verified: true })
-    fs.appendFileSync(file('a'), `\n${text(12_000, 12_010)}`)
-    expect(await run()).toMatchObject({ records: 10, resumed: 12_000, verified: true })
-    const values = await valuesOf(dir, 't')
-    const numbers = values.map((value) => Number(format === 'csv' ? JSON.parse(value).n : value))
-    expect(numbers.sort((a, b) => a - b)).toEqual(range(12_010))
-  })
+  ] as const)(
+    'does not duplicate a last line whose newline was written after the previous run: %s',
+    async (format, head) => {
+      // Long enough for several chunks.
+      const text = (from: number, to: number) =>
+        range(to - from)
+          .map((n) => String(from + n).padEnd(60))
+          .join('\n')
+      const { dir, file } = setUp({ a: `${head}${text(0, 6000)}` })
+      const run = () =>
+        ingest({ files: [file('a')], topic: 't', format, dir, resume: true, durability: 'os', partitions: 3 })
+      expect(await run()).toMatchObject({ records: 6000, resumed: 0, verified: true })
+      fs.appendFileSync(file('a'), `\n${text(6000, 12_000)}`)
+      expect(await run()).toMatchObject({ records: 6000, resumed: 6000, verified: true })
+      fs.appendFileSync(file('a'), `\n${text(12_000, 12_010)}`)
+      expect(await run()).toMatchObject({ records: 10, resumed: 12_000, verified: true })
+      const values = await valuesOf(dir, 't')
+      const numbers = values.map((value) => Number(format === 'csv' ? JSON.parse(value).n : value))
+      expect(numbers.sort((a, b) => a - b)).toEqual(range(12_010))
+    },
+  )
 
   it('leaves data that is appended during the run to the next run', async () => {
     const { dir, file } = setUp({ 'a.txt': 'one\ntwo\n' })

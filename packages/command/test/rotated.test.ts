@@ -49,7 +49,7 @@ class Logs {
 }
 
 describe('each line of a rotated log is ingested once, in order,', () => {
-  it('when a glob names its files across repeated rotations', async () => {
+  it('when a glob selects its files and it is rotated repeatedly', async () => {
     const logs = new Logs()
     const written: string[] = []
     const write = (line: string) => {
@@ -170,7 +170,7 @@ describe('each line of a rotated log is ingested once, in order,', () => {
     expect(await logs.values()).toEqual(['day 1, line 1', 'killed here'])
   })
 
-  it('because a run that omits a rotated file fails, names that file, and writes nothing', async () => {
+  it('because a run that leaves out a rotated file is refused: it names the missing file and writes nothing', async () => {
     const logs = new Logs()
     logs.write('app.log', 'day 1, line 1')
     await logs.resume()
@@ -187,7 +187,7 @@ describe('each line of a rotated log is ingested once, in order,', () => {
 })
 
 describe('previously ingested files', () => {
-  it('are recognized after a rename and among new files, and are not confused with identical files', async () => {
+  it('are recognized after a rename and among new files, and are not confused with other files that have the same content', async () => {
     const logs = new Logs()
     for (const name of ['a.ndjson', 'b.ndjson']) fs.writeFileSync(logs.file(name), '{"n":1}\n')
     const run = (...names: string[]) => logs.resume(names, { topic: 'app' })
@@ -201,7 +201,7 @@ describe('previously ingested files', () => {
   })
 })
 
-describe('an ingest started by version 0.2.0', () => {
+describe('an ingest that was started by version 0.2.0', () => {
   const archive = fileURLToPath(new URL('./files/ingested-by-260a758.tar.gz', import.meta.url))
 
   /** The old run stopped at `bad`, in the second of two files. */
@@ -214,7 +214,7 @@ describe('an ingest started by version 0.2.0', () => {
     return logs
   }
 
-  it('resumes with several files, even if they are renamed and reordered', async () => {
+  it('can be resumed with several files, even if they were renamed and reordered', async () => {
     const logs = unpack()
     const lines = Array.from({ length: 8100 }, (_, n) => lineOf(n))
     logs.write('first.ndjson', ...lines.slice(0, 4000))
@@ -232,7 +232,7 @@ describe('an ingest started by version 0.2.0', () => {
     expect(numbers.sort((left, right) => left - right)).toEqual(expected)
   })
 
-  it('resumes with a log that has since been rotated', async () => {
+  it('can be resumed with a log that has since been rotated', async () => {
     const logs = unpack()
     logs.write('app.log.1', 'day 1, line 1', 'day 1, line 2', 'day 1, line 3')
     logs.write('app.log', 'day 2, line 1')

@@ -16,7 +16,7 @@ import { frame } from '../../cluster/test/support/text-connection.js'
 import { type CommandResult, walrus } from './support/walrus-command.js'
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0
-/** Nodes reread their secret every 10 s. */
+/** Poll slowly, because nodes reread their secret only every 10 s. */
 const SLOWLY = { interval: 500 }
 
 const denied = (message: RegExp): CommandResult => ({ code: 4, stdout: '', stderr: expect.stringMatching(message) })
@@ -165,7 +165,7 @@ it('cluster secure stops plain connections despite --allow-plain, lists the toke
   succeeded(await run('register t'))
 })
 
-it('token create prints no token unless the cluster confirms it', async () => {
+it('token create prints the token only after the cluster has confirmed its creation', async () => {
   const { nodes, file, run, admin } = await secured()
   await nodes.start(2, { join: 1, flags: ['--secret-file', file('secret')] })
   await admin('cluster wait')
@@ -177,7 +177,7 @@ it('token create prints no token unless the cluster confirms it', async () => {
   })
 })
 
-it('the secret changes without a restart, and every client works at each step', async () => {
+it('the secret can be changed without a restart, and every client keeps working at each step', async () => {
   const { file, local, run, admin, save, scrape, ca } = await secured()
   const [oldToken, oldCa] = [await save('old', 'watcher --monitor'), await ca()]
   const keys = async () => JSON.parse(await admin('cluster status --json')).nodes[0].security.keyIds
@@ -195,7 +195,7 @@ it('the secret changes without a restart, and every client works at each step', 
   expect(await scrape(bothCas, newToken)).toContain('walrus_refusals_total')
 })
 
-it('a cluster whose secret is lost starts with a new one, and keeps its records and rights', async () => {
+it('a cluster whose secret was lost can start with a new secret, and keeps its records and rights', async () => {
   const { nodes, file, local, run, admin, save } = await secured()
   await save('old', 'shop --admin t --group __get')
   await admin('register t')
@@ -208,7 +208,7 @@ it('a cluster whose secret is lost starts with a new one, and keeps its records 
   expect(succeeded(await run('get t --token-file @new'))).toBe('kept\n')
 })
 
-it.skipIf(!hasOpenssl)('openssl s_client verifies a node, and speaks the text protocol', async () => {
+it.skipIf(!hasOpenssl)('openssl s_client can verify a node and send it text protocol requests', async () => {
   const { address, file, run, save, ca } = await secured()
   fs.writeFileSync(file('ca.pem'), await ca())
   const token = await save('token', 'shell --admin t --group __get')

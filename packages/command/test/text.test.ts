@@ -53,14 +53,14 @@ describe('an interrupted ingest', () => {
     [{ file: 'a.ndjson', line: 2, byte: 16 }, '2 lines (16 bytes) of a.ndjson read'],
     [{ file: 'a.json', line: 0, byte: 16 }, '16 bytes of a.json read'],
     [null, 'nothing read'],
-  ])('reports how far it has read, at position %j', (position, expected) => {
+  ])('reports how far it has read (position: %j)', (position, expected) => {
     const summary = { records: 1, rejected: 0, rejects: [], verifyProblems: [], interrupted: true, position }
     const lines = outcomeLines(summary as unknown as IngestSummary, { verify: true }, picocolors.createColors(false))
     expect(lines.at(-1)).toBe(`interrupted: 1 record acknowledged; ${expected}`)
   })
 })
 
-describe('records as text', () => {
+describe('records formatted as text', () => {
   const record = { partition: 1, offset: 2, timestamp: 3, key: null, headers: null }
 
   it('keep the digits of numbers that JavaScript would round', () => {
@@ -95,7 +95,7 @@ describe('records as text', () => {
     })
   })
 
-  it('show an out-of-range timestamp from an earlier version in milliseconds', () => {
+  it('show a timestamp in milliseconds if an earlier version stored one that is out of range', () => {
     const bytes = Buffer.from('a')
     expect(recordAsLine({ ...record, bytes, value: 'a' }, 'utf8', 80)).toBe('1/2  1970-01-01T00:00:00.003Z  a')
     expect(recordAsLine({ ...record, timestamp: 9e15, bytes, value: 'a' }, 'utf8', 80)).toBe(

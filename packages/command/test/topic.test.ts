@@ -40,7 +40,7 @@ test('an ingest by key cannot be resumed after partitions were added to its topi
   expect(await ingest()).toMatchObject({ code: 2, stderr: expect.stringContaining('had 2 partitions') })
 })
 
-test('changing a log that an application has locked fails with advice that suits the command line', async () => {
+test('an attempt to change a log that an application has locked fails with advice meant for command-line users', async () => {
   const dir = temporaryDirectory()
   await using running = await Walrus.open(dir)
   await running.topic('trips')

@@ -15,7 +15,7 @@ async function serveOnce(dir: string): Promise<string> {
   return (await ended).stderr
 }
 
-test('a node started on an unadopted log warns about it, and adopt explains how to recover', async () => {
+test('a node that is started on a log that was not adopted logs a warning, and walrus cluster adopt explains how to recover', async () => {
   const dir = temporaryDirectory()
   const log = await Walrus.open(dir, { durability: 'os', writers: 'inline' })
   await log.topic('trips')

@@ -11,25 +11,28 @@ function output(isTTY: boolean): { out: Output; written: () => string } {
   return { out: new Output(stream as unknown as NodeJS.WriteStream, {}), written: () => stream.read() }
 }
 
-test.each([true, false])("every line is escaped, except for the command's own colours (terminal: %s)", (isTTY) => {
-  const { out, written } = output(isTTY)
-  out.line(out.colours.red(`${HOSTILE}\n`))
-  expect(written()).toBe(`${out.colours.red(`${ESCAPED}\n`)}\n`)
-  out.line(JSON.stringify({ group: HOSTILE }))
-  const json = written()
-  expect([/^[ -~]*\n$/.test(json), JSON.parse(json)]).toEqual([true, { group: HOSTILE }])
-})
+test.each([true, false])(
+  "control characters are escaped in every line, except for the command's own colour codes (terminal: %s)",
+  (isTTY) => {
+    const { out, written } = output(isTTY)
+    out.line(out.colours.red(`${HOSTILE}\n`))
+    expect(written()).toBe(`${out.colours.red(`${ESCAPED}\n`)}\n`)
+    out.line(JSON.stringify({ group: HOSTILE }))
+    const json = written()
+    expect([/^[ -~]*\n$/.test(json), JSON.parse(json)]).toEqual([true, { group: HOSTILE }])
+  },
+)
 
 test.each([
   [true, ESCAPED],
   [false, HOSTILE],
-])('data is escaped only at a terminal (%s)', async (isTTY, expected) => {
+])('data is escaped only if it is written to a terminal (terminal: %s)', async (isTTY, expected) => {
   const { out, written } = output(isTTY)
   await out.write(HOSTILE)
   expect(written()).toBe(expected)
 })
 
-test('a nonexistent date is rejected, and valid dates are parsed as by new Date', () => {
+test('a nonexistent date is rejected, and valid dates give the same result as new Date()', () => {
   vi.stubEnv('TZ', 'Europe/Berlin')
   onTestFinished(() => void vi.unstubAllEnvs())
   for (const text of ['2025-02-29', '2025-2-31', '2025-04-31T10:00Z', '2025-06-31 10:00', '2025-Feb-30', '2100-02-29'])

@@ -80,7 +80,7 @@ describe('walrus verify', () => {
     }
   })
 
-  // This proves nothing when run as root, which ignores file modes.
+  // This test proves nothing when it runs as root, because root ignores file modes.
   it('checks a read-only directory', async () => {
     const { dir } = await damagedLog()
     const below = fs.readdirSync(dir, { recursive: true, encoding: 'utf8' }).map((name) => path.join(dir, name))

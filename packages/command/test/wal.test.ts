@@ -5,7 +5,7 @@ import { temporaryDirectory } from '../../core/test/support/temporary.js'
 import { BlockingFileSystem, WalFixture } from '../../core/test/support/wal-fixture.js'
 import { valuesOf, walrus } from './support/walrus-command.js'
 
-it('no command reports a log as complete while records are only in its write-ahead log', async () => {
+it('no command reports a log as complete while some records exist only in its write-ahead log', async () => {
   const dir = temporaryDirectory()
   const fixture = new WalFixture(new BlockingFileSystem(), path.join(dir, 'default')).fill()
   fixture.abandon()

@@ -43,7 +43,7 @@ async function watchUntil(dir: string, isWanted: (sample: Sample) => boolean): P
   }
 }
 
-it('stats --watch shows the rates, lags, writer threads and lanes of a log that another process writes', async () => {
+it('stats --watch shows the rates, lags, writer threads and lanes of a log that another process is writing to', async () => {
   const dir = await busyLog()
   const sample = await watchUntil(dir, ({ process, topics }) => {
     const [writer] = process?.writers ?? []

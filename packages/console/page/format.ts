@@ -43,7 +43,7 @@ export function position(text: string): number | string {
   return /T[\d:.]+$/.test(time) ? `${time}Z` : time
 }
 
-/** Control characters would be invisible, and bidirectional controls could disguise a value. */
+/** Characters to escape. Control characters would be invisible, and bidirectional controls could disguise a value. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are the ones to escape.
 const HIDDEN = /[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/g
 

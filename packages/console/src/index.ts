@@ -15,8 +15,8 @@ export type { Shown, ShownRecord } from './records/shown.js'
 export type { ConsoleHandler, ConsoleHandlerOptions, ConsoleOptions, ConsoleServer }
 
 /**
- * Serves the web console of a log. While it listens, the `walrus` commands that change the log's directory run in this process instead of
- * failing with `LOCKED`. It closes with the log. Rejects with `INVALID_ARGUMENT` if an option is invalid or the port is in use.
+ * Serves the web console of a log until the log closes. Meanwhile, `walrus` commands that change the log's directory run in this process
+ * instead of failing with `LOCKED`. Rejects with `INVALID_ARGUMENT` if an option is invalid or the port is in use.
  */
 export async function listenConsole(walrus: Walrus, options?: ConsoleOptions): Promise<ConsoleServer> {
   return (await import('./server/listen.js')).listenConsole(walrus, options)
@@ -35,19 +35,19 @@ export async function searchTopic(
 }
 
 /**
- * Searches every topic for a key, on other threads, and adds its entities, reminders and scheduled records. A topic that cannot be read is
- * listed in `failures`, and does not end the search.
+ * Searches every topic for a key, on worker threads. The result also includes the key's entities, reminders and scheduled records. A topic
+ * that cannot be read is listed in `failures`, and does not end the search.
  */
 export async function findKey(walrus: Walrus, key: string, options?: FindOptions): Promise<FoundKey> {
   return (await import('./records/find.js')).findKey(walrus, key, options)
 }
 
-/** Serves the console under any path of your own server. Throws `INVALID_ARGUMENT` without `authorize`. */
+/** Serves the console under any path of your own server. Throws `INVALID_ARGUMENT` if the `authorize` option is missing. */
 export function consoleHandler<Request extends object = IncomingMessage, Response extends object = ServerResponse>(
   walrus: Walrus,
   options: ConsoleHandlerOptions<Request, Response>,
 ): ConsoleHandler {
-  // Checked by hand, because this must throw synchronously and the schemas are loaded lazily.
+  // Validate without a schema, because this function must throw synchronously and the schemas are loaded lazily.
   const { authorize, readOnly = false, allowedHosts = [], title = '', ...others } = options ?? {}
   if (typeof walrus?.handle !== 'function') throw invalidOption('walrus', 'the result of Walrus.open', walrus)
   if (typeof authorize !== 'function')

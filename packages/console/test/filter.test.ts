@@ -17,7 +17,7 @@ const log = shared(async (atEnd) => {
 
 let topics = 0
 
-/** Stores each record in its own batch, so that `mayMatch` cannot pass because of another record. A buffer is stored unencoded. */
+/** Stores each record in its own batch, so that `mayMatch` cannot return true because of another record. A buffer is stored unencoded. */
 async function batchesOf(codec: Codec, records: readonly (RecordOptions & { value: unknown })[]) {
   const topic = await (await log()).topic<unknown>(`t${topics++}`, { codec, durability: 'os' })
   const producer = topic.producer()
@@ -106,7 +106,7 @@ test.each<[Codec, unknown, RecordFilter, boolean]>([
   ['msgpack', { at: new Date(0) }, { where: ['at=1970-01-01T00:00:00Z'] }, true],
   ['msgpack', { raw: Buffer.of(0, 255) }, { where: ['raw=0x00ff'] }, true],
   ['msgpack', { cents: 500 }, { grep: '"cents":500' }, true],
-])('in %s, matching %o against %j gives %s', async (codec, value, filter, isMatch) => {
+])('with the %s codec, matching %o against the filter %j gives %s', async (codec, value, filter, isMatch) => {
   const stored = codec === 'json' && typeof value === 'string' ? Buffer.from(value) : value
   expect(matching(await batchesOf(codec, [{ value: stored }]), filter, codec)).toEqual(isMatch ? [0] : [])
 })

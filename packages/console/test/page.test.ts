@@ -1,4 +1,4 @@
-// The page in Chromium, on a directory.
+// Tests of the page in Chromium, using a log in a local directory.
 
 import { readFileSync } from 'node:fs'
 import type { Locator, Page } from 'playwright-core'
@@ -56,7 +56,7 @@ async function tabTo(page: Page, target: Locator): Promise<void> {
 }
 
 describe.skipIf(!hasChromium)('the page', () => {
-  test('guides an operator from a missing invoice to its repair', async () => {
+  test('guides an operator from a missing invoice to the action that fixes it', async () => {
     const { walrus } = await openLog()
     const incident = await startIncident(walrus)
     await using server = await listenConsole(walrus)
@@ -71,7 +71,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(page, 'Nothing is stored for this key.')
   })
 
-  test('opens every view by its URL, and fits each on a phone screen', async () => {
+  test('opens every view by its URL, and each view fits on a phone screen', async () => {
     const page = await open((await unrepaired()).url, 360)
     for (const [view, text] of VIEWS) {
       await visit(page, view)
@@ -81,7 +81,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     }
   })
 
-  test('works by keyboard alone', async () => {
+  test('can be operated with the keyboard alone', async () => {
     const { url, pending } = await unrepaired()
     const page = await open(url)
     await tabTo(page, page.getByRole('link', { name: '5 dead letters in orders.dead' }))
@@ -101,7 +101,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     expect([await redrive.and(page.locator(':focus')).count(), await pending()]).toEqual([1, 5])
   })
 
-  test("follows the system's theme, and remembers a choice", async () => {
+  test("follows the system's theme, and remembers a theme that the user chooses", async () => {
     const page = await open(`${(await unrepaired()).url}#/cluster`)
     await page.emulateMedia({ colorScheme: 'light' })
     const colours = () =>
@@ -128,7 +128,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     }
   })
 
-  test('shows markup in keys, values, errors and names as text', async () => {
+  test('shows any markup in keys, values, errors and names as plain text', async () => {
     const { walrus, url } = await scratch()
     const markup = (what: string): string => `<img id=made src=x onerror=alert()>${what}`
     const key = markup('key')

@@ -26,7 +26,7 @@ const log = shared(async (atEnd) => {
   return { walrus, topic }
 })
 
-describe('a shown value', () => {
+describe('a value formatted for display', () => {
   test('matches JSON.stringify for JSON values, and is a prefix of that text when truncated', () => {
     check(fc.tuple(fc.jsonValue(), fc.integer({ min: 2, max: 60 })), ([given, lengthMax]) => {
       const text = JSON.stringify(given)
@@ -58,22 +58,25 @@ describe('a shown value', () => {
   })
 })
 
-describe('pages', () => {
+describe('paging', () => {
   const { signal } = new AbortController()
 
-  test.each([7, 500])('of %i records contain each record once, even if timestamps are out of order', async (limit) => {
-    const { topic } = await log()
-    const records: ShownRecord[] = []
-    let page: RecordPage | undefined
-    do {
-      page = await readPage(topic as never, { limit, before: page?.before }, signal)
-      records.push(...page.records)
-      expect([page.records.length <= limit, page.older]).toEqual([true, COUNT - records.length])
-    } while (page.older > 0)
-    expect(numbersOf(records)).toEqual(ALL)
-  })
+  test.each([7, 500])(
+    'with %i records per page returns each record once, even if timestamps are out of order',
+    async (limit) => {
+      const { topic } = await log()
+      const records: ShownRecord[] = []
+      let page: RecordPage | undefined
+      do {
+        page = await readPage(topic as never, { limit, before: page?.before }, signal)
+        records.push(...page.records)
+        expect([page.records.length <= limit, page.older]).toEqual([true, COUNT - records.length])
+      } while (page.older > 0)
+      expect(numbersOf(records)).toEqual(ALL)
+    },
+  )
 
-  test('of a live tail contain only newer records, and count the skipped ones', async () => {
+  test('through a live tail returns only newer records, and counts the records that it skips', async () => {
     const { topic } = await log()
     const page = await readPage(topic as never, { partition: 1, after: { 1: 70 }, limit: 4 }, signal)
     expect(page).toMatchObject({ records: [79, 78, 77, 76].map((offset) => ({ offset })), older: 6, after: { 1: 80 } })

@@ -55,21 +55,24 @@ test.skipIf(!hasChromium)('a token that may only read orders can view them, but 
   expect([await incident.pending(), (await incident.orders.stats()).records]).toEqual([5, 7])
 })
 
-test.skipIf(!hasChromium)('a token with repair rights can find the missing invoice and see the nodes', async () => {
-  const { nodes, incident } = await cluster()
-  const page = await open(
-    await commandWith('oncall', {
-      consume: ['*'],
-      produce: ['orders', 'customers.inbox'],
-      group: ['invoicing', 'walrus-redrive'],
-      monitor: true,
-    }),
-  )
-  await repairMissingInvoice(page, incident)
-  await page.getByRole('link', { name: 'Cluster' }).click()
-  await shows(page, /Nodes up\s+1 of 1\s+Majority\s+yes.*orders\/1/is)
-  await shows(page.getByRole('region', { name: 'Nodes' }), new RegExp(`${nodes.addresses()[0]}\\s+up\\s+leader`))
-})
+test.skipIf(!hasChromium)(
+  'a token with the rights for repairs can find the missing invoice and see the nodes',
+  async () => {
+    const { nodes, incident } = await cluster()
+    const page = await open(
+      await commandWith('oncall', {
+        consume: ['*'],
+        produce: ['orders', 'customers.inbox'],
+        group: ['invoicing', 'walrus-redrive'],
+        monitor: true,
+      }),
+    )
+    await repairMissingInvoice(page, incident)
+    await page.getByRole('link', { name: 'Cluster' }).click()
+    await shows(page, /Nodes up\s+1 of 1\s+Majority\s+yes.*orders\/1/is)
+    await shows(page.getByRole('region', { name: 'Nodes' }), new RegExp(`${nodes.addresses()[0]}\\s+up\\s+leader`))
+  },
+)
 
 test('the on-call commands accept a cluster and a token', async () => {
   const { nodes } = await cluster()

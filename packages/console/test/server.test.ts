@@ -68,7 +68,7 @@ describe('listenConsole', () => {
     ['other.test', 403],
     ['localhost.other.test', 403],
     ['127.0.0.1.other.test:80', 403],
-  ])('answers the Host header %s with %i', async (host, status) => {
+  ])('answers a request for the host %s with status %i', async (host, status) => {
     const { url } = await log()
     expect((await send(url, { headers: { host } })).status).toBe(status)
     expect((await call(url, 'cluster', {}, { host })).status).toBe(status)
@@ -133,7 +133,7 @@ describe('listenConsole', () => {
     }
   })
 
-  test("allows topic changes only with the token in the log's directory, which only its owner can read", async () => {
+  test("allows topic changes only with the token that is stored in the log's directory, in a file that only its owner can read", async () => {
     const { walrus, url } = await log()
     for (const name of FOR_COMMANDS) expect(await call(url, name), name).toEqual(refused(403, 'FORBIDDEN'))
     expect(statSync(noteFile(walrus)).mode & 0o777).toBe(0o600)
@@ -141,7 +141,7 @@ describe('listenConsole', () => {
     expect(created.result.created).toBe(true)
   })
 
-  test('refuses only actions if readOnly is set, and lets an earlier writable console keep serving the commands', async () => {
+  test('with readOnly refuses actions but not queries, and lets an earlier writable console keep serving the walrus commands', async () => {
     const { walrus } = await log()
     const commandUrl = commandUrlOf(walrus)
     await using server = await listenConsole(walrus, { readOnly: true })
@@ -152,7 +152,7 @@ describe('listenConsole', () => {
     expect(commandUrlOf(walrus)).toBe(commandUrl)
   })
 
-  test('hands the commands back to an earlier console when it closes', async () => {
+  test('lets an earlier console serve the walrus commands again after a later one closes', async () => {
     const { walrus } = await log()
     const commandUrl = commandUrlOf(walrus)
     const servers = await Promise.all([listenConsole(walrus), listenConsole(walrus)])
@@ -195,7 +195,7 @@ describe('listenConsole', () => {
   })
 })
 
-test('the page with its script and its style sheet is at most 200 KB gzipped', async () => {
+test('the page, including its script and style sheet, is at most 200 KB gzipped', async () => {
   const { url } = await log()
   const page = await send(url)
   const links = [...page.body.matchAll(/(?:href|src)="(?!data:)([^"]*)"/g)].map(([, link]) => link)
@@ -213,7 +213,7 @@ describe('consoleHandler', () => {
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   }
 
-  /** Returns the value of the cookie, parsed as JSON, so that each request chooses its own result. */
+  /** Returns the cookie parsed as JSON, so that each test request can choose what `authorize` returns. */
   const authorize = async ({ headers }: Pick<IncomingMessage, 'headers'>) => JSON.parse(headers.cookie ?? 'false')
 
   async function expectConsoleAt(url: string): Promise<void> {
@@ -265,14 +265,14 @@ describe('consoleHandler', () => {
     expect(await send(await serve(handler))).toMatchObject({ status: 302, headers: { location: '/login' }, body: '' })
   })
 
-  test('applies readOnly and allowedHosts whatever authorize returns', async () => {
+  test('applies readOnly and allowedHosts regardless of what authorize returns', async () => {
     const options = { authorize: () => true, readOnly: true, allowedHosts: ['admin.test'] }
     const url = `${await serve(consoleHandler((await log()).walrus, options))}/`
     expect(await call(url, 'resumeGroup', GROUP, { host: 'admin.test' })).toEqual(refused(403, 'READ_ONLY'))
     expect(await call(url, 'cluster', {}, { host: 'other.test' })).toEqual({ status: 403 })
   })
 
-  test('works under any path of node:http', async () => {
+  test('works under any path of a node:http server', async () => {
     const origin = await serve(consoleHandler((await log()).walrus, { authorize }))
     for (const where of ['/', '/a/b', '/a%20b/c/']) await expectConsoleAt(origin + where)
   })

@@ -35,7 +35,7 @@ interface Parser<Filled> {
 }
 
 interface Wording {
-  /** What to call the value, if it is a single argument instead of an object of options. */
+  /** The value's name in error messages, if it is a single argument instead of an object of options. */
   name?: string
   /** Options whose values must never appear in an error message. */
   confidential?: readonly string[]

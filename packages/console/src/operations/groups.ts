@@ -7,7 +7,7 @@ import { holdsLetters, lettersOfGroup, type PendingLetters } from './letters.js'
 import { existingTopic, flag, operation, optionalText, optionalWhole, text, time, whole } from './operation.js'
 
 export interface ListedGroup extends GroupDescription {
-  /** Omitted if there are none, or if the caller may not read them. */
+  /** Omitted if no dead letters are pending, or if the caller may not read them. */
   pendingDeadLetters?: PendingLetters[]
 }
 

@@ -13,11 +13,11 @@ export interface Context {
 }
 
 export interface Traits {
-  /** The operation changes the log, so a read-only console rejects it. */
+  /** Set if the operation changes the log. A read-only console rejects such an operation. */
   isAction?: true
-  /** The operation should run in the writing process if possible, because that process also knows the members, threads and actors. */
+  /** Set if the operation should run in the writing process when possible, because that process also knows the members, threads and actors. */
   prefersWriter?: true
-  /** Requires the commands' token. The page's token is rejected. */
+  /** Set if only the `walrus` commands may call the operation. It requires their token, and rejects the page's token. */
   isForCommands?: true
 }
 

@@ -65,7 +65,7 @@ const LISTING_MS = 5000
 const BUSY_TOPICS = 30
 const OTHER_TOPICS = 30
 const SAMPLES_AT_ONCE = 8
-/** Counting reads a whole topic, so the pause after a count lasts this many times as long as the count took. */
+/** The pause after a count, as a multiple of the time that the count took. The pause is long because counting reads a whole topic. */
 const COUNT_PAUSE_FACTOR = 50
 const LETTERS_EXAMINED_MAX = 2000
 const ERRORS_SHOWN = 20
@@ -153,7 +153,7 @@ export class Survey {
     } catch (error) {
       const code = systemErrorCode(error)
       if (code === 'UNKNOWN_TOPIC') this.#entries.delete(summary.name)
-      // A token that may only describe a topic still sees its size.
+      // Do not report `FORBIDDEN`, so that a caller whose token may only describe a topic still sees the topic's size.
       else if (code !== 'FORBIDDEN') summary.error = (error as Error).message
       entry.sampledMs = performance.now()
     }

@@ -24,7 +24,7 @@ export const OPERATIONS = {
   ping: operation({}, {}, async () => null),
   overview: operation({ prefersWriter: true }, { changed: optionalText }, async ({ walrus }, { changed }) => ({
     ...(await Survey.of(walrus).overview(changed)),
-    /** A read-only log sees no members. */
+    /** A log that is open read-only cannot see the members of its groups. */
     knowsMembers: !walrus.isReadOnly,
   })),
   process: operation({ prefersWriter: true }, {}, async ({ walrus, signal }) => {

@@ -7,7 +7,7 @@ import * as z from '../schema.js'
 import { existingTopic, flag, operation, optionalWhole, text, time, whole } from './operation.js'
 
 const CHANGE = { isAction: true, isForCommands: true } as const
-/** The library validates the settings. */
+/** Accepts any object, because the library validates the settings. */
 const settings = <Options>() =>
   z.custom<Options>((value) => typeof value === 'object' && value !== null).describe('settings')
 
@@ -38,7 +38,7 @@ export const TOPIC_OPERATIONS = {
   }),
   deleteTopic: operation(CHANGE, { topic: text }, async ({ walrus }, { topic: name }) => {
     const names = (await walrus.topics().catch(() => [])).map((topic) => topic.name)
-    // Skip the count for a topic with a conflicting name, which may have no files on the nodes and then cannot be opened.
+    // Skip the count if the topic's name conflicts with another, because such a topic may have no files on the nodes and fail to open.
     const records =
       names.includes(name) && nameConflict(name, names) !== undefined ? null : await recordsOf(walrus, name)
     await walrus.deleteTopic(name)

@@ -33,7 +33,7 @@ export interface Matcher {
 
 type Test = Matcher['matches']
 
-/** Text whose msgpack encoding differs from its displayed form: numbers, dates, literals, bytes, and anything with JSON punctuation. */
+/** Matches text that msgpack stores differently from how it is displayed: numbers, dates, literals, bytes, and anything with JSON punctuation. */
 const NOT_AS_STORED = /["\\{}[\]]|^[\d\s.,:+eTZ-]+$|^(0x[\da-f]*|true|false|null|NaN)$/
 const HEX = /^0x([\da-f]{2})+$/i
 /** A number that a double may not hold exactly. */
@@ -115,7 +115,7 @@ function containing(text: string, mustDecode: boolean): Test {
     const isAsStored = decoded === undefined || /["\\]/.test(text)
     if (decoded?.includes(text) || (isAsStored && includes(bytes, needle))) return true
     const headers = attempt(() => record.headers)
-    // Numbers in headers never match. The batch check could not find them, so results would be inconsistent.
+    // Ignore numbers in headers. `mayMatch` cannot find them in a batch's bytes, so matching them here would give inconsistent results.
     return headers != null && hasText(headers, text)
   }
 }
@@ -129,7 +129,7 @@ function hasText(value: unknown, text: string, depth = 0): boolean {
   return parts.some((part) => hasText(part, text, depth + 1))
 }
 
-/** Returns byte sequences such that every matching value contains at least one. Undefined if only decoding can rule out a match. */
+/** Returns byte sequences, at least one of which occurs in every matching value. Undefined if only decoding can rule out a match. */
 function tracesOf(wanted: string, codec: Codec): Buffer[] | undefined {
   const digits = /^(?:-?[1-9])(\d*[1-9])0*$/.exec(wanted)?.[1]
   const number = Number(wanted)
@@ -164,7 +164,7 @@ function having(path: string, wanted: string, codec: Codec, traces: Buffer[] | u
     if (bytes === null) return false
     if (traces?.some((trace) => includes(bytes, trace)) === false) return false
     const value = attempt(() => decode(record))
-    // A CSV column name may contain dots.
+    // Try the whole path as one field name first, because a CSV column name may contain dots.
     const direct = memberOf(value, path)
     const field = direct === undefined ? names.reduce(memberOf, value) : direct
     if (typeof field === 'number') return field === number || String(field) === wanted

@@ -31,7 +31,7 @@ interface RecordSighting {
   kind: 'record' | 'event'
   /** The record. */
   record: ShownRecord
-  /** The groups whose cursors have not passed the record. A consumer that uses `each` may already have handled it. */
+  /** The groups whose cursors have not passed the record. If a group consumes with `each`, it may have handled the record nonetheless. */
   waitingFor: string[]
 }
 
@@ -40,7 +40,7 @@ interface LetterSighting {
   kind: 'dead letter'
   /** The dead letter. Its `deadLetter` property has the error. */
   record: ShownRecord
-  /** False once it is redriven or discarded. */
+  /** False once the dead letter has been redriven or discarded. */
   isPending: boolean
 }
 
@@ -114,7 +114,7 @@ export interface FoundKey {
   omitted: number
   /** The topics that could not be searched completely, and why. */
   failures: Failure[]
-  /** Only `'complete'` means that every topic was searched. */
+  /** How the search ended. Every topic was searched only if this is `'complete'`. */
   end: 'running' | 'complete' | 'cancelled' | 'failed'
 }
 

@@ -15,11 +15,11 @@ export type SearchOptions = RecordFilter & {
   partition?: number | undefined
   /** Only the records at or after this offset in each partition, or at or after this time. */
   from?: ConsumeTo | undefined
-  /** Only the records before this offset in each partition, or those before this time. With a time, the topic is searched to its end. */
+  /** Only the records before this offset in each partition, or before this time. If a time is given, the topic is searched to its end. */
   to?: ConsumeTo | undefined
   /** Stops after this many matches. The result may contain a few more. Default: 100. */
   limit?: number | undefined
-  /** Searches to the end, and returns the newest matches up to `limit`. Default: false. */
+  /** If true, searches to the end and returns the newest `limit` matches. Default: false. */
   newest?: boolean | undefined
   /** Values are truncated to this many characters. Default: 400. */
   lengthMax?: number | undefined
@@ -43,7 +43,7 @@ export interface SearchResult {
   searched: number
   /** The total number of offsets to search. */
   total: number
-  /** How many of the searched offsets have lost their records to damage. */
+  /** How many of the searched offsets have no record because it was lost to damage. */
   lost: number
   /** Why the search ended. Only `'complete'` means that there are no other matches. */
   end: 'running' | 'complete' | 'limit' | 'cancelled' | 'failed'
@@ -142,7 +142,7 @@ export async function searchTopic(
       ...{ reduce, initial: null, args, partition, from, to },
       signal: signal === undefined ? enough.signal : AbortSignal.any([signal, enough.signal]),
     })
-    // Retention may have removed records that were counted.
+    // Mark the whole range as covered, because retention may have removed records that were counted in the total.
     cover(wanted)
     result.end = 'complete'
   } catch (error) {
@@ -158,7 +158,7 @@ export const byTime = (one: ShownRecord, other: ShownRecord): number =>
 
 /** The current offset range of each partition, even if another process is writing. */
 export async function currentOffsets(topic: Topic<unknown>, partition?: number): Promise<OffsetRange[]> {
-  // Reading makes the topic catch up with the writer, and fails if the partition is unknown.
+  // A read makes the topic catch up with the writer, and fails if the partition is unknown.
   await topic.read({ from: 'end', partition }).next()
   return topic
     .offsets()

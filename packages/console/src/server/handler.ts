@@ -8,8 +8,8 @@ import { isKnownHost, Responder, refuse, UNKNOWN_HOST } from './respond.js'
 /** Options of `consoleHandler`. `Request` and `Response` are your framework's types. */
 export type ConsoleHandlerOptions<Request = IncomingMessage, Response = ServerResponse> = {
   /**
-   * Called for every request. Return `true` to admit it, or `'readOnly'` to admit it without actions. Any other result causes a 403, unless
-   * the function has sent its own response, such as a redirect to a login page.
+   * Called for every request. Return `true` to admit the request, or `'readOnly'` to admit it with actions disabled. Any other result
+   * causes a 403, unless the function has sent its own response, such as a redirect to a login page.
    */
   authorize: (request: Request, response: Response) => Verdict | Promise<Verdict>
   /** Disables all actions. Default: false. */
@@ -48,7 +48,7 @@ export function handlerOf<Request extends object, Response extends object>(
     try {
       verdict = isWelcome && (await authorize(given as Request, givenResponse as Response))
     } catch (error) {
-      // The error's message must not reach an unauthenticated visitor.
+      // Emit the error as a warning instead of sending it, because its message must not reach an unauthenticated visitor.
       process.emitWarning(`the console's authorize function threw: ${String(error)}`, { code: 'WALRUS_CONSOLE' })
     }
     if (response.headersSent) return

@@ -6,7 +6,7 @@ export type ConsoleOptions = {
   port?: number | undefined
   /** The address to bind. There is no TLS, so use a tunnel for remote access. Default: `'127.0.0.1'`. */
   host?: string | undefined
-  /** Disables all actions, including those of commands. Default: false. */
+  /** Disables all actions, including those requested by `walrus` commands. Default: false. */
   readOnly?: boolean | undefined
   /** Host names to accept in addition to IP addresses and `localhost`. */
   allowedHosts?: readonly string[] | undefined
@@ -18,7 +18,7 @@ export type ConsoleOptions = {
 export interface ConsoleServer {
   /** The page's URL. It contains the token, so treat it as a password. */
   readonly url: string
-  /** The port that it listens on. */
+  /** The port that the console listens on. */
   readonly port: number
   /** Ends all requests, and stops listening. */
   close(): Promise<void>

@@ -16,7 +16,7 @@ export interface ConsoleNote {
   pid: number
   url: string
   readOnly: boolean
-  /** The inode of the lock file. It differs in a copy of the directory, where the note is therefore ignored. */
+  /** The inode of the lock file. A copy of the directory has a different inode, so the note is ignored there. */
   lock: string
 }
 
@@ -40,7 +40,7 @@ export async function announce(directory: string, url: string, readOnly: boolean
   return () =>
     oneByOne(async () => {
       live.delete(note)
-      // Another application may have replaced the note.
+      // Update the note only if it is still ours, because another application may have replaced it.
       if ((await readNote(directory))?.url === url) await updateNote(file).catch(() => {})
     })
 }
@@ -55,7 +55,7 @@ async function updateNote(file: string): Promise<void> {
   await rename(`${file}.tmp`, file)
 }
 
-/** Distinguishes a log's directory from its copies and restores. */
+/** Returns an id that distinguishes a log's directory from a copy of it or a restored version. */
 export const lockOf = (directory: string): Promise<string | undefined> =>
   stat(path.join(directory, LOCK_FILE), { bigint: true }).then(
     ({ ino }) => String(ino),
@@ -74,7 +74,7 @@ export async function readNote(directory: string): Promise<ConsoleNote | undefin
   }
 }
 
-/** Pings the application to detect a stall, since a real operation has no time limit. Rejects with `NOT_CONNECTED`. */
+/** Pings the application to detect a stall, since real operations have no time limit. Rejects with `NOT_CONNECTED` if there is no answer. */
 export async function requireAnswering(note: ConsoleNote, withinMs: number, signal: AbortSignal): Promise<void> {
   const late = new AbortController()
   const timer = setTimeout(() => late.abort(), withinMs)
@@ -90,7 +90,7 @@ export async function requireAnswering(note: ConsoleNote, withinMs: number, sign
   }
 }
 
-/** Rejects with `NOT_CONNECTED` if the console has not received the call, and with `UNKNOWN_OUTCOME` if it has not answered. */
+/** Rejects with `NOT_CONNECTED` if the console did not receive the call, and with `UNKNOWN_OUTCOME` if it received it but did not answer. */
 export async function callConsole(
   { url, pid }: ConsoleNote,
   name: string,

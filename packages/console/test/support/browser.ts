@@ -77,7 +77,7 @@ export async function act(within: Page | Locator, label: string, effect: string 
   await expect.poll(() => page.evaluate('window.done')).toContain(done)
 }
 
-/** Walks from the overview to the repair. Works on a local log or a cluster. */
+/** Clicks through the page from the overview to the repair of the invoice. Works on a local log or a cluster. */
 export async function repairMissingInvoice(page: Page, incident: Incident): Promise<void> {
   const { billing, released, pending, invoiced, reminded, settled } = incident
   const attention = page.getByRole('region', { name: 'Needs attention' })
@@ -100,7 +100,7 @@ export async function repairMissingInvoice(page: Page, incident: Incident): Prom
   await dialog.waitFor({ state: 'hidden' })
   expect([await pending(), await invoiced()]).toEqual([5, [1001, 1002]])
 
-  // The failing reminder may also succeed by itself from now on.
+  // After this fix, the failing reminder may also succeed on its own at any time.
   billing.fix()
   await act(row(page, 'By error', 'no tax rate'), 'Redrive', '3 dead letters will be delivered again', 'Redrove 3')
   await shows(page, '2 pending')

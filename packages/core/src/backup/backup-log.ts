@@ -35,9 +35,9 @@ export interface BackupOptions {
   /** Reads the copy back and checks every batch. */
   verify: boolean
   nowMs: number
-  /** The source's watermarks do not form a consistent cut, as on a cluster node. The backup stays marked as incomplete. */
+  /** Set if the source's watermarks do not form a consistent cut, as on a cluster node. The backup then stays marked as incomplete. */
   isPartial?: boolean
-  /** The source is a stopped node that has all partitions. The backup is usable, with a warning. */
+  /** Set if the source is a stopped node that has all partitions. The backup is then usable, but comes with a warning. */
   isOfStoppedNode?: boolean
   /** See `CutOptions`. */
   filesMax?: number
@@ -76,12 +76,12 @@ interface Planned {
   others: Map<string, Uint8Array>
 }
 
-/** A generous limit on the rounds of copying. Each copies only what the previous one missed, so two are nearly always enough. */
+/** A generous limit on the rounds of copying. Each round copies only what the previous one missed, so two are nearly always enough. */
 const ROUNDS_MAX = 32
 
 /**
- * Copies a consistent cut of a log (see `cutLog`). If a trim or compaction removes part of the cut first, it moves on to a later cut. A
- * complete backup in the target stays unchanged until the new one is complete. Any other target is written in place, and is marked as
+ * Copies a consistent cut of a log (see `cutLog`). If a trim or compaction removes part of the cut before it is copied, takes a later cut.
+ * A complete backup in the target stays unchanged until the new one is complete. Any other target is written in place, and is marked as
  * incomplete until it contains a complete cut.
  */
 export function* backupLog(options: BackupOptions): Generator<BackupProgress, BackupReport, undefined> {
@@ -159,7 +159,7 @@ function* copyCut(
     }
   }
   markIncomplete(fs, target)
-  // Opening the backup as a log leaves watermarks, which would hide the records copied now.
+  // If the backup was ever opened as a log, it has a watermarks file, which would hide the records that are copied now.
   removeIfExists(fs, path.join(target, WATERMARKS_FILE))
   let isComplete = true
   // Cursors are copied last, so that an interruption cannot leave a cursor past the end of its partition.
@@ -197,7 +197,7 @@ function* copyPartition(
     yield* backupPartition({ ...backup, fs: view.pinned.fs }, tally)
     return !view.pinned.isRewritten()
   } catch (error) {
-    // A mix of files from two generations of a segment looks like corruption.
+    // Tolerate apparent corruption here, because a mix of files from two generations of a segment looks corrupt.
     if (!isGone(error) && !(isWalrusError(error) && error.code === 'SEGMENT_CORRUPT')) throw error
   }
   // Copy the remaining files now, to shorten the next round. Real corruption throws here.
@@ -214,7 +214,7 @@ function finishNodeCopy({ fs, directory, target, nowMs }: BackupOptions, { topic
     const ends = partitions.map(({ readable }) => readable.offset)
     const folder = path.join(target, config.name)
     if (registry === undefined) registerClusterProducers(fs, folder, ends)
-    // The epochs are in the cluster's metadata, so a single entry covers all epochs up to now.
+    // The real epoch history is in the cluster's metadata, so write a single entry that covers all epochs up to now.
     const history = [{ id: config.createdMs, offset: 0, idLast: Math.max(config.createdMs, Math.floor(nowMs)) }]
     if (config.name !== CURSOR_TOPIC) saveHistory(fs, folder, topicHistoryOf(ends.map(() => history)))
   }
@@ -252,7 +252,7 @@ function requireEarlierBackups({ target }: BackupOptions, { config, partitions }
     try {
       requireEarlierBackup({ fs: view.pinned.fs, view, target: path.join(target, config.name, String(view.partition)) })
     } catch (error) {
-      // A segment was deleted during the check. The partition is checked again before it is written.
+      // Ignore a segment that was deleted during the check. The partition is checked again before it is written.
       if (systemErrorCode(error) !== 'ENOENT') throw error
     }
   }

@@ -92,7 +92,7 @@ export function requireEarlierBackup({ fs, view, target }: Pick<PartitionBackup,
   requireSameLog({ fs, view, target }, segmentBases(fs.list(target)), bases, first.offsetFirst)
 }
 
-/** Returns the source's first offset, and those of its segments that contain records to back up. */
+/** Returns the source's first offset, and the source segments that contain records to back up. */
 function liveSegments(
   fs: FileSystem,
   { directory, readable }: PartitionView,
@@ -212,7 +212,7 @@ function* copySealed(backup: PartitionBackup, base: number, tally: BackupTally):
     for (const name of filesOfSegment(fs.list(view.directory), base)) yield* copyCounted(backup, name, undefined, tally)
     const index = loadIndex(fs, stage, base)
     if (index !== undefined && isSegmentOf(fs, stage, index)) return
-    // A crash interrupted the segment's replacement. It is finished only when the log is next opened, which may not happen soon.
+    // A crash interrupted the segment's replacement, which will not finish until the log is next opened. Use the pending index instead.
     const pendingIndex = loadNextIndex(fs, view.directory, base)
     if (pendingIndex === undefined || !isSegmentOf(fs, stage, pendingIndex)) continue
     publishFile(fs, stage, indexFileName(base), encodeIndex(pendingIndex))
@@ -231,7 +231,7 @@ function moveIn(fs: FileSystem, stage: string, target: string, base: number): vo
     fs.syncDirectory(target)
     own = own.filter((name) => name !== indexFileName(base))
   } else if (isReplaced) {
-    // The source's segment is writable again, as after a repair. With the old index, the new records would look like corruption.
+    // The source's segment is writable again, as after a repair. Remove the old index, or the new records would look like corruption.
     fs.remove(path.join(target, indexFileName(base)))
     fs.syncDirectory(target)
   }
@@ -370,8 +370,8 @@ function requireSameLog(
     if (base >= view.readable.offset)
       throw anotherLog(target, `it has records from offset ${base} on, which are not in the log`)
     if (!inSource.includes(base)) {
-      // The source lacks this segment. Unless it was trimmed, the source has lost its tail and written different segments since, and one of
-      // those would overlap this one.
+      // The source lacks this segment. That is fine if it was trimmed. Otherwise the source lost its tail and has since written different
+      // segments, one of which would overlap this one.
       const place = inSource.findLastIndex((own) => own < base)
       const isTrimmed = place === -1 || inSource[place + 1] <= offsetFirst
       if (!isTrimmed) throw anotherLog(target, `its segment of offset ${base} is not in the log`)

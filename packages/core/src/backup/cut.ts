@@ -18,11 +18,11 @@ import type { FileSystem } from '../storage/file-system.js'
 import { lockHolder } from '../storage/lock-holder.js'
 import { type FileBudget, PinnedPartition } from './pinned-partition.js'
 
-// A cut is a consistent snapshot of the whole log: if it contains a record, it contains all that were acknowledged before that was written.
+// A cut is a consistent snapshot of the whole log: with each record, it contains every record acknowledged before that one was written.
 //
 // 1. Pin the files and first offsets. Any trim or compaction that they reflect depends only on records that are already acknowledged.
-// 2. Read the watermarks until two reads agree. A writer publishes its watermark before it acknowledges, and watermarks only rise,
-//    so all values were current at the same moment between the two reads.
+// 2. Read the watermarks until two reads agree. A writer publishes its watermark before it acknowledges, and watermarks only rise, so
+//    all values were current at the same moment between the two reads.
 // 3. Read the producer registries, which then include every producer that has records in the cut.
 // 4. Start over if a topic or a writer appeared or disappeared in the meantime.
 

@@ -63,7 +63,7 @@ export class PinnedPartition {
       if (copy !== undefined && fs.exists(path.join(copy, name))) this.#files.set(name, path.join(copy, name))
       else this.#hold(name)
     }
-    // Read the state after listing, because a trim updates it before deleting files. Keep a copy, as the file is overwritten in place.
+    // Read the state after listing, because a trim updates the state before deleting files. Copy it, as its file is overwritten in place.
     if (names.includes(STATE_FILE))
       this.#files.set(STATE_FILE, fileOf(readWholeFile(fs, path.join(directory, STATE_FILE))))
   }

@@ -127,7 +127,7 @@ export class StagedBackup implements FileSystem {
     if (this.#fs.exists(staged)) this.#fs.syncDirectory(staged)
   }
 
-  /** Directories are renamed only before removal, so the previous backup's files are not moved with them. */
+  /** Does not move the previous backup's files along with a directory. That is safe because a directory is renamed only to be removed. */
   rename(from: string, to: string): void {
     const fs = this.#fs
     const [stagedFrom, stagedTo] = [this.#staged(from)!, this.#staged(to)!]
@@ -159,7 +159,7 @@ export class StagedBackup implements FileSystem {
     removeIfExists(fs, path.join(this.#stage, BASE_FILE))
     fs.syncDirectory(this.#stage)
     this.#moveBeside(this.#stage, this.#target, NEXT_PREFIX)
-    // Opening the backup as a log creates this file. Remove it now, so that if it reappears, the backup has been opened since.
+    // Opening the backup as a log creates this file. Remove it now, so that finding it later proves that the backup has been opened since.
     removeIfExists(fs, path.join(this.#target, WATERMARKS_FILE))
     fs.syncDirectory(this.#target)
     publishFile(fs, this.#stage, READY_FILE, new Uint8Array())
@@ -187,7 +187,7 @@ export class StagedBackup implements FileSystem {
 export function finishStagedBackup(fs: FileSystem, target: string): void {
   const stage = path.join(target, STAGE_FOLDER)
   if (!fs.exists(path.join(stage, READY_FILE))) return
-  // If an earlier release has opened the backup as a log in the meantime, its writes must be kept.
+  // Skip the staged changes if an earlier release has opened the backup as a log in the meantime, because its writes must be kept.
   if (!fs.exists(path.join(target, WATERMARKS_FILE))) {
     if (!isIncomplete(fs, target)) markIncomplete(fs, target)
     for (const [staged, directory] of stagedDirectories(fs, stage, target)) applyChanges(fs, staged, directory)
@@ -231,7 +231,7 @@ function applyChanges(fs: FileSystem, staged: string, directory: string): void {
   for (const name of gone) fs.removeTree(path.join(directory, name))
   if (gone.length > 0) fs.syncDirectory(directory)
   for (const name of gone) fs.remove(path.join(staged, GONE_PREFIX + name))
-  // If a marker reappeared after a power failure, it would remove the new file of the same name.
+  // Sync the removals, because a marker that reappeared after a power failure would remove the new file of the same name.
   fs.syncDirectory(staged)
   for (const name of suffixesOf(fs, directory, NEXT_PREFIX))
     fs.rename(path.join(directory, NEXT_PREFIX + name), path.join(directory, name))
@@ -242,7 +242,7 @@ function moveFile(fs: FileSystem, from: string, to: string): void {
   try {
     fs.rename(from, to)
   } catch (error) {
-    // A topic or a partition of the backup is on another disk.
+    // `EXDEV` means that a topic or a partition of the backup is on another disk, so copy the file instead.
     if (systemErrorCode(error) !== 'EXDEV') throw error
     replaceByCopy(fs, from, to)
   }
@@ -254,7 +254,7 @@ function replaceByCopy(fs: FileSystem, from: string, to: string): void {
   fs.rename(to + TEMPORARY_SUFFIX, to)
 }
 
-/** The digest changes when the backup is opened for writing, or another release backs up into it. */
+/** A digest of the backup, which changes when the backup is opened for writing or another release writes a backup to the same place. */
 function digestOf(fs: FileSystem, target: string): Uint8Array {
   const hash = createHash('sha256')
   const watermarks = path.join(target, WATERMARKS_FILE)

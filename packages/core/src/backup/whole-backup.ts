@@ -15,7 +15,7 @@ const INCOMPLETE_TEXT = 'This backup is not one consistent cut. Run the backup a
 export const STAGE_FOLDER = '.next'
 export const READY_FILE = '.ready'
 
-/** Marks the copy of a stopped node's files, which is complete but may not be a consistent cut. */
+/** Marks a backup that was copied from a stopped node's files. Such a backup is complete, but may not be a consistent cut. */
 const STOPPED_NODE_FILE = '.stopped-node'
 
 export const stoppedNodeWarning = (directory: string): string =>

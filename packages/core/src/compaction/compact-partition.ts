@@ -119,7 +119,7 @@ function isDue(
   { nowMs, deleteGraceMs }: CompactionOptions,
 ): boolean {
   if (tombstonesDueMs <= nowMs) return true
-  // A due time more than one grace period away was stored while the clock was ahead.
+  // A due time more than one grace period away must have been stored while the clock was ahead, so do not wait for it.
   if (Number.isFinite(tombstonesDueMs) && tombstonesDueMs > nowMs + deleteGraceMs) return true
   let [clean, dirty] = [0, 0]
   for (const { baseOffset, dataBytes } of indexes) {
@@ -204,6 +204,6 @@ function rewriteBelow(
   pass.dueMs = Math.max(pass.dueMs, nowMs + deleteGraceMs * GRACE_SHARE_MIN)
   state.tombstonesDueMs = pass.dueMs
   publishFile(fs, directory, COMPACTION_STATE_FILE, encodeCompactionState(state))
-  // If this pass stopped short of `end`, another pass would too.
+  // If this pass stopped short of `end`, another pass would stop at the same place, so do not ask for one.
   return { ...pass, isMore: state.cleanedTo === end && end < endOf(indexes.at(-1)!) }
 }

@@ -21,7 +21,7 @@ import type { OpenFile, OpenStub } from '../storage/file-system.js'
 import type { BlockCodec } from './block-codec.js'
 import { type Compression, codecOf } from './codec.js'
 
-/** The fill byte for unreadable blocks. It fails both a batch's header check and its checksum. */
+/** The fill byte for unreadable blocks. A batch filled with this byte fails both its header check and its checksum. */
 const UNREADABLE = 0xff
 
 /** A damaged part of a compressed file's metadata, which is stored at both ends of the file. */
@@ -52,7 +52,7 @@ export class CompressedFile implements OpenFile {
     const { name, codec } = codecOf(head.codec)!
     this.#file = file
     this.head = head
-    // A stub's table is loaded lazily: it costs a request, and most callers never need it.
+    // Load a stub's table lazily, because loading it costs a request to the store and most callers never need it.
     if (file.stub === undefined) this.#table = readTable(file, head) ?? []
     this.compression = name
     this.#codec = codec
@@ -204,7 +204,7 @@ export class CompressedFile implements OpenFile {
     if (fileAt < this.#storedAt || fileAt + storedBytes > this.#storedAt + this.#storedBytes) {
       this.#stored ??= new Uint8Array(STORED_BYTES)
       let bytes = storedBytes
-      // Assume that the following blocks have the same compression ratio. Any excess serves the next call.
+      // Estimate how much to read by assuming that the following blocks compress equally well. The next call can use any excess.
       if (rawEnd > rawAt) {
         const ratio = storedBytes / (this.blockEnd(rawAt) - rawAt)
         const last = compressedHeadBytes(this.blockCount)

@@ -56,7 +56,7 @@ class WasmZstd implements Zstd {
     const module = this.#module
     module.HEAPU8.set(source, this.#sourceAt)
     const bytes = module._ZSTD_compress(this.#targetAt, this.#targetBytes, this.#sourceAt, source.length, LEVEL)
-    // When read as unsigned, an error code is far larger than any block size.
+    // Return the source if compression failed. Read as unsigned, an error code is far larger than any block size.
     return bytes >>> 0 > this.#targetBytes ? source : module.HEAPU8.subarray(this.#targetAt, this.#targetAt + bytes)
   }
 
@@ -72,7 +72,7 @@ class WasmZstd implements Zstd {
 
   decompressUpTo(frames: Uint8Array, bytesMax: number): ZstdContent {
     const module = this.#module
-    // Untouched pages use no physical memory.
+    // Allocating the maximum size is cheap, because untouched pages use no physical memory.
     const sourceAt = module._malloc(frames.length + bytesMax)
     if (sourceAt === 0) return 'too-large'
     const targetAt = sourceAt + frames.length
@@ -163,6 +163,6 @@ export const zstd: BlockCodec = {
   decompress: (stored, target) => codec().decompress(stored, target),
 }
 
-/** Decompresses frames that need not state their length, such as those of Kafka's clients. */
+/** Decompresses frames that may not state their uncompressed length, such as those from Kafka clients. */
 export const decompressZstd = (frames: Uint8Array, bytesMax: number): ZstdContent =>
   codec().decompressUpTo(frames, bytesMax)

@@ -24,7 +24,7 @@ export interface Share extends Holding {
   marks?: CursorMarks | undefined
   /** The member must release the partition as soon as none of its records is in flight. */
   isRevoked: boolean
-  /** The partition is revoked because the group is paused, so no more records may be started. Older clients ignore this. */
+  /** Set if the partition is revoked because the group is paused. The member must then start no more records. Older clients ignore this. */
   isPaused?: true
 }
 
@@ -86,7 +86,7 @@ export class ConsumerGroup<Member extends GroupStart> {
   readonly #inOrder = inOrder()
   /** The number of unfinished actions in `#inOrder`. */
   #pending = 0
-  /** Set while a change is in progress: it has verified that no partition is owned, but its cursors are not in the table yet. */
+  /** Set from the moment a change has verified that no partition is owned until its cursors are in the table. */
   #isChanging = false
   /** The error of the last attempt to grant partitions. The grants are retried when a member asks for its assignment. */
   #failure: unknown
@@ -105,7 +105,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (this.#assignment !== undefined) this.#advanceLater()
   }
 
-  /** Resolves once the member has been granted its part of the free partitions. */
+  /** Adds a member. Resolves once the member has been granted its share of the free partitions. */
   join(number: number, member: Member): Promise<void> {
     return this.#run(async () => {
       await this.#options.log.catchUp()
@@ -195,7 +195,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (!this.#assignment!.isVacant) throw groupIsFinishing(this.#options.key)
   }
 
-  /** Accepts an offset that was trimmed after the caller chose it. The next grant reports the trim. */
+  /** Rejects offsets beyond the end. An offset that was trimmed after the caller chose it is accepted, and the next grant reports the trim. */
   async #requireOffsets({ cursors }: GroupChange): Promise<void> {
     const checks = cursors.map(async ({ partition, offset }) => {
       if (offset === null) return
@@ -243,14 +243,14 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (released.length > 0) this.#advanceLater()
   }
 
-  /** The member has left or died. All of its commits are in the cursor log. */
+  /** Removes a member that has left or died. All of its commits must already be in the cursor log. */
   leave(number: number): void {
     if (!this.members.delete(number)) return
     this.#assignment?.leave(number)
     this.#advanceLater()
   }
 
-  /** The topic was deleted, or another coordinator has taken over the group. */
+  /** Ends the group, because its topic was deleted or another coordinator has taken it over. */
   end(error: WalrusError): void {
     this.#end = error
     for (const [number, member] of this.members) this.#options.notify(member, number)
@@ -267,7 +267,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (assignment === undefined) return
     if (assignment.isPaused !== this.#isPaused) {
       assignment.isPaused = this.#isPaused
-      // A partition that was already revoked is not revoked again.
+      // Notify members whose partitions are already revoked, because no new revocation will tell them about the change.
       for (const member of this.members.keys())
         if (assignment.held(member).some(({ isRevoked }) => isRevoked)) this.#notify(member)
     }
@@ -306,7 +306,7 @@ export class ConsumerGroup<Member extends GroupStart> {
       const { first, next } = await endsOf(partition)
       const { offset, move } = placeCursor(from, first, next)
       if (move !== undefined && known !== undefined) onMoved(partition, from, offset, move)
-      // Records that `each` had handled beyond the cursor may be lost too.
+      // Also report a loss if `each` had handled records beyond the cursor, and the log no longer has them.
       else if (known !== undefined && cursorEnd(known) > next) onMoved(partition, cursorEnd(known), next, 'data-loss')
       return { ...key, partition, generation, ...cursorWithin({ offset, marks: known?.marks }, first, next) }
     })

@@ -33,12 +33,12 @@ interface Watch {
 export class CrashGuard<Item> {
   readonly #watchedCalls: number
   readonly #watches = new Map<OpenRecords<Item>, Watch>()
-  /** Partitions that this consumer lost while it was alive. The marks that it left there do not indicate a crash. */
+  /** Partitions that this consumer lost while it was still running. The marks that it left in their cursors do not indicate a crash. */
   readonly #lost = new Set<number>()
   /** A record that was taken from the queues, and starts before any other. */
   #next: Delivery<Item> | undefined
   #alone: Delivery<Item> | undefined
-  /** The partition whose durable cursor may still have a mark that was removed. */
+  /** The partition in which a mark was removed in memory, but may still be in the durable cursor. */
   #unmarked: OpenRecords<Item> | undefined
   /** See `suspect`. */
   #suspect: Delivery<Item> | undefined
@@ -165,7 +165,7 @@ export class CrashGuard<Item> {
     this.#watches.delete(open)
   }
 
-  /** The partition now belongs to another member. */
+  /** Call when the partition has been given to another member. */
   revoke(open: OpenRecords<Item>): void {
     if (this.#alone?.of === open || this.#unmarked === open) {
       this.#lost.add(open.partition)

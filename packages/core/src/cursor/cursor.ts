@@ -30,7 +30,7 @@ export interface CursorEntry extends CursorKey, Cursor {
   data?: Uint8Array
 }
 
-/** This group's cursors in a dead-letter topic record which letters were redriven or discarded. */
+/** The group whose cursors in a dead-letter topic keep track of which letters were redriven or discarded. */
 export const REDRIVE_GROUP = 'walrus-redrive'
 
 const DATA_KINDS = { record: 0, claim: 1, usage: 2, pause: 3 }
@@ -43,7 +43,7 @@ export const groupDataKey = (group: string, kind: keyof typeof DATA_KINDS): Curs
   partition: DATA_KINDS[kind],
 })
 
-/** Builds a group data entry, or a tombstone for null. Only the coordinator writes these, so the latest wins without a generation. */
+/** Builds a group data entry, or a tombstone if the data is null. Only the coordinator writes such entries, so they need no generation. */
 export function groupDataEntry(
   group: string,
   kind: keyof typeof DATA_KINDS,
@@ -52,7 +52,7 @@ export function groupDataEntry(
   return { ...groupDataKey(group, kind), offset: 0, generation: 0, ...(data === null ? { isDeleted: true } : { data }) }
 }
 
-/** The key of a group's pause state in one topic. Its group id combines the group and topic names. The entry has data while paused. */
+/** The key of a group's pause state in one topic. Its group id combines the group and topic names. The entry has data only during a pause. */
 export const pauseKey = (key: Omit<CursorKey, 'partition'>): CursorKey => groupDataKey(groupKeyText(key), 'pause')
 
 export const isPaused = (table: CursorTable, key: Omit<CursorKey, 'partition'>): boolean =>

@@ -1,10 +1,10 @@
 /** A draining partition starts no new calls for at least this long, which gives ordinary calls time to finish. */
 export const DRAIN_HALT_MS = 1000
-/** Later halts last this many times the mean call duration. That covers 98 % of calls if durations are exponentially distributed. */
+/** The length of later halts, as a multiple of the mean call duration. It covers 98 % of calls if durations are exponentially distributed. */
 const HALT_CALLS = 4
 
 /**
- * Before a partition moves, brings it to a point at which no call is running, without letting a long call block the other keys. Pure.
+ * Drains a partition before it moves: reaches a moment when no call is running, without letting a long call block other keys. Pure.
  *
  *   halted: no call starts ──the halt expires──▶ resumed: calls start
  *        ▲                                            │

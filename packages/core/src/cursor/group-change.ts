@@ -46,13 +46,13 @@ export function changedCursors(table: CursorTable, change: GroupChange): Omit<Cu
   const existing = [...table.entries()].filter(
     (entry) => !entry.isDeleted && entry.group === group && entry.topic === topic && entry.createdMs === createdMs,
   )
-  // A reset must not create a group. Partitions that the reset omits would look newly added, so `from` would not apply to them.
+  // A reset must not create a group, or the partitions that it omits would look newly added, and `from` would not apply to them.
   if (existing.length === 0 && cursors.some(({ offset }) => offset !== null)) throw unknownGroup(change)
   if (isWhole && existing.some(({ partition }) => !named.has(partition))) throw changedConcurrently(change)
   const entries = cursors.map(({ partition, generation, offset }) => {
     const key = { group, topic, createdMs, partition }
     const known = table.get(key)
-    // An earlier attempt may have succeeded although its reply was lost. Repeating it is harmless.
+    // Accept a change that is already in effect, because an earlier attempt may have succeeded although its reply was lost.
     const isApplied = (known?.offset ?? null) === offset && known?.marks === undefined
     if ((known?.generation ?? null) !== generation && !isApplied) throw changedConcurrently(change)
     const cursor = offset === null ? { offset: 0, isDeleted: true } : { offset }

@@ -27,9 +27,9 @@ export interface GroupCursors extends Omit<CursorKey, 'partition'> {
 
 /** Identifies the consumer that a member represents. Older clients and Kafka clients do not send it. */
 export interface MemberIdentity {
-  /** The name of the host that it runs on. */
+  /** The name of the host that the consumer runs on. */
   host?: string | undefined
-  /** Its process id. */
+  /** The consumer's process id. */
   pid?: number | undefined
   /** The consumer's `name` option. */
   name?: string | undefined
@@ -42,7 +42,7 @@ export const MEMBER_NAME_MAX = 255
 export interface Assignment extends MemberIdentity {
   /** The member's number in its group. */
   id: number
-  /** The partitions that it reads. */
+  /** The partitions that the member reads. */
   partitions: number[]
 }
 
