@@ -60,7 +60,7 @@ export function commandFile(packageName, commandName = packageName) {
  */
 async function runStep(file, commandArguments, options, interruptMessage) {
   const { status, isStopped } = await runChild(file, commandArguments, options)
-  // The step may exit because of the signal before this process receives it.
+  // Check the exit code too, because the signal may end the child before this process receives it.
   if (isStopped || status === EXIT_INTERRUPTED) {
     process.stderr.write(interruptMessage)
     process.exit(EXIT_INTERRUPTED)
@@ -93,7 +93,7 @@ export async function install() {
   const stamp = installStamp()
   if (existsSync(stampFile) && readFileSync(stampFile, 'utf8') === stamp) return
   process.stderr.write(`Installing dependencies with ${packageManager}\n`)
-  // An interrupted install leaves the tree in an unknown state.
+  // Remove the stamp first, because an interrupted install leaves the tree in an unknown state.
   rmSync(stampFile, { force: true })
   const status = await runStep(
     'npx',
@@ -128,7 +128,7 @@ export function removeStaleOutput(folders = packageFolders()) {
       if (isLost) rmSync(join(dist, BUILD_INFO), { force: true })
     }
     for (const entry of readdirSync(dist, { recursive: true, encoding: 'utf8' })) {
-      // Bundles have no source files of their own; bundle.mjs removes the stale ones.
+      // Skip the bundles: they have no source files of their own, and bundle.mjs removes the stale ones.
       if (dirname(entry) === SHARED_FOLDER) continue
       const source = entry.replace(/(\.d\.ts|(\.bundle)?\.js)(\.map)?$/, '')
       if (source !== entry && !existsSync(join(folder, 'src', `${source}.ts`))) rmSync(join(dist, entry))

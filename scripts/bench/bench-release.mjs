@@ -9,7 +9,7 @@ import { RATIO_MIN, Ratios } from './release-ratios.mjs'
 
 const PLACES = ['host', 'cluster']
 const WARM_UP_ROUNDS = 2
-/** A workload that seems slow is measured in this many sets of processes, because identical processes can differ in speed by a third. */
+/** The total number of process sets used to measure a workload that seems slow. Identical processes can differ in speed by a third. */
 const SETS_IF_SLOW = 3
 
 const { values, positionals } = readOptions(

@@ -18,7 +18,7 @@ const KEYS = 1_000
 const CALLERS = 500
 const VALUE = new Uint8Array(100)
 const CLOCK_STEP_MS = 0.005
-/** Timers with at least this delay do periodic work, such as publishing statistics. They are disabled, as only slow machines would run them. */
+/** Timers with at least this delay are disabled. They do periodic work, such as publishing statistics, and would fire only on slow machines. */
 const PERIODIC_MS = 100
 const NEVER_MS = 2 ** 30
 
@@ -132,7 +132,7 @@ const workloads = {
     await fill()
     const counters = await openCounters()
     return async () => {
-      // Polling the statistics would add to the counts, especially on a slow disk.
+      // Wait for a callback instead of polling the statistics, which would add to the counts, especially on a slow disk.
       const delivered = new Promise((resolve) => {
         let left = OPERATIONS
         onApplied = () => --left === 0 && resolve(undefined)
@@ -181,7 +181,7 @@ await run()
 await takeCalls()
 const bytes = await allocatedBytes(run)
 const calls = await takeCalls()
-// Install these counters last, because counting allocates.
+// Install these counters last, because they allocate memory themselves.
 for (const method of ['get', 'has', 'set', 'delete']) countCalls(Map.prototype, method, 'lookups')
 for (const method of ['has', 'add', 'delete']) countCalls(Set.prototype, method, 'lookups')
 countCalls(Date, 'now', 'clockReads')

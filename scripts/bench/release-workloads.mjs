@@ -100,7 +100,7 @@ async function addLogWorkloads(walrus) {
         for await (const batch of source.read()) for (const { value } of batch) if (value >= 0) records++
       return records
     })
-  // `each` and entities were added in the same release.
+  // Skip releases without entities. They also lack `each`, which was added at the same time.
   if (!('entities' in walrus)) return
   workloads['each'] = () =>
     rateOf(async () => {

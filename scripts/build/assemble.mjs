@@ -6,7 +6,7 @@ import { dirname, join, posix } from 'node:path'
 /** The code to ship. For core and actors, only the bundles and the few files that threads load separately are needed. */
 const PROGRAM =
   /^(core\/index\.bundle|actors\/(bundle\/.+|.+\.bundle|runtime\/threads\/(typescript-.+|start-thread|thread-flags))|(ingest|store|kafka|cluster|console|command)\/.+)\.js$|^console\/bundle\/page\.css$/
-/** The declarations to ship. The command has none; kafka, cluster and console ship only those of their public API. */
+/** The type declarations to ship. The command package has none; kafka, cluster and console ship only those of their public API. */
 const TYPES =
   /^((core|actors|ingest)\/.+|kafka\/(index|embedded\/(listen-kafka|options))|console\/(index|schema|records\/(find|filter|search|search\.scan|shown)|server\/(handler|listen-types))|cluster\/(index|ingest|schema|client\/cluster(-options)?))\.d\.ts$/
 /** @type {Record<string, string>} */
@@ -63,12 +63,12 @@ else {
 function tracedFiles(files) {
   const own = files.filter((file) => PROGRAM.test(file) && !file.includes('command/')).map((file) => `./${file}`)
   const required = ['piscina', 'lz4-wasm-nodejs', '@bokuweb/zstd-wasm', '@node-rs/crc32']
-  // Bundlers do not follow `require.resolve`, so they never encounter a native addon.
+  // Use `require.resolve`, which bundlers do not follow, so that they never try to bundle a native addon.
   const lines = [...own, ...required].map((name) => `require.resolve('${name}')`)
   return `${[...lines, ...ADDONS].join('\n')}\n`
 }
 
-/** Tracers do not evaluate `process.platform`. */
+/** The addons of all platforms are listed, because tracers do not evaluate `process.platform`. */
 const ADDONS = ['linux', 'darwin', 'win32']
   .flatMap((platform) => [`${platform}-x64`, `${platform}-arm64`])
   .flatMap((build) => [

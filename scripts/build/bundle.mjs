@@ -171,7 +171,7 @@ async function bundleActors(rolldown, packages) {
     input: inputs,
     platform: 'node',
     external: (id) => !SAME_PACKAGE.test(id),
-    // Otherwise one thread could import shared code from another thread's entry, which would run that entry.
+    // Without this setting, one thread could import shared code from another thread's entry point, and thereby run that entry point.
     preserveEntrySignatures: 'strict',
     plugins: [keepModuleUrls(folder, join(packages, 'core/dist'), inputs)],
     logLevel: 'warn',

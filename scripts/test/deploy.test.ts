@@ -36,7 +36,7 @@ it.skipIf(process.platform === 'win32')(
   },
 )
 
-it('alerts are defined for one missing node, and for all nodes missing from DNS', () => {
+it('there are alerts for when one node is missing, and for when no node can be found in DNS', () => {
   expect(read('alerts.yaml')).toMatch(/expr: .*walrus_members_missing\) > 0/)
   expect(read('alerts.yaml')).toMatch(/expr: absent\(up\{job="walrus"\}\)/)
 })

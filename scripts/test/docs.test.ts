@@ -25,7 +25,7 @@ it('every link in the docs points to an existing file and heading', () => {
   expect(pages.flatMap(deadLinksOf)).toEqual([])
 })
 
-it('every path in ARCHITECTURE.md matches exactly one file, or a folder', () => {
+it('every path in ARCHITECTURE.md refers to a folder or to exactly one file', () => {
   const sources = [
     'packages/core/src',
     'packages/actors/src',

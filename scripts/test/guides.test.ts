@@ -45,7 +45,7 @@ it.each(['README.md', ...guides.map((name) => `docs/guide/${name}`)])(
   },
 )
 
-it('code that could connect to a node outside the test is not run', () => {
+it("a guide's code is not run if it could connect to a node outside the test", () => {
   const own = ['127.0.0.1:40001', '127.0.0.1:40002', '127.0.0.1:40003']
   expect(withAddresses("Cluster.connect(['127.0.0.1:8083'])", own)).toBe("Cluster.connect(['127.0.0.1:40003'])")
   expect(() => withAddresses("Cluster.connect(['localhost:8081'])", own)).toThrow('not run')
@@ -54,11 +54,11 @@ it('code that could connect to a node outside the test is not run', () => {
   expect(() => withAddresses('Cluster.join({ nodeId: 4 })', own)).toThrow('not run')
 })
 
-it('code that could connect to an object store outside the test is not run', () => {
+it("a guide's code is not run if it could connect to an object store outside the test", () => {
   expect(() => withStore("Walrus.open('s3://bucket/shop')", undefined)).toThrow('not run')
 })
 
-/** Prefixes each commented print with a unique tag, so that the order of output across threads does not matter. */
+/** Adds a unique tag to each `console.log` that has an expected-output comment, so that the order of output across threads does not matter. */
 function tagPrints(page: string): { text: string; expected: Record<string, string[]> } {
   const expected: Record<string, string[]> = {}
   const text = page.replace(CODE_BLOCK, (block) =>
@@ -90,7 +90,7 @@ async function startCluster(): Promise<string[]> {
   return nodes.addresses()
 }
 
-/** A developer's own cluster may listen at the addresses that the pages name, and `Cluster.join` would bind fixed ports. */
+/** Swaps in the test's node addresses. Throws if the code could still reach a developer's own cluster, or bind fixed ports with `Cluster.join`. */
 function withAddresses(code: string, addresses: string[]): string {
   const replaced = code.replace(NODE_ADDRESS, (address, id: string) => addresses[Number(id) - 1] ?? address)
   const forbidden = addresses.length === 0 ? /\b808[1-3]\b|Cluster\.(join|connect)\(/ : /\b808[1-3]\b|Cluster\.join\(/
@@ -99,7 +99,7 @@ function withAddresses(code: string, addresses: string[]): string {
   return replaced
 }
 
-/** Without the test's endpoint, an s3:// URL would go to AWS. */
+/** Swaps in the test's store URL. Throws if the code needs a store and the test has none, because an s3:// URL would then go to AWS. */
 function withStore(code: string, store: TestStore | undefined): string {
   if (store !== undefined) return code.replaceAll('s3://bucket/shop', store.options.url)
   if (code.includes('s3://')) throw new Error('the page was not run, because it could reach a store outside the test')

@@ -33,13 +33,13 @@ it.each([
   "const load = () => import('../high/a.js')",
   'const load = () => import(`../high/a.js`)',
   "type A = typeof import('../high/a.js')",
-])('an upward import is reported with its line: %s', (text) => {
+])('an import from a higher layer is reported with its line number: %s', (text) => {
   expect(problemsOf('low/a', `// ${'…'.repeat(50)}\n${text}\n\n\n`)).toEqual([
     "packages/app/src/low/a.ts:2: '../high/a.js' is in a higher layer; see scripts/import-rules.mjs",
   ])
 })
 
-it('comments, strings and computed specifiers are not imports', () => {
+it('comments, strings and computed specifiers are not counted as imports', () => {
   const text = `// import '../high/a.js'\nconst text = "import('../high/a.js')"\nawait import(text)`
   expect(problemsOf('low/a', text)).toEqual([])
 })
@@ -72,7 +72,7 @@ it.each([
   expect(problemsOf(file, `import '${specifier}'`)).toEqual([expect.stringContaining(reason)])
 })
 
-it('a row cannot permit an upward import', () => {
+it('a row in the table cannot permit an import from a higher layer', () => {
   const rules = { ...RULES, app: { ...RULES.app, low: 'high @upper' } }
   const sources = { ...SOURCES, 'packages/app/src/low/a.ts': "import '../high/a.js'\nimport '@walrus-log/upper'" }
   expect(importProblems(rules, sources)).toHaveLength(2)

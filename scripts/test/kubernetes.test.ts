@@ -27,7 +27,7 @@ describe.skipIf(process.platform === 'win32')('a pod', () => {
     expect(pod('walrus-2', 'node-3')().stdout).toMatch(/--node-id 3 .* --join walrus-0\./)
   })
 
-  it('starts as a new node on an empty volume, and does not create a cluster', () => {
+  it('starts as a new node if its volume is empty, and does not create a cluster', () => {
     expect(pod('walrus-0')().stdout).toMatch(/--node-id \d{4,6} .* --join walrus-1\./)
   })
 

@@ -45,7 +45,7 @@ beforeAll(() => {
 afterAll(() => rmSync(app, { recursive: true, force: true }))
 
 it.each(['dependencies', 'optionalDependencies'])(
-  "the package's %s are the union of those of the workspace packages",
+  "the published package's %s are the union of the workspace packages' lists",
   (kind) => {
     const all = packageFolders()
       .filter((folder) => dirname(folder) === join(root, 'packages'))

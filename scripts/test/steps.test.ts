@@ -16,7 +16,7 @@ const targets: [string, (pid: number) => void][] = [
 /** Runs a script that starts the waiting step, and interrupts it during that step. */
 async function interruptScript(script: string, interrupt: (pid: number) => void) {
   const child = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: 'pipe', detached: true })
-  // The step would wait forever if the interrupt did not reach it.
+  // Kill the process group afterwards, because the step would wait forever if the interrupt failed to reach it.
   onTestFinished(() => {
     try {
       process.kill(-child.pid!, 'SIGKILL')
@@ -33,7 +33,7 @@ async function interruptScript(script: string, interrupt: (pid: number) => void)
 
 // A signal to the process group also reaches the step directly, so the script may see the step exit before its own signal arrives.
 it.each(targets)(
-  'interrupting %s during a step ends the step and the script, and no further step runs',
+  'sending SIGINT to %s during a step ends both the step and the script, and no further step runs',
   async (_, interrupt) => {
     const script = `
     import { runNode } from ${JSON.stringify(prepareUrl)}
@@ -49,7 +49,7 @@ it.each(targets)(
 )
 
 it.each(targets)(
-  'interrupting %s before the program handles signals prints the fallback message',
+  'sending SIGINT to %s prints the fallback message if the program has no signal handlers yet',
   async (_, interrupt) => {
     const script = `
     import { runCommand } from ${JSON.stringify(runCommandUrl)}

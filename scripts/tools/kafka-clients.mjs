@@ -56,7 +56,7 @@ function sourcesIn(folder, pattern) {
 /** kcat comes from the system's packages. @param {string[]} args @returns {Command} */
 export function kcat(args) {
   run('kcat', ['-V'])
-  // Otherwise kcat reads the user's configuration file, which may point to other brokers.
+  // Without this variable, kcat reads the user's configuration file, which may point to other brokers.
   return { file: 'kcat', args, env: { KCAT_CONFIG: os.devNull } }
 }
 

@@ -84,7 +84,7 @@ async function startServers(nodes) {
 try {
   const nodes = Number(values.nodes)
   const env = {
-    // Inherited KGO_ variables could point to other brokers.
+    // Drop inherited KGO_ variables, because they could point to other brokers.
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('KGO_'))),
     KGO_SEEDS: await startServers(nodes),
     KGO_TEST_RF: String(Math.min(Math.max(nodes, 1), 3)),

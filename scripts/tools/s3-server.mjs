@@ -74,7 +74,7 @@ export async function startS3Server({ parent = os.tmpdir() } = {}) {
   const ended = new Promise((resolve) => {
     child.once('error', resolve).once('exit', (code, signal) => resolve(`it exited with ${code ?? signal}`))
   }).then((reason) => (end = String(reason)))
-  // No flag can change the location of these sockets.
+  // SeaweedFS always puts these sockets in /tmp, so they have to be removed separately.
   const leftovers = [directory, ...parts.map(({ name, grpc }) => `/tmp/seaweedfs-${name}-grpc-${grpc}.sock`)]
   const kill = () => {
     // Kill the server, because a shutdown after SIGTERM takes many seconds.

@@ -1,4 +1,4 @@
-// The layout of an input: its format, header and CSV dialect. detect/ decides it once, and every reader follows it.
+// The layout of an input: its format, header and CSV dialect. The code in detect/ determines the layout once, and all readers use it.
 
 import type { Codec } from '@walrus-log/core'
 import type { Format } from './format.js'

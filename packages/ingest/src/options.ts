@@ -15,7 +15,7 @@ const durability = z.union([
 export interface TlsOptions {
   /** The CAs to trust. */
   ca?: string | Uint8Array | undefined
-  /** A client certificate. Its common name must name a token, and the client gets that token's permissions. */
+  /** A client certificate. Its common name must be the name of a token, and the client gets that token's permissions. */
   cert?: string | Uint8Array | undefined
   /** The private key of `cert`. */
   key?: string | Uint8Array | undefined

@@ -6,7 +6,7 @@ export interface Source {
   read(space: Uint8Array): Promise<number>
   /** Returns up to `bytesMax` bytes without consuming them. Each call returns more bytes than the last, until the input ends. */
   peek(bytesMax: number): Promise<{ bytes: Buffer; isEnd: boolean }>
-  /** The number of bytes by which the input was shorter than expected. Valid once the input has ended. */
+  /** How many bytes shorter than expected the input was. Valid once the input has ended. */
   readonly missingBytes: number
   close(): Promise<void>
 }

@@ -20,7 +20,7 @@ function timeOf(path: string): number {
 /** The length of a short date, such as `240131`. */
 const DIGITS_OF_DATE = 6
 
-/** Sorts each log's files from oldest to newest, because a shell lists `app.log` before `app.log.1`. Other files stay in place. */
+/** Sorts each log's files from oldest to newest (a shell lists `app.log` before the older `app.log.1`). Other files stay in place. */
 export function inOrderOfTime<File extends { path: string | null }>(files: readonly File[]): File[] {
   const logs = new Map<string, File[]>()
   const partsOf = ({ path }: File): File[] => {

@@ -6,7 +6,7 @@ import { PeekingSource } from './peeking-source.js'
 
 /** Reads a named pipe as a non-blocking socket. A blocking read cannot be cancelled, and would even prevent the process from exiting. */
 export async function openStream(path: string): Promise<Readable> {
-  // Outside Linux, a non-blocking read reports EOF on a pipe that has no writer yet.
+  // Except on Linux, a non-blocking read reports EOF on a pipe that has no writer yet.
   if (process.platform !== 'linux' || !(await stat(path)).isFIFO()) return createReadStream(path)
   const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
   return new Socket({ fd, readable: true, writable: false })

@@ -33,7 +33,7 @@ describe('lines', () => {
     expect(cutAndParse('', { format: 'lines' }).values).toEqual([])
   })
 
-  it('stay in one chunk whether or not the input ends with a newline', () => {
+  it('of a short input stay in one chunk, whether or not the input ends with a newline', () => {
     for (const end of ['', '\n']) {
       const { chunksCount, position } = cutAndParse(`one\ntwo\nthree${end}`, { format: 'lines', chunkBytes: 64 })
       expect([chunksCount, position.line]).toEqual([1, 3])
@@ -42,7 +42,7 @@ describe('lines', () => {
     expect([chunksCount, values]).toEqual([1, ['{"a":1}', '{"a":2}']])
   })
 
-  it('lose a CRLF ending but keep other carriage returns, and are skipped if empty', () => {
+  it('are stripped of a CRLF ending but not of other carriage returns, and are skipped if empty', () => {
     const { values } = cutAndParse('one\r\n\r\n two \n\n\rthree\r\r\n', { format: 'lines' })
     expect(values).toEqual(['one', ' two ', '\rthree\r'])
   })

@@ -54,9 +54,12 @@ describe('an invalid CSV row', () => {
 })
 
 describe('a CSV header', () => {
-  it.each([['a,"b\n1,2', 'line 1 has a quote that is not closed']])('is rejected if it is %j', (source, reason) => {
-    expect(() => cutAndParse(source, { format: 'csv' })).toThrow(reason)
-  })
+  it.each([['a,"b\n1,2', 'line 1 has a quote that is not closed']])(
+    'is rejected if it has an unclosed quote, as in %j',
+    (source, reason) => {
+      expect(() => cutAndParse(source, { format: 'csv' })).toThrow(reason)
+    },
+  )
 
   it('must include the key column', () => {
     expect(() => cutAndParse('a,b\n1,2', { format: 'csv', keyField: 'c' })).toThrow(
@@ -106,7 +109,7 @@ describe('rejected records', () => {
     expect(rejects.described[5]).toEqual({ line: 5, reason: 'bad' })
   })
 
-  it('are described in one line without control characters', () => {
+  it('are each described in a single line, without control characters', () => {
     expect(oneLine('a\nb\x1b[2J\x7f\x9b')).toBe('a\\u000ab\\u001b[2J\\u007f\\u009b')
     expect(oneLine('x'.repeat(1000))).toHaveLength(200)
   })

@@ -39,12 +39,12 @@ describe('a tally', () => {
 describe('checksums', () => {
   const [one, two] = [Buffer.from('one'), Buffer.from('two')].map((value) => recordHash(value, null))
 
-  it('detect reordered records in a chain, and changed values in a content check', () => {
+  it('reveal both reordered records (through the chain) and changed values (through the content check)', () => {
     expect(chainNext(chainNext(0, one), two)).not.toBe(chainNext(chainNext(0, two), one))
     expect(isSameContent({ records: 1, bytes: 3, sum: one }, { records: 1, bytes: 3, sum: two })).toBe(false)
   })
 
-  it('cover the key, and distinguish an empty key from none', () => {
+  it('include the key, and distinguish an empty key from a missing one', () => {
     const value = Buffer.from('value')
     const hashes = [null, '', 'key', 'kez'].map((key) => recordHash(value, key))
     expect(new Set(hashes).size).toBe(4)
@@ -76,7 +76,7 @@ describe('a packer', () => {
     }
   })
 
-  it('scans each byte once, however many records a line has', () => {
+  it('scans each byte only once, even if one line contains many records', () => {
     const bytes = new Uint8Array(1000)
     const scanned: number[] = []
     const watched = Object.assign(bytes, {
@@ -91,7 +91,7 @@ describe('a packer', () => {
     expect(scanned.reduce((sum, count) => sum + count, 0)).toBe(1000)
   })
 
-  it('assigns records without a key to the given stream', () => {
+  it('uses the given stream for records that have no key', () => {
     const packer = new Packer(Buffer.from('a'), { partitions: 3, stream: 2 })
     packer.add({ value: Buffer.from('a'), key: undefined, position: 0 })
     expect(packer.build()).toMatchObject([{ stream: 2, keys: [] }])

@@ -45,7 +45,7 @@ it('a sender appends nothing after a write fails on a full disk, so that a later
 
   fillDisk()
   const sending = async () => {
-    // Send many times a lane's capacity, so that most records are sent after the disk has space again.
+    // Send far more than a lane can hold, so that most records are sent after the disk has space again.
     for (let number = 1; number < 10_000; number++) await send(number)
     await sender.flush()
   }

@@ -42,7 +42,7 @@ it("if the log has lost its tail, a resumed run looks for its records starting a
   expect([900, 901].map((begin) => resumption.isWhole([begin]))).toEqual([true, false])
 })
 
-it('records that a resumed run reads from a rotated copy are remembered by later runs', async () => {
+it('later runs know which records a resumed run has ingested from a rotated copy of a log', async () => {
   const { write, open } = setUp()
   write('app.log', '"day 1, line 1"\n"day 1, line 2"\n"day 1, line 3"\n')
   const interrupted = await open(['app.log'])
@@ -101,7 +101,7 @@ describe('a killed run over several files', () => {
   })
 })
 
-it('splitting and rejoining sequence ranges restores the original ranges', () => {
+it('sequence ranges are unchanged after being split and rejoined', () => {
   const ranges = [0, 3, 5, 9]
   for (let count = 0; count <= 7; count++) {
     const [taken, left] = split(ranges, count)

@@ -57,14 +57,14 @@ export interface StoredBatches {
   readonly region: Region
   readonly from: number
   readonly to: number
-  /** The offset for the next read. It is above the requested offset, unless that was the end. */
+  /** The offset for the next read. It is greater than the requested offset, unless the read began at the end of the partition. */
   readonly next: number
 }
 
 export interface PartitionFiles {
   readonly fs: FileSystem
   readonly directory: string
-  /** The offsets that are known to have had no record. Covers the removed segments before `base`. */
+  /** The offsets in the removed segments before `base` that are known never to have held a record. */
   emptyOffsets?(base: number): ReadonlySet<number>
 }
 
@@ -124,11 +124,11 @@ export interface Backend {
 
   /** Resolves once this broker's lookups reflect all topic changes made before the call. */
   refresh(): Promise<void>
-  /** Excludes hidden topics such as `__cursors`, as do `topic` and `topicById`. Lookups never create a topic. */
+  /** Lists the topics. Like `topic` and `topicById`, it excludes hidden topics such as `__cursors`. Lookups never create a topic. */
   topics(): readonly BackendTopic[]
   topic(name: string): BackendTopic | undefined
   topicById(id: Uint8Array): BackendTopic | undefined
-  /** Fails with `topic-exists`. Creating, altering and deleting all resolve once this broker's lookups reflect the change. */
+  /** Fails with `topic-exists` if the name is taken. Creating, altering and deleting resolve once this broker's lookups reflect the change. */
   createTopic(name: string, request: TopicRequest): Promise<BackendTopic>
   /**
    * Changes the given settings, as `topic.alter` does, including the number of partitions. If another broker may have changed the topic in

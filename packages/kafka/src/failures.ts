@@ -61,12 +61,12 @@ export function asBackendError(error: unknown): unknown {
   }
   const failure = FAILURES[error.code]
   if (failure === undefined) return error
-  // The log's message contains file paths, which clients must not see.
+  // Replace the message of a storage error, because it contains file paths that clients must not see.
   const message = failure === 'storage' ? `${error.code}: see the server's events` : error.message
   return new BackendError(failure, message, { field: error.field, cause: error })
 }
 
-/** Kafka tools delete topics by pattern, and do not know that these topics hold application state. */
+/** The error for deleting a topic that holds application state. Kafka tools delete by pattern, and could hit such a topic by accident. */
 export const undeletable = (topic: string): BackendError =>
   new BackendError(
     'owned-topic',

@@ -1,4 +1,4 @@
-// Yields during large requests: one may list 200,000 items, and the thread also serves other connections and a node's Raft heartbeats.
+// Yields to the event loop during large requests. A request may list 200,000 items, and the thread also handles other connections and Raft.
 
 import type { Clock } from '@walrus-log/core'
 
@@ -16,7 +16,7 @@ export class Turns {
     this.#clock = clock
   }
 
-  /** Maps `atOnce` items at a time. The first group starts synchronously. */
+  /** Maps the items in groups of `atOnce`. The first group starts synchronously. */
   async map<Item, Result>(
     items: readonly Item[],
     map: (item: Item) => Promise<Result>,

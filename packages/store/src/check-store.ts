@@ -46,7 +46,7 @@ export async function requireAtomicWrites(store: ObjectStore, options: CheckOpti
     await check.removeAll().catch(() => {})
     throw error
   }
-  // Leftover objects are harmless, but a store that does not permit deletions must be rejected.
+  // A failed cleanup only leaves harmless objects behind. Rethrow a permanent error, though: the store must permit deletions.
   await check.removeAll().catch((error: unknown) => {
     if (isPermanent(error)) throw error
   })
@@ -116,7 +116,7 @@ class Check {
 
   async writeLarge(): Promise<string> {
     await this.#put('large', new Uint8Array(EXTENT_BYTES_MAX), false).catch((error: Error) => {
-      // A proxy that rejects a body may close the connection before its response can be read.
+      // Suggest raising the body limit: a proxy that rejects a large body may close the connection before we can read its response.
       throw faultOf(error) === 'transient'
         ? storeError('transient', `${error.message}. If this persists: ${RAISE_BODY_LIMIT}`, error)
         : error
@@ -154,7 +154,7 @@ class Check {
       const errors = await errorsOf(
         Array.from({ length: RACES_PER_ROUND }, (_, at) => this.#raceFor(`race-${round}-${at}`)),
       )
-      // A race in which a writer got no response proves nothing.
+      // A race that ended in an error proves nothing, so it is not counted. Fail if most did, or if an error is permanent.
       if (errors.length > RACES_PER_ROUND / 2 || errors.some(isPermanent)) throw mostSevere(errors)
       races += RACES_PER_ROUND - errors.length
     }
@@ -178,7 +178,7 @@ class Check {
     await allSucceed([...this.#written].map((key) => this.#store.delete(key).then(() => this.#written.delete(key))))
   }
 
-  /** A race may have no winner: a writer whose response was lost retries, and finds its own object. */
+  /** Runs one race. It may have no winner, because a writer whose response was lost retries and then finds that the object exists. */
   async #raceFor(name: string): Promise<void> {
     const writes = [1, 2].map((writer) => this.#put(name, Uint8Array.of(writer)))
     await allSucceed(writes)

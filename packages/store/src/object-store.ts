@@ -9,14 +9,14 @@ export interface RequestOptions {
 export interface PutOptions extends RequestOptions {
   /** Atomically stores the object only if the key does not exist. */
   ifAbsent?: boolean
-  /** Reports progress: called with the size of each large chunk of the body once that chunk is sent. Retries are reported too. */
+  /** Reports progress. Called with the size of each large chunk of the body after that chunk is sent, including during retries. */
   onSent?: ((bytes: number) => void) | undefined
 }
 
 export interface GetOptions extends RequestOptions {
   /** Default: the whole object. A range past the end of the object fails as `damaged`. An empty range makes no request. */
   range?: { position: number; length: number }
-  /** A buffer for the bytes, so that the caller can reuse memory. The result is a view of its start. */
+  /** A buffer to read into, so that the caller can reuse memory. The result is a view of the start of this buffer. */
   into?: Uint8Array
   /** The size limit. A response that exceeds it, or does not fit in `into`, fails as `damaged`. */
   bytesMax: number

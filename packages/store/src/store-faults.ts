@@ -15,7 +15,7 @@ export type StoreFault =
   | 'damaged'
   | 'unsupported'
 
-/** The fault is an own property, so that `encodeError` carries it to other threads. */
+/** Stores the fault as an own property of the error, so that `encodeError` carries it to other threads. */
 export function storeError(fault: StoreFault, message: string, cause?: unknown): WalrusError {
   return Object.assign(new WalrusError('STORE_UNAVAILABLE', message, { cause }), { fault })
 }

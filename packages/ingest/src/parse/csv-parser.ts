@@ -58,7 +58,7 @@ export function* parseCsv(text: ChunkText, input: ParserInput, rejects: ChunkRej
     if (cells.length >= columnsNamed && cells.length <= columns.length) return undefined
     const count = `${cells.length} ${cells.length === 1 ? 'column' : 'columns'}, the header has ${columns.length}`
     if (cells.length > columns.length || isExact) return count
-    // The row may be part of a multi-line field, although detection found no such fields.
+    // Reject a short row next to an unclosed quote: it may be part of a multi-line field that detection missed.
     if (table.quote === 'line' && isBesideOpenLine()) return `${count}, and a quote near it is not closed in its line`
     while (cells.length < columnsNamed) cells.push('')
     return undefined

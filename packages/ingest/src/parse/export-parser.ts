@@ -12,7 +12,7 @@ import { parseJsonLines } from './text-parser.js'
 /** The fields of a line or row. `value` is text (JSON text if the codec has JSON values). Null and undefined both mean "absent". */
 type Fields = Record<string, unknown>
 
-/** The latest time that a record can have. */
+/** The maximum timestamp of a record. */
 const TIMESTAMP_MAX = 8.64e15
 /** A time zone is required, or the result would depend on the host's zone. */
 const ISO_TIME = /^(?:\d{4}|\+\d{6})-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)$/
@@ -47,7 +47,7 @@ function fieldsOfLine(json: string, codec: Codec): Fields {
   const fields: Fields = JSON.parse(json) ?? {}
   if (fields['value'] === undefined && fields['valueBase64'] === undefined) throw new Error('no field "value"')
   if (fields['tombstone'] === true) return { ...fields, value: null, valueBase64: null }
-  // Use the original text, because `JSON.parse` rounds large numbers.
+  // Take the value from the source text, because `JSON.parse` rounds large numbers.
   if (HAS_JSON_VALUES[codec]) fields['value'] = memberText(json, 'value')
   return fields
 }

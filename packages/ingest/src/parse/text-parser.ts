@@ -56,7 +56,7 @@ export function* parseLines(text: ChunkText, rejects: ChunkRejects): Generator<P
   }
 }
 
-/** Twice as fast as `Buffer.subarray`. */
+/** Returns a view of the range. This is twice as fast as `Buffer.subarray`. */
 function view(bytes: Buffer, start: number, end: number): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset + start, end - start)
 }
@@ -88,7 +88,7 @@ function setJson(
   try {
     value = JSON.parse(json)
   } catch (error) {
-    // Unbalanced brackets merge many lines into one value, so the count of rejects alone would understate the loss.
+    // Unbalanced brackets merge many lines into one rejected value. Report the number of lines, so that the loss is not understated.
     const lines = isRequired ? countNewlines(bytes, start, end) + 1 : 1
     const extent = lines > 1 ? `; all its ${lines} lines are left out` : ''
     rejects.add(bytes, start, `not JSON: ${(error as Error).message}${extent}`)

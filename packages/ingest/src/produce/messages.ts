@@ -36,7 +36,7 @@ export interface Pack {
   /** The concatenated values. */
   values: Uint8Array<ArrayBuffer>
   ends: Uint32Array<ArrayBuffer>
-  /** The line in which each record begins, counted from 0 within the chunk. */
+  /** The line on which each record begins, counted from 0 within the chunk. */
   lines: Uint32Array<ArrayBuffer>
   /** Empty if no record has a key. */
   keys: (Key | undefined)[]

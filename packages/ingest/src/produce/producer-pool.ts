@@ -25,7 +25,7 @@ import { startProducer } from './producer-service.js'
 /** Each thread has one chunk in progress and one queued. */
 const CHUNKS_PER_THREAD_MAX = 2
 
-/** Large records make large chunks, so the bytes in flight are limited too. One chunk may exceed the limit. */
+/** Limit on bytes in flight, needed because large records make large chunks. A single chunk may exceed the limit. */
 const BYTES_IN_FLIGHT_MAX = 128 * 1024 * 1024
 
 const THREADS_MAX = 8

@@ -60,7 +60,7 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
     return this.#sender.close()
   }
 
-  /** A chunk has one pack per stream, so this may be called several times with the same chunk number. */
+  /** Asserts that chunks are sent in order. A chunk number may repeat, because a chunk has one pack per stream. */
   #beginChunk(chunk: number): void {
     assert(chunk >= this.#chunkSent, 'records are sent in the order of the source')
     this.#chunkSent = chunk

@@ -45,7 +45,7 @@ export class RecordSender {
   #full: Producer | undefined
   /** The stream that is waiting for another stream's records in the same partition to be acknowledged. */
   #waiting: Stream | undefined
-  /** A producer whose records were refused, and the error that its next send threw, if any. */
+  /** A producer whose records the log refused, and the error (if any) from the producer's next send. */
   #refused: { producer: Producer; error?: unknown } | undefined
   #firstSentMs: number | undefined
 
@@ -112,14 +112,14 @@ export class RecordSender {
       return
     }
     if (this.#refused === undefined) return this.#full!.ready()
-    // The flush rejects with the cause of the refusal.
+    // This flush throws the error that caused the refusal.
     await this.#refused.producer.flush()
     throw this.#refused.error
   }
 
   /**
-   * No record may be stored after a refused one (as on a full disk), because a resuming run counts each stream's records in the log. So
-   * each record carries its sequence, and the log refuses gaps. Piped input cannot be resumed, but also stops at the first refusal.
+   * Once the log refuses a record (e.g. on a full disk), no later one may be stored, because resuming relies on each stream's record count.
+   * So each record carries its sequence, and the log refuses gaps. Piped input cannot be resumed, but also stops at the first refusal.
    */
   #send(stream: Stream, value: Uint8Array, key: Key | undefined, kept: Kept | undefined): boolean {
     const { producer, sequenceNext, partition, isNamed } = stream
@@ -188,7 +188,7 @@ function extendChain({ producer, partition }: Stream, chains: Chain[], sequence:
   chain.records++
 }
 
-/** Applies the log's own size limit, since no earlier run can have stored a larger record. */
+/** Throws if a record exceeds the log's size limit, in which case no earlier run can have stored it. */
 function checkSize(bytes: number): void {
   if (bytes <= RECORD_BYTES_MAX) return
   throw new WalrusError('RECORD_TOO_LARGE', `a record of ${bytes} bytes is over the limit of ${RECORD_BYTES_MAX}`)

@@ -50,13 +50,13 @@ export interface IngestPlan {
   inputs: readonly PlannedInput[]
   /** Number of records already in the topic. */
   appendedTo: number
-  /** How many of the existing records an earlier run ingested from the same input; undefined if this run is not resuming. */
+  /** How many of the existing records came from an earlier run over the same input; undefined if this run is not resuming. */
   resumed?: number | undefined
 }
 
 /** Callbacks of `ingest`, and a signal to stop it. */
 export interface IngestHooks {
-  /** Ends the run early. Records already sent are flushed, and the summary reports the position reached. */
+  /** Ends the run early. Records that were already sent are flushed, and the summary reports how far the run got. */
   signal?: AbortSignal | undefined
   /** Called once, before anything is written. */
   onPlan?: ((plan: IngestPlan) => void) | undefined

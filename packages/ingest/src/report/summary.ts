@@ -4,7 +4,7 @@ import type { Durability, TopicConfig } from '@walrus-log/core'
 import type { FilledIngestOptions } from '../options.js'
 import type { Position, Reject, Tally } from './tally.js'
 
-/** Milliseconds from sending a batch to its acknowledgement. */
+/** Time from sending a batch until it is acknowledged, in milliseconds. */
 export interface LatencyMs {
   /** Median. */
   p50: number
@@ -42,7 +42,7 @@ export interface IngestSummary {
   dir: string
   /** The input files. */
   files: string[]
-  /** Records that this run wrote, and that were acknowledged. */
+  /** Number of acknowledged records that this run wrote. */
   records: number
   /** Input records that an earlier run had already written. */
   resumed: number
@@ -72,7 +72,7 @@ export interface IngestSummary {
   verifyProblems: string[]
   /** Syncs of segment files. */
   syncs: number
-  /** Average records per sync; null without syncs. */
+  /** Average records per sync; null if there were no syncs. */
   recordsPerSync: number | null
   /** Latency of acknowledgements. */
   ackLatencyMs: LatencyMs

@@ -35,7 +35,7 @@ export interface CutResult {
   there: ContentCheck
   emptyLines: number
   rejectsCount: number
-  /** Their line numbers are counted from 0 at the start of the cut. */
+  /** The rejected records, with line numbers counted from 0 at the start of the cut. */
   rejects: ChunkReject[]
 }
 

@@ -9,7 +9,7 @@ import { ChunkRejects } from '../parse/rejects.js'
 export interface Counted {
   /** The number of records in each stream. */
   records: number[]
-  /** The number of chunks and refusals. */
+  /** The number of cuts in the file, including refused ones. */
   cuts: number
 }
 

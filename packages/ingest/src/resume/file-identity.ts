@@ -12,7 +12,7 @@ const FINGERPRINT_BYTES = 64 * 1024
 const BEGINNING_BYTES_MIN = 8
 export const BEGINNING_BYTES_MAX = 4096
 
-/** See `Identity`. */
+/** Computes `Identity.beginnings`: the CRCs of the file's first 8, 16, 32 … bytes. */
 export function beginningsOf(head: Buffer): number[] {
   const beginnings: number[] = []
   for (let bytes = BEGINNING_BYTES_MIN; bytes <= head.length; bytes *= 2)
@@ -76,7 +76,7 @@ export class FileIdentity {
     return last < 0 ? undefined : beginnings[last] === this.#beginnings[last]
   }
 
-  /** Whether the first `bytes` end with a newline or are directly followed by one. The file must be longer than `bytes`. */
+  /** Whether there is a newline just before or just after position `bytes`. The file must be longer than `bytes`. */
   async hasLineEnd(bytes: number): Promise<boolean> {
     return (await this.#read(bytes - 1, 2)).includes(NEWLINE)
   }

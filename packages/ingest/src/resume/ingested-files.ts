@@ -1,4 +1,4 @@
-// Tracks how much of each file has been ingested into a topic, as ranges of producer sequences. Pure.
+// Pure functions that track how much of each file has been ingested into a topic, as ranges of producer sequences.
 //
 // Records are sent in streams. Each chunk or key maps to one stream, and each stream has one named producer in one partition. The mapping
 // depends only on the file, so a file's sequence ranges in each stream identify exactly which of its records are in the log.
@@ -9,7 +9,7 @@ import type { Table } from '../layout.js'
 /** Ascending, half-open ranges of sequences, stored as start and end pairs. */
 export type Ranges = number[]
 
-/** The end of a range that a run is still writing. */
+/** The end value that marks a range as open, meaning that a run is still writing it. */
 const OPEN = Number.MAX_SAFE_INTEGER
 
 /**
@@ -53,8 +53,8 @@ export interface SourceFile extends Identity {
 }
 
 /**
- * Consecutive files of a run that was killed before it stored which records belong to which file. A later run works that out by counting
- * each file's records.
+ * Consecutive files from a run that was killed before it could store which file each record came from. A later run works that out by
+ * counting each file's records.
  */
 export interface Group {
   /** Indexes of the files, in reading order. */
@@ -71,7 +71,7 @@ export interface IngestedFiles {
   groups: Group[]
 }
 
-/** Limit on entries. Beyond it the oldest are dropped, and those files would be ingested again from the start. */
+/** Limit on file entries. If it is exceeded, the oldest are dropped, and their files would be ingested again from the start. */
 const FILES_MAX = 10_000
 
 export const nothingIngested = (): IngestedFiles => ({ files: [], groups: [] })
@@ -167,7 +167,7 @@ export function splitGroup(
   return { files: given, groups: groups.flatMap((other) => (other !== group ? [other] : isOver ? [] : [left])) }
 }
 
-/** Begins a run over the files in `run`, which replace the entries at the indexes `replaced`. Call `settle` first. */
+/** Begins a run over the files in `run`. They replace the entries whose indexes are in `replaced`. Call `settle` first. */
 export function begin(
   ingested: IngestedFiles,
   run: readonly SourceFile[],

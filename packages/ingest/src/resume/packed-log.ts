@@ -5,8 +5,8 @@ import { BEGINNING_BYTES_MAX, beginningsOf } from './file-identity.js'
 import type { SourceFile } from './ingested-files.js'
 
 /**
- * A gzip file that has not been decompressed, such as an old log from `logrotate`. Its trailer usually shows that it was already ingested,
- * so a periodic run need not decompress all old logs.
+ * A gzip file that has not been decompressed, such as an old log from `logrotate`. The gzip trailer is usually enough to tell whether the
+ * file was already ingested, so a periodic run need not decompress all old logs.
  */
 export interface PackedLog extends GzipTrailer {
   input: Input

@@ -54,8 +54,8 @@ async function match(
 }
 
 /**
- * Finds each file's entry from earlier runs, or undefined for a new file. It matches by content, so a renamed log resumes under its new
- * name, and a file under the old name may be new. Throws if the match is ambiguous, or a partly ingested file seems to be missing.
+ * Finds each file's entry from earlier runs (undefined for a new file). Files are matched by content, so a renamed log resumes under its
+ * new name, and a file with the old name may be new. Throws if a match is ambiguous, or a partly ingested file seems to be missing.
  */
 export async function recognise(
   files: readonly FileIdentity[],
@@ -131,7 +131,7 @@ async function checkTwin(file: FileIdentity, files: readonly FileIdentity[]): Pr
   )
 }
 
-/** Checks a file that has replaced an ingested file. Throws unless it is a new log whose predecessor no longer exists. */
+/** Checks a file that has replaced an ingested file at the same path. Throws unless it is a new log and the old log no longer exists. */
 async function checkReplaced(
   file: FileIdentity,
   former: SourceFile,

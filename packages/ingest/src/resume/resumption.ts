@@ -65,7 +65,7 @@ interface Part {
 }
 
 /**
- * Makes a run over files resumable. It assigns streams that depend only on each file, stores the starting sequences in the topic's notes,
+ * Makes an ingest of files resumable. Assigns streams to each file deterministically, stores the starting sequences in the topic's notes,
  * and finally stores each file's ranges. Call `open`, then `begin` once the producers have reported their sequences, and `end` once
  * everything is acknowledged.
  */
@@ -310,14 +310,14 @@ async function checkReading(
     throw changed(`${path} was ingested with ${before} for the option ${OPTIONS[name]}`, 'resume with the same value')
   }
   if (bytes >= identity.bytes) return
-  // A JSON document cannot grow by appending alone: the closing bytes after its last record change too.
+  // Refuse a JSON document that has grown. It cannot have been simply appended to, because its closing brackets must have moved.
   if (reading.format === 'json') {
     throw changed(
       `${path} has grown, and a file of format json cannot be resumed once it grows`,
       'ingest it without --resume',
     )
   }
-  // The earlier run may have stored the beginning of the line as a record, which cannot be undone.
+  // Refuse a file whose last line has grown: the earlier run may have stored the partial line as a record, which cannot be undone.
   if (!(await identity.hasLineEnd(bytes))) {
     throw changed(
       `${path} had an unterminated last line when it was ingested (up to byte ${bytes}), and that line has grown since`,

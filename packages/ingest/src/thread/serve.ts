@@ -25,7 +25,7 @@ export function serve<Request, Reply, Options>(start: Start<Request, Reply, Opti
       return answer.reply
     },
     async end() {
-      // Ignore errors while closing. Any earlier failure has been reported, and takes precedence.
+      // Ignore errors while closing. If the service failed earlier, that error has already been reported and takes precedence.
       await service?.close().catch(() => {})
       await walrus?.close().catch(() => {})
       port.close()

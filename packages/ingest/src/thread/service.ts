@@ -32,7 +32,7 @@ export interface ServiceData<Options> {
   options: Options
 }
 
-/** Runs a service that handles requests one at a time, in order. After a failure it handles no more. */
+/** Runs a service that handles requests one at a time, in order. After a failure, no further requests are handled. */
 export interface Server<Request, Reply> {
   readonly pendingCount: number
   started(): Promise<Reply>

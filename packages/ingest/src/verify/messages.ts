@@ -7,9 +7,9 @@ export interface VerifyRequest {
   partition: number
   from: number
   next: number
-  /** Records that other producers wrote to the partition in the meantime are ignored. */
+  /** The producers to verify. Records that other producers wrote to the partition in the meantime are ignored. */
   producers: VerifiedProducer[]
-  /** Times, headers and tombstones are compared too. */
+  /** If true, timestamps, headers and tombstones are compared too. */
   isExport: boolean
 }
 

@@ -21,7 +21,7 @@ async function readBack(
   if (from === next) return { reply: { content, chains: [] } }
   for await (const batch of topic.read({ from, partition })) {
     if (batch.baseOffset >= next) break
-    // Missing records show up in the counts.
+    // Skip gaps. Any missing records are detected later, when the counts are compared.
     if (batch.gap !== undefined) continue
     const track = tracks.get(batch.producerId)
     if (!track) continue

@@ -22,7 +22,7 @@ export interface VerifyOptions {
   /** The checksum of the source. */
   contentSource: ContentCheck
   isExport: boolean
-  /** First called once a thread has started reading. `seconds` counts from then. */
+  /** First called once a thread has started reading. `seconds` is the time since that moment. */
   onProgress(records: number, seconds: number): void
   signal: AbortSignal | undefined
 }

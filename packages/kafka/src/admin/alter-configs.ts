@@ -40,7 +40,7 @@ function alterTopic(
     const own = ownSettingsOf(config)
     for (const change of configs) {
       if (!own.has(change.name)) apply(settings, change)
-      // Accept an unchanged value, because tools send back what DescribeConfigs returned.
+      // A read-only setting may be set to its current value, because tools send back what DescribeConfigs returned.
       else if (change.configOperation !== OPERATION.set || change.value !== own.get(change.name))
         throw invalidSetting(`${change.name} is read-only; leave it at ${own.get(change.name)}`)
     }

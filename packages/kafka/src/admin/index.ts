@@ -17,7 +17,7 @@ export function adminHandlers(backend: Backend): Handlers {
     DescribeConfigs: (request, context) => describeConfigs(topics, request, context),
     AlterConfigs: (request, context) => alterConfigs(topics, request, context),
     IncrementalAlterConfigs: (request, context) => incrementalAlterConfigs(topics, request, context),
-    // MirrorMaker sends this request, and skips ACL sync only if it gets this code.
+    // MirrorMaker sends this request, and skips syncing ACLs only if the response is SECURITY_DISABLED.
     DescribeAcls: () => ({
       errorCode: ErrorCode.SECURITY_DISABLED,
       errorMessage: "there are no ACLs; rights belong to tokens, which 'walrus token list' shows",

@@ -57,7 +57,7 @@ export async function metadata(
   const lookUp = (one: Wanted): Described => {
     const topic = find(backend, one)
     const name = isById(one) ? topic?.config.name : (one.name ?? '')
-    // A lookup by id must echo the id, and an error must not reveal the name.
+    // The response to a lookup by id must echo the id, and must not reveal the topic's name in case of an error.
     const asked = isById(one) ? { name: context.version >= 12 ? null : '', topicId: one.topicId } : { name: name ?? '' }
     if (name === undefined) return { ...asked, errorCode: ErrorCode.UNKNOWN_TOPIC_ID }
     if (!context.may('describe', 'topic', name)) return { ...asked, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }
@@ -94,7 +94,7 @@ async function findMissing(
     find(backend, one) === undefined
   const missing = wanted.filter(isMissing)
   if (missing.length === 0) return codes
-  // Computed before the wait, so that a request that arrives during a deletion does not recreate the topic.
+  // Compute this list before waiting for metadata, so that a request that arrives during a deletion does not recreate the topic.
   const creatable = missing.flatMap(({ name }) =>
     allowsCreation && backend.autoCreate && name && !isInternalName(name) && !topics.isBeingDeleted(name) ? [name] : [],
   )
@@ -121,7 +121,7 @@ async function autoCreate(topics: Topics, name: string): Promise<ErrorCode> {
 function partitionsOf(topic: BackendTopic, live: ReadonlySet<number>): NonNullable<Described['partitions']> {
   return Array.from({ length: topic.config.partitions }, (_, partitionIndex) => {
     const { leader, leaderEpoch, replicas, inSyncReplicas } = topic.leadership(partitionIndex)
-    // Clients fail if a partition's leader is missing from the list of brokers.
+    // Report a leader only if it is in the list of live brokers. Clients fail otherwise.
     const isLed = live.has(leader)
     return {
       errorCode: isLed ? ErrorCode.NONE : ErrorCode.LEADER_NOT_AVAILABLE,

@@ -41,7 +41,7 @@ function codeOf(error: unknown): ErrorCode {
     return error.failure === 'invalid'
       ? codeOfField(error.field)
       : (CODES[error.failure] ?? ErrorCode.UNKNOWN_SERVER_ERROR)
-  // Thrown by the log's validation, which the handlers run before they call the backend.
+  // INVALID_ARGUMENT comes from the log's validation, which the handlers run before they call the backend.
   if (isWalrusError(error) && error.code === 'INVALID_ARGUMENT') return codeOfField(error.field)
   throw error
 }

@@ -10,7 +10,7 @@ type NewTopic = Item<Request<'CreateTopics'>['topics']>
 
 /** Limit on partitions created by one request, as in Kafka. */
 export const NEW_PARTITIONS_MAX = 10_000
-/** Requests the default number of partitions or replicas. */
+/** The value that a client sends to request the default number of partitions or replicas. */
 const DEFAULT = -1
 
 /** Returns a function that counts a request's new partitions, and throws when they exceed the limit. */
@@ -106,7 +106,7 @@ function shapeOf(topics: Topics, { numPartitions, replicationFactor, assignments
     const message = `a topic cannot have ${partitions} partitions; use 1 to ${PARTITIONS_MAX}`
     throw new Refusal(ErrorCode.INVALID_PARTITIONS, message)
   }
-  // Tools send the default factor explicitly. Leave it unset, so that the topic gains replicas when nodes are added.
+  // Tools send the default replication factor explicitly. Leave it unset, so that the topic gains replicas when nodes are added.
   if (replicas === DEFAULT || replicas === topics.surroundingsOf({}).replicas) return { partitions }
   const replicasMax = Math.min(nodes, COPIES_MAX)
   if (replicas < 1 || replicas > replicasMax) {
@@ -139,7 +139,7 @@ export async function createPartitions(
         const message = `topic ${quoted(name)} has ${config.partitions} partitions; ask for more, up to ${PARTITIONS_MAX}`
         throw new Refusal(ErrorCode.INVALID_PARTITIONS, message)
       }
-      // Not INVALID_PARTITIONS, which frameworks interpret as "the topic already has enough partitions".
+      // Avoid INVALID_PARTITIONS here, because frameworks interpret it as "the topic already has enough partitions".
       if (config.cleanup === 'compact' || config.owner) {
         const reason = config.owner ? 'belongs to a journal or to entities' : 'is compacted'
         const message = `topic ${quoted(name)} ${reason}, so its keys must stay in their partitions; use a new topic with more partitions`

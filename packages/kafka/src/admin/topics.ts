@@ -15,10 +15,10 @@ import type { Surroundings } from './topic-settings.js'
 
 /** The default replication factor, if the cluster has enough nodes. */
 const REPLICAS_DEFAULT = 3
-/** How long a broker waits for fresh metadata. If it has no quorum, it then serves reads from its local metadata. */
+/** How long a broker waits for fresh metadata. After that, a broker without a quorum serves reads from its local metadata. */
 const CATCH_UP_MS_MAX = 1000
 
-/** The names of our internal topics and of Kafka's. Tools would mistake a user's topic with such a name for Kafka's own. */
+/** The names of Walrus's and Kafka's internal topics. Tools would mistake a user topic with one of these names for an internal one. */
 const INTERNAL_TOPICS = [
   CURSOR_TOPIC,
   '__shared_cursors',
@@ -82,7 +82,7 @@ export class Topics {
     return new Turns(this.backend.clock).map(items, answer)
   }
 
-  /** `requestOf` builds the change from the latest config, or throws. With `isRepeatable`, it is rerun after a concurrent change. */
+  /** `requestOf` builds the change from the latest config, or throws. If `isRepeatable`, `requestOf` is rerun after a concurrent change. */
   alter(
     name: string,
     { validateOnly, isRepeatable }: { validateOnly: boolean; isRepeatable: boolean },

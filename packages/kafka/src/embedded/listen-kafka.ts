@@ -77,7 +77,7 @@ function startListener(data: ListenerData): StartedThread {
     return startThread(entry, {
       name: 'walrus-kafka',
       data,
-      // Unused socket buffers are freed when the young generation is collected. This limit cut peak memory from 176 to 152 MiB.
+      // Unused socket buffers are freed only by a young-generation GC. Keeping that generation small cut peak memory from 176 to 152 MiB.
       resourceLimits: { maxYoungGenerationSizeMb: 6 },
     })
   } catch (error) {
@@ -94,7 +94,7 @@ async function serve(thread: StartedThread, hooks: Hooks, message: FromListener)
     try {
       const verdict: unknown = hooks.authorize!(principal, operation, resource)
       if (isPromise(verdict)) {
-        // Ignore the promise's result, because an unhandled rejection would terminate the process.
+        // Swallow any rejection of the promise, because an unhandled rejection would terminate the process.
         verdict.catch(() => {})
         throw new WalrusError('INVALID_ARGUMENT', 'authorize must return true or false, not a promise; remove async')
       }

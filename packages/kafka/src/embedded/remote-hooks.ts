@@ -8,7 +8,7 @@ import type { KafkaOperation, KafkaResource } from './options.js'
 /** A cached result older than this is still used, but is refreshed in the background. */
 const REFRESH_MS = 1000
 const EXPIRY_MS = 10_000
-/** How long to wait for a result, which blocks all clients. On a timeout, the connection that needs the result is closed. */
+/** How long to wait for a result. All clients are blocked meanwhile. On a timeout, the connection that needs the result is closed. */
 const WAIT_MS_MAX = 1000
 const ANSWERS_MAX = 10_000
 

@@ -163,7 +163,7 @@ export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
         const listing = listings.value.get(id)
         return { errorCode: ErrorCode.NONE, listed: (group ?? listing) && summarize(id, group, listing) }
       })
-      // Clients query every broker, and retry when they get this error code.
+      // Clients query every broker, and retry if one responds with COORDINATOR_LOAD_IN_PROGRESS.
       if (answers.some(({ errorCode }) => errorCode)) return { errorCode: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS }
       const [states, types] = [statesFilter, typesFilter].map(
         (names) => new Set(names.map((name) => name.toLowerCase())),

@@ -59,7 +59,7 @@ const uniform: Assignor = (subscribers, partitionCounts) => {
     ]
 
   const kept = new Set(assignments.flatMap((assignment) => [...assignment]))
-  // Topics with few subscribers leave the least choice, so they go first.
+  // Assign the topics with the fewest subscribers first, because they are the most constrained.
   for (const [topic] of [...byTopic].sort(([, a], [, b]) => a.length - b.length)) {
     for (let partition = 0; partition < partitionCounts.get(topic)!; partition++) {
       const key = partitionKey(topic, partition)

@@ -39,7 +39,7 @@ interface Member {
   assignment: Uint8Array
   /** The member is not part of a generation yet, and is not stored. */
   isNew: boolean
-  /** Ignored while the member has a pending join or sync. */
+  /** When the session expires. Ignored while the member has a pending join or sync. */
   expiresMs: number
   joining?: (answer: JoinAnswer) => void
   syncing?: (answer: SyncAnswer) => void
@@ -317,7 +317,7 @@ export class ClassicGroup implements Group {
     const members = [...this.#members.values()]
     const joined = members.filter(({ joining }) => joining)
     if (joined.length === 0 && members.length > 0) {
-      // Only static members are left, and none can lead. Wait until one joins or they expire.
+      // Only static members that have not rejoined are left, so there is no leader. Wait until one of them joins or all expire.
       this.#phaseEndsMs = Math.max(nowMs + 1, ...members.map(expiryOf))
       return
     }

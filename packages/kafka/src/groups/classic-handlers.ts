@@ -10,7 +10,7 @@ import { asMember, clientOf } from './membership.js'
 
 const GROUP_KEY = 0
 const TRANSACTION_KEY = 1
-/** Limit on the client id within a member id, which must fit into a protocol string. */
+/** Limit on the length of the client id that prefixes a member id. The whole member id must fit into a protocol string. */
 const ID_PREFIX_LENGTH_MAX = 255
 
 export function classicHandlers(coordinator: GroupCoordinator): Handlers {
@@ -48,7 +48,7 @@ export function classicHandlers(coordinator: GroupCoordinator): Handlers {
         const refused = (errorCode: number, errorMessage: string | null = null) =>
           ({ key: id, nodeId: -1, host: '', port: -1, errorCode, errorMessage }) as const
         if (keyType === TRANSACTION_KEY) {
-          // Clients retry most other codes until they time out.
+          // Respond with an authorization error, because clients retry most other errors until they time out.
           const message = 'Walrus does not support transactions. Remove transactional.id; idempotence works without it.'
           return refused(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
         }

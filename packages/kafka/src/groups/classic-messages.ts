@@ -26,7 +26,7 @@ export interface Join extends Profile {
   readonly protocolType: string
   /** The client understands MEMBER_ID_REQUIRED (KIP-394). */
   readonly canRejoinWithId: boolean
-  /** The client can act as the leader without computing assignments (KIP-814). */
+  /** Whether the client can act as the leader without computing assignments (KIP-814). */
   readonly canSkipAssignment: boolean
 }
 

@@ -45,7 +45,7 @@ export interface ConsumerMember {
   reportedEpoch: number
   /** The earliest epoch that is accepted in this member's commits. */
   firstEpoch: number
-  /** A static member has left in order to restart. Its partitions are reserved until its session expires. */
+  /** Set if a static member has left in order to restart. Its partitions are reserved until its session expires. */
   isAway: boolean
   target: Set<PartitionKey>
   assigned: Set<PartitionKey>
@@ -387,7 +387,7 @@ export class ConsumerGroup implements Group {
     return lost.length + gained.length > 0
   }
 
-  /** The keys that no member holds. Iterates over the smaller of the two sets for each member. */
+  /** Returns the keys that no member holds. For each member, it scans either the remaining keys or the member's keys, whichever are fewer. */
   #unheld(keys: readonly PartitionKey[]): PartitionKey[] {
     const unheld = new Set(keys)
     for (const other of this.#members.values()) {

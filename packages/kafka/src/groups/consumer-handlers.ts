@@ -1,4 +1,4 @@
-// ConsumerGroupHeartbeat, which members of the consumer protocol use to join, report their partitions and leave.
+// Handles ConsumerGroupHeartbeat, which members use in the consumer protocol to join, report their partitions and leave.
 
 import { isName } from '@walrus-log/core'
 import { type Context, ErrorCode, type Handlers, type Request } from '../wire/index.js'
@@ -76,7 +76,7 @@ export function consumerHandlers(coordinator: GroupCoordinator): Handlers {
     }
   }
 
-  /** Topics and permissions are checked on every heartbeat, so no timer has to watch them. */
+  /** Resolves a member's subscription. This runs on every heartbeat, so no timer is needed to notice changed topics or permissions. */
   function topicsOf({ names, pattern }: ConsumerSettings, context: Context): string[] | HeartbeatAnswer {
     const mayRead = (name: string): boolean => context.may('read', 'topic', name)
     if (!names.every(mayRead)) return refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED)

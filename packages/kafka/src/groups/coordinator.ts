@@ -119,7 +119,7 @@ export class GroupCoordinator {
     return flatten(outcome)
   }
 
-  /** Lists every group that has a record, members or cursors, with its cursor log listing. Empty if this is not the coordinator. */
+  /** Lists every group that has a record, members or cursors, with its listing from the cursor log. Empty if this is not the coordinator. */
   async list(): Promise<Outcome<Map<string, GroupListing | undefined>>> {
     const tenure = await this.#tenure()
     if (tenure === undefined) return { value: new Map() }

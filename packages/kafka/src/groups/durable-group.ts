@@ -70,7 +70,7 @@ export class DurableGroup {
   #stepsLeft = 0
   /** For each pending request, a function that fails it. */
   readonly #open = new Set<(reason: unknown) => void>()
-  /** Responses that wait for the next write. */
+  /** Responses that are held back until the next write. */
   readonly #answers: (() => void)[] = []
   /** The stored revision of `#group`, or -1 to force a write. */
   #storedRevision = 0
@@ -93,7 +93,7 @@ export class DurableGroup {
     return this.#tenure.term
   }
 
-  /** Whether other requests run after this step, and before the next write. */
+  /** Whether other requests will run between this step and the next write. */
   get hasFurtherSteps(): boolean {
     return this.#stepsLeft > 0
   }
@@ -239,7 +239,7 @@ export class DurableGroup {
     this.#group = group
     group.expire(this.#tenure.clock.nowMs())
     if (group.memberCount === 0) return
-    // After a rollback, members from before the restart may be positioned in lost records, so they must rejoin.
+    // Members stored before a restart must rejoin, because a rollback may have removed the records at their positions.
     if (!(await this.call(this.term.isFromEarlierRun(this.#id)))) {
       const refusal = await this.#claim([], 0)
       if (refusal === 'busy') throw new Dropped(CLAIM_ERRORS.busy)
@@ -274,7 +274,7 @@ export class DurableGroup {
       this.#storedRevision = revision
       this.#isClaimOutdated = true
     }
-    // This claims no new topic, so it is refused only if the claim was lost.
+    // No new topic is claimed here, so a refusal means that the existing claim was lost.
     if (this.#isClaimOutdated && (await this.#claim([], 0)) !== null) throw new Dropped(CLAIM_ERRORS.busy)
     this.#isClaimOutdated = false
   }

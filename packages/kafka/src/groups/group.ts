@@ -31,7 +31,7 @@ export interface Group {
   /** The next time at which `expire` must be called, or Infinity if there is no deadline. */
   readonly deadlineMs: number
   expire(nowMs: number): void
-  /** Does the work deferred by a series of requests. Called before the group is stored. */
+  /** Does the work that a series of requests has deferred. Called before the group is stored. */
   settle?(): void
   /** The error code for a commit from this sender, or 0. */
   checkCommit(sender: Sender, nowMs: number): number

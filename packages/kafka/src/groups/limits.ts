@@ -13,10 +13,10 @@ export const MEMBER_BYTES = 200
 /** Limit on the classic protocols offered by one member. Clients offer two or three. */
 export const PROTOCOLS_MAX = 32
 export const PATTERN_LENGTH_MAX = 8192
-/** Limit on the states that a pattern visits in one pass over the topics: about 0.2 s. A typical pattern visits 100 per topic. */
+/** Limit on the matcher states visited in one pass over the topics (about 0.2 s of work). A typical pattern visits 100 states per topic. */
 export const PATTERN_WORK_MAX = 10_000_000
 
-/** The classic protocol's members choose their session timeout within Kafka's default range. */
+/** In the classic protocol, members choose their own session timeout. These bounds are Kafka's defaults. */
 export const SESSION_MS_MIN = 6000
 export const SESSION_MS_MAX = 30 * 60_000
 

@@ -88,7 +88,7 @@ class Parser {
   }
 
   #repeated(node: Node): Node {
-    // Whether a repetition is lazy does not change which names match.
+    // Ignore a lazy `?` suffix, because it does not change which names match.
     const found = this.#take(/^(?:([*+?])|\{(\d+)(,(\d*))?\})\??/)
     if (found === null) return node
     const [, sign, from, comma, to] = found
@@ -144,7 +144,7 @@ class Parser {
     return literal(plain[1] ?? plain[2])
   }
 
-  /** JavaScript's engine only ever tests one character against one class, which cannot backtrack. */
+  /** Uses a JavaScript RegExp, which is safe here: testing one character against one class cannot backtrack. */
   #character(source: string): Node {
     return { kind: 'character', test: new RegExp(source, this.#ignoresCase ? 'iu' : 'u') }
   }

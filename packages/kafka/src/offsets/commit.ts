@@ -50,7 +50,7 @@ async function commit(
   const active = ErrorCode.UNKNOWN_MEMBER_ID
   const result = await members.commit(groupId, member, (term) => write(term, groupId, checked, active))
   if ('error' in result) return fail(checked, result.error)
-  // A client with manually assigned partitions never joins, so its first commit takes over the topic.
+  // A client with manually assigned partitions never joins the group, so its first commit must claim the topic and be written again.
   const left = result.value
   if (left.length === 0) return
   const topics = [...new Set(left.map(({ topic }) => topic))]
@@ -111,7 +111,7 @@ async function check(parts: OffsetParts, context: Context, all: readonly Wanted[
   return permitted.filter(({ cursor }) => cursor !== undefined)
 }
 
-/** Returns the partitions not yet checked for redriven dead letters. `active` is the error code if native consumers read the topic. */
+/** Commits, and returns the partitions still to be checked for redriven dead letters. `active` is the error code if native consumers exist. */
 async function write(
   term: GroupTerm,
   groupId: string,

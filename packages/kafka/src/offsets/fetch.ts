@@ -12,7 +12,7 @@ type WantedTopics = NonNullable<GroupRequest['topics']>
 
 const FIRST_WITH_GROUP_ERROR = 2
 const FIRST_WITH_GROUPS = 8
-/** Limit on repeated group ids in one request. */
+/** Limit on duplicate group ids in one request. */
 const REPEATS_MAX = 8
 /** The number of groups whose store calls run concurrently. */
 const GROUPS_AT_ONCE = 16

@@ -108,7 +108,7 @@ function loadSnappyBlock(block: Uint8Array, usedBytes: number): Span | Fault {
   try {
     return load(uncompress(block, length), usedBytes)
   } catch {
-    // The error may have left the decompressor in an invalid state.
+    // Discard the decompressor, because the error may have left it in an invalid state.
     uncompress = undefined
     return 'malformed'
   }

@@ -21,11 +21,11 @@ export const FETCH_BYTES_MAX = 8 * 1024 * 1024
 const CONGESTED_BYTES_MAX = 64 * 1024
 /** The minimum read size, so that hidden records are skipped quickly even if the client's limit is small. */
 const READ_BYTES_MIN = 16 * 1024
-/** Below this response size, reading ahead would save less time than a round trip takes. */
+/** Only responses of at least this size trigger read-ahead. For smaller ones, it would save less time than a round trip takes. */
 const CATCHING_UP_BYTES = 64 * 1024
 const TOPIC_ID_VERSION_MIN = 13
 const READ_COMMITTED = 1
-/** Producers retry on these error codes, but the Java consumer throws an exception. */
+/** Error codes to keep out of Fetch responses: producers retry after them, but the Java consumer throws an exception. */
 const UNEXPECTED_CODES: readonly ErrorCode[] = [ErrorCode.LEADER_NOT_AVAILABLE, ErrorCode.REQUEST_TIMED_OUT]
 
 /** One partition of a request, and what has been read for it. */

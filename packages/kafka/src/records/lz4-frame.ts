@@ -91,7 +91,7 @@ function decompressBlock(
       to = copy(bytes, view, to - distance, to, length)
     else to = repeat(bytes, view, to - distance, to, length)
   }
-  // A valid block must end with literals.
+  // The block did not end with literals, as a valid block must.
   return MALFORMED
 }
 

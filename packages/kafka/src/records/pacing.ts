@@ -3,7 +3,7 @@
 import type { Clock } from '@walrus-log/core'
 import { nextTurn } from '../turns.js'
 
-/** The bytes processed before yielding. At worst, as when checking JSON, this takes a few milliseconds. */
+/** The number of bytes to process before yielding. Even the slowest work, JSON validation, needs only a few milliseconds for that many. */
 export const TURN_BYTES = 1024 * 1024
 /** Each read is counted as at least this many bytes. */
 const READ_BYTES_MIN = 4096

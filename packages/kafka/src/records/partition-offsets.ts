@@ -66,7 +66,7 @@ async function findOffset(
 ): Promise<Found> {
   const { first } = await partition.confirmedOffsets()
   const { leaderEpoch } = partition
-  // The epoch tells a client which leader's log the offset is valid in.
+  // The epoch tells the client which leader's log the offset refers to.
   if (timestamp === EARLIEST || timestamp === EARLIEST_LOCAL) return { offset: first, leaderEpoch }
   // Tiered storage is transparent to clients, so it is not reported.
   if (timestamp === LATEST_TIERED) return {}

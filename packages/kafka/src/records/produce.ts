@@ -23,7 +23,7 @@ type PartitionResponse = Item<Item<Response<'Produce'>['responses']>['partitionR
 
 /** Kafka's default for `max.message.bytes`. */
 const BATCH_BYTES_DEFAULT = 1_048_588
-/** Bounds how long one request can delay all other producers. */
+/** Limit on the decompressed bytes of one request, so that it cannot delay other producers for long. */
 export const REQUEST_DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024
 const ZSTD_VERSION_MIN = 7
 
@@ -164,7 +164,7 @@ class Produce {
   }
 }
 
-/** Every call gets a new id, even if it requests only a new epoch, as in Kafka without transactions. Nothing is stored. */
+/** Issues a new producer id on every call, even if the client asks only for a new epoch, as Kafka does without transactions. Stores nothing. */
 export function initProducerIdHandler({ clock }: Backend): Handler<'InitProducerId'> {
   return ({ transactionalId }) => {
     if (transactionalId === null) {
@@ -176,7 +176,7 @@ export function initProducerIdHandler({ clock }: Backend): Handler<'InitProducer
   }
 }
 
-/** Limit on remembered refusals. Forgetting one only costs its producer another retry. */
+/** Limit on remembered refusals. If one is forgotten, its producer just has to retry once more. */
 const REFUSED_BATCHES_MAX = 16_384
 
 /**

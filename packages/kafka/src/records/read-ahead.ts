@@ -27,14 +27,14 @@ export class ReadAhead {
   readonly #clock: Pick<Clock, 'soon' | 'after'>
   readonly #entries = new Map<string, Entry>()
   #bytes = 0
-  /** Resolves in the event loop turn in which the most recently scheduled read starts. */
+  /** Resolves when the most recently scheduled read gets its turn of the event loop. */
   #turn = Promise.resolve()
 
   constructor(clock: Pick<Clock, 'soon' | 'after'>) {
     this.#clock = clock
   }
 
-  /** Each read starts in its own later turn of the event loop, so the current response is sent first. */
+  /** Schedules a read-ahead. Each one starts in a separate, later turn of the event loop, so that the current response is sent first. */
   maybeStart(topic: BackendTopic, index: number, partition: BackendPartition, selection: Selection): void {
     const { offset, bytesMax } = selection
     if (bytesMax <= 0 || this.#bytes + bytesMax > READ_AHEAD_BYTES_MAX) return

@@ -55,7 +55,7 @@ export function isHidden(region: Region, record: RecordParts, topic: string): bo
 
 /** The target group if the record is a redriven dead letter. */
 export function redrivenGroup(region: Region, record: RecordParts, topic: string): unknown {
-  // A hidden record always has decodable headers.
+  // After this check it is safe to decode the headers, because those of a hidden record are always valid.
   if (!isHidden(region, record, topic)) return undefined
   const headers = unpackValue(region.view(record.headersAt, record.headersLength)) as Record<
     string,

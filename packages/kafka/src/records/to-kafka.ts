@@ -39,7 +39,7 @@ export interface Selection {
   readonly bytesMax: number
   /** Whether to include the first record even if it exceeds `bytesMax`. */
   readonly takesOne: boolean
-  /** An upper bound on each batch's epoch. A client that saw a later epoch would reject our metadata until it reached that epoch. */
+  /** The highest epoch to put in a batch. A client that saw a higher one would reject our metadata until the metadata caught up. */
   readonly leaderEpoch: number
 }
 
@@ -118,7 +118,7 @@ class BatchWriter {
     }
   }
 
-  /** If it stops early, returns the offset of the first record that it did not add. */
+  /** Adds a stored batch's records to the output. If it stops early, returns the offset of the first record that was not added. */
   #addBatch(batchAt: number): number | undefined {
     const region = this.#region
     const record = this.#record
@@ -257,7 +257,7 @@ class BatchWriter {
   }
 
   #moveWindow(from: number): void {
-    // Start the window at the key if it is near, because headers are stored before the value but are written after the value.
+    // Start the window at the key if that is close by, so that it covers the headers: they are stored before the value but output after it.
     this.#windowFrom = from - this.#record.keyAt <= WINDOWED_BYTES_MAX ? this.#record.keyAt : from
     this.#windowTo = Math.min(this.#windowFrom + WINDOW_BYTES, this.#stored.to)
     workspace.put(0, this.#region.view(this.#windowFrom, this.#windowTo - this.#windowFrom))
@@ -292,7 +292,7 @@ class BatchWriter {
   }
 }
 
-/** The value of a record's length field. The 1 is the attributes byte. */
+/** Computes the value of a record's length field. The extra 1 in the sum is for the attributes byte. */
 function recordLength(
   timestampDelta: number,
   offsetDelta: number,

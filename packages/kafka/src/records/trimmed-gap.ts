@@ -35,7 +35,7 @@ export function trimmedGapStart(
   if (files === undefined) return Promise.resolve(offsets.first)
   const start = search(name, files, offsets, pace).catch((error) => {
     delete starts[index]
-    // The files are damaged, in an object store, or were removed meanwhile.
+    // Assume that there is no gap to skip if the files are damaged, are in an object store, or have been removed in the meantime.
     if (isWalrusError(error) || systemErrorCode(error) !== 'UNKNOWN') return offsets.first
     throw error
   })
@@ -59,7 +59,7 @@ async function search(
     const files = sourceOf(reader, end)
     const found = await searchBack(name, files, oldest, first, pace)
     if (found !== undefined) return found
-    // The last record was in a removed segment. A consumer there was caught up only if the oldest remaining segment has no record.
+    // The last record was in a removed segment. A consumer waiting there missed nothing only if the oldest remaining segment has no record.
     const oldestEnd = Math.min(second, end)
     const isEmpty = oldest < oldestEnd && (await searchBack(name, files, first, oldestEnd, pace)) === undefined
     return isEmpty ? 0 : start

@@ -8,8 +8,8 @@ const LOOP_BYTES_MAX = 48
 const OVERRUN_BYTES = 8
 
 /**
- * The transcoding buffer of a thread. Input and output share it, because `copyWithin` is the only copy that needs no view per record. It is
- * only used synchronously, so one is enough.
+ * A thread's transcoding buffer. Input and output share it, because `copyWithin` is the only way to copy without creating a view per
+ * record. All use is synchronous, so one buffer is enough.
  */
 class Workspace {
   bytes = new Uint8Array(0)

@@ -2,8 +2,8 @@
 type Reader = () => void
 
 /**
- * Counts the bytes of pending requests on all connections as they arrive. Incomplete requests alone can exhaust the budget, so one
- * connection at a time gets an overdraft to complete its request.
+ * Counts the bytes of pending requests on all connections as they arrive. Incomplete requests could use up the whole budget and deadlock,
+ * so one connection at a time may exceed it (an overdraft) to complete its request.
  */
 export class Budget {
   usedBytes = 0

@@ -26,7 +26,7 @@ export interface ConnectionOptions extends DispatcherOptions {
 }
 
 interface Running {
-  /** The size of the request, plus that of its response while it waits for earlier responses. */
+  /** The size of the request, plus the size of its response if that is queued behind earlier responses. */
   bytes: number
   readonly isProduce: boolean
   outcome: Outcome | undefined
@@ -51,7 +51,7 @@ export class Connection implements DispatcherConnection {
    * - `ended`: the last response is written, and the client has `closeMs` to read it.
    */
   #stage: 'open' | 'abandoned' | 'closing' | 'ended' | 'gone' = 'open'
-  /** A complete request that waits for earlier ones. */
+  /** A fully received request that is waiting for earlier requests to finish. */
   #next: Buffer | undefined
   #heldBytes = 0
   #isReading = true
@@ -96,7 +96,7 @@ export class Connection implements DispatcherConnection {
   }
 
   onClose(listener: () => void): () => void {
-    // Wrapped, so that the same listener can be added twice.
+    // Wrap the listener, so that the same function can be added to the set twice.
     const entry = (): void => listener()
     if (!this.isClosed) this.#closeListeners.add(entry)
     return () => void this.#closeListeners.delete(entry)
@@ -133,7 +133,7 @@ export class Connection implements DispatcherConnection {
     this.refuse('full', `clients have left over ${this.#options.limits.unreadBytesMax} bytes of answers unread`)
 
   #onData(chunk: Buffer): void {
-    // Keep reading from a closing socket: with unread bytes, the OS would reset it, and the last responses could be lost.
+    // Keep reading from a closing socket. Unread bytes would make the OS reset the connection, and the last responses could be lost.
     if (this.#stage !== 'open') return
     this.#frames.push(chunk)
     this.#hold(chunk.length)
@@ -257,7 +257,7 @@ export class Connection implements DispatcherConnection {
       socket.cork()
       process.nextTick(() => socket.uncork())
     }
-    // Free the buffers explicitly, as garbage collection is costly. This is safe in the write callback only for a real socket.
+    // Free the buffers explicitly, as garbage collection is costly. Only a real socket is sure to be done with them by the write callback.
     const frees = ownsParts && socket instanceof Socket
     for (const part of parts) socket.write(part, frees ? () => freeBytes(part) : undefined)
     if (socket.writableNeedDrain) this.#options.unread.note(this.#evict, socket.writableLength)
@@ -294,7 +294,7 @@ export class Connection implements DispatcherConnection {
     this.#timer = clock.after(Math.max(Math.ceil(deadlineMs - clock.nowMs()), 0), () => this.#onTimer())
   }
 
-  /** Whether progress depends only on more bytes from the client. */
+  /** Whether the connection is waiting for nothing but more bytes from the client. */
   get #isStarved(): boolean {
     return this.#running.length === 0 && this.#next === undefined && !this.#socket.writableNeedDrain
   }

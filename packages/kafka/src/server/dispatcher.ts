@@ -31,7 +31,7 @@ import type { RefusalReason, Security, Session, Verdict } from './security.js'
 export interface Outcome {
   readonly parts?: readonly Uint8Array[] | undefined
   readonly isLast?: boolean
-  /** Nothing else uses the parts, so their memory may be freed once they are sent. */
+  /** Set if nothing else uses the parts, so that their memory may be freed once they are sent. */
   readonly ownsParts?: boolean
 }
 
@@ -77,7 +77,7 @@ export class Dispatcher {
     return this.#session !== undefined
   }
 
-  /** The result must settle before `dispatch` is first called. */
+  /** Tries to establish an anonymous session. Await the result before calling `dispatch`. */
   start(): Outcome | Promise<Outcome> {
     const settle = (verdict: Verdict): Outcome => {
       if (typeof verdict === 'object') this.#begin(verdict)
@@ -154,7 +154,7 @@ export class Dispatcher {
       minVersion: name === 'Produce' ? 0 : APIS[name].versions[0],
       maxVersion: APIS[name].versions[1],
     }))
-    // A newer client parses this error as version 0, and retries with a supported version.
+    // A client that is newer than the server parses this error as a version 0 response, and retries with a supported version.
     if (!hasVersion('ApiVersions', version))
       return {
         parts: encodeResponse('ApiVersions', 0, correlationId, { errorCode: ErrorCode.UNSUPPORTED_VERSION, apiKeys }),

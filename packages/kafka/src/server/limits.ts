@@ -5,7 +5,7 @@ export interface Limits {
   /** Limit on connections. At the limit, the oldest unauthenticated connection is closed, which may be the new one. */
   readonly connectionsMax: number
   readonly requestBytesMax: number
-  /** Limit on a request before authentication. A connection may always buffer this much, so heartbeats never wait for memory. */
+  /** Limit on the request size before authentication. A connection may always buffer this much, so heartbeats never wait for memory. */
   readonly smallRequestBytesMax: number
   /** Reading pauses once a connection has this many bytes of unanswered requests, unless its only request is still incomplete. */
   readonly connectionBytesMax: number
@@ -18,7 +18,7 @@ export interface Limits {
   readonly authenticateMs: number
   /** How long a connection may be silent with no request running. */
   readonly idleMs: number
-  /** How long a connection may stall in the middle of a request, holding memory. Also limits how long it may hold the overdraft. */
+  /** How long a connection may stall in the middle of a request, holding memory. Also limits how long it may exceed `bufferedBytesMax`. */
   readonly stalledMs: number
   /** How long a closing connection has to receive its last responses. */
   readonly closeMs: number

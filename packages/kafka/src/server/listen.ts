@@ -73,7 +73,7 @@ export async function listen(server: KafkaServer, options: ListenOptions): Promi
   }
 }
 
-/** Node does not expose the TCP socket that a TLS socket wraps, but both have the same addresses. */
+/** A key that matches a TLS socket to its underlying TCP socket, which Node does not expose. Both have the same addresses. */
 const peerOf = (socket: Socket): string => `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`
 
 function certificateNameOf(socket: TLSSocket): string | undefined {

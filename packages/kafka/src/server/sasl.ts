@@ -1,4 +1,4 @@
-// The server's side of SASL/PLAIN (RFC 4616) and SCRAM (RFC 5802), without channel binding. No message quotes what the client sent.
+// The server side of SASL/PLAIN (RFC 4616) and SCRAM (RFC 5802), without channel binding. Error messages never quote the client's input.
 
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import type { ScramHash, Security, Verdict } from './security.js'

@@ -43,7 +43,7 @@ export type RefusalReason =
  * discarded, because it may contain a password.
  */
 export interface Security {
-  /** The session for a client that does not use SASL. Called on connect; SASL replaces the result. */
+  /** The session for a client that does not use SASL. Called on connect. A later SASL login replaces this session. */
   anonymous(): Verdict | Promise<Verdict>
   /** Offers SASL/PLAIN. */
   plain?: ((user: string, password: string) => Verdict | Promise<Verdict>) | undefined

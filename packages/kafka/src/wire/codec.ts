@@ -116,7 +116,7 @@ export function decodeResponse<Name extends ApiName>(
   return { correlationId, body }
 }
 
-/** A client must be able to read the header of an ApiVersions response before it knows which versions we support. */
+/** An ApiVersions response header never has tags, because a client must read it before it knows which versions we support. */
 const hasResponseTags = (name: ApiName, layout: Layout): boolean => layout.isFlexible && name !== 'ApiVersions'
 
 function startFrame(): Writer {

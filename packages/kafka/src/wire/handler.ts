@@ -33,7 +33,7 @@ export interface Context {
   /** Identifies the connection: the same object for all of its requests. */
   readonly connection?: object
   readonly isClosed: boolean
-  /** Whether so many responses are unread that this one should be small. */
+  /** Whether clients have left so many responses unread that this response should be kept small. */
   readonly isCongested?: boolean
   /**
    * Calls the listener once when the connection closes, but not if it is already closed. Handlers use this to stop waiting. Returns a

@@ -2,7 +2,7 @@ import { type Field, type Layout, ZERO_UUID } from './table.js'
 
 /** Limit on array elements and tagged fields per message, because each byte on the wire can become an object in memory. */
 export const ELEMENTS_MAX = 200_000
-/** As in Kafka, this also applies to strings with a varint length. */
+/** Limit on a string's size. As in Kafka, it also applies to strings whose length is encoded as a varint. */
 export const STRING_BYTES_MAX = 32_767
 
 /** The only error that decoding throws. Its message never quotes the input, which may contain a password. */
@@ -12,7 +12,7 @@ export class MalformedMessage extends Error {
 
 const NO_BYTES = Buffer.alloc(0)
 
-/** The default value of a field, unless that default is null. */
+/** The value that a field defaults to if it does not default to null. */
 export function emptyValueOf(field: Field): unknown {
   if (field.isArray) return []
   switch (field.kind) {

@@ -127,7 +127,7 @@ export function layoutOf(table: Table, version: number, isFlexible: boolean): La
       isArray: array !== undefined,
       isPresent: includes(versions, version),
       isNullable: nullable !== undefined && includes(nullVersions, version),
-      // Some clients fail if `records` is null.
+      // `records` defaults to empty instead, because some clients fail if it is null.
       defaultsToNull: nullable !== undefined && type !== 'records',
       defaultNumber: Number(defaultNumber ?? 0),
       tag: tag === undefined ? undefined : Number(tag),

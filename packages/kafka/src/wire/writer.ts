@@ -31,7 +31,7 @@ export class Writer {
     this.#position = this.#reserve(4).writeInt32BE(value, this.#position)
   }
 
-  /** Truncates a string that is too long, because an error message may quote a name of maximum length. */
+  /** Writes a string, truncating it if it is too long. An error message can be too long if it quotes a name of maximum length. */
   string(value: string, isFlexible: boolean): void {
     let length = Buffer.byteLength(value)
     if (length > STRING_BYTES_MAX) length = Buffer.allocUnsafe(STRING_BYTES_MAX).write(value)

@@ -101,7 +101,7 @@ test('deleting a setting restores its default, and the segment age defaults to t
   expect(await rig.describe(name)).toMatchObject({ set: {}, all: { 'retention.ms': '-1', 'segment.ms': LONG_MAX } })
 })
 
-test("a native client's change overrides the stored Kafka setting, and survives a change to another setting", async () => {
+test("a native client's change overrides the stored Kafka setting, and is kept when another setting is changed", async () => {
   const name = await created({ 'cleanup.policy': 'compact', 'retention.ms': '1000', 'flush.messages': '1' })
   await (await rig.walrus.topic(name)).alter({ retention: { bytes: 5, records: 7 }, durability: 'os' })
   await rig.alter(name, { 'max.message.bytes': '100' })
@@ -155,7 +155,7 @@ test('AlterConfigs resets omitted settings, and accepts the full output of Descr
   expect((await rig.configOf(resourceName)).retention).toEqual({ bytes: 5 })
 })
 
-test('MirrorMaker can reset every writable setting, and none of them is specific to Walrus', async () => {
+test('no writable setting is specific to Walrus, and MirrorMaker can reset them all', async () => {
   const name = await created({ 'walrus.codec': 'json' })
   const names = (await rig.describe(name)).configs.filter(({ readOnly }) => !readOnly).map(({ name }) => name)
   expect(names.filter((one) => one.startsWith('walrus.'))).toEqual([])

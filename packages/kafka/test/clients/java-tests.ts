@@ -129,7 +129,7 @@ function startWith(mainClass: string, settings: Record<string, string | number>,
 const errorsOf = ({ output }: Running): string[] =>
   output.stderr.split('\n').filter((line) => line.includes('] ERROR '))
 
-/** The internal topics of Connect and MirrorMaker default to three replicas, which a single Kafka broker would refuse too. */
+/** Sets the replication factor of Connect's and MirrorMaker's internal topics. The default of 3 would fail on a single Kafka broker too. */
 const replicasOf = (count: number, ...topics: string[]) =>
   Object.fromEntries(topics.map((topic) => [`${topic}.replication.factor`, count]))
 
@@ -164,7 +164,7 @@ export function connectTests(host: Host, atEnd: AtEnd): void {
       sink: { 'connector.class': 'FileStreamSink', file: sink, topics: 'connect-lines' },
     })) {
       const request = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: JSON.stringify(config) }
-      // A worker refuses changes while its group rebalances.
+      // Retry, because a Connect worker refuses changes while its group is rebalancing.
       await until(`${name} is created`, async () => (await fetch(`${url}/connectors/${name}/config`, request)).ok)
     }
     await expect.poll(() => fs.readFileSync(sink, 'utf8')).toBe('one\ntwo\n')

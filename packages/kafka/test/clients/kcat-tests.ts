@@ -36,7 +36,7 @@ export function kcatTests(host: Host, atEnd: AtEnd): void {
     expect(await print('-C -t kcat-codecs -p 0 -e')).toBe(all)
   })
 
-  it("seeks by timestamp, and shares a group's offsets with a native consumer in both directions", async ({
+  it("seeks by timestamp, and alternates with a native consumer in one group, each resuming from the other's offsets", async ({
     expect,
   }) => {
     const { walrus } = await host.server()

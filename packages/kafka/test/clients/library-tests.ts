@@ -141,7 +141,7 @@ export function libraryTests(host: Host, library: Library): void {
     await expect.poll(() => client.listTopics({})).not.toContain(topic)
   })
 
-  it('fails to begin a transaction, with a non-retriable error', async ({ expect }) => {
+  it('gets a non-retriable error when it tries to begin a transaction', async ({ expect }) => {
     const beginning = (await library.client()).beginTransaction({ id: named('transaction') })
     // KafkaJS uses the same message for every FindCoordinator error.
     const refusal =

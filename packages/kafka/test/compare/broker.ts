@@ -92,7 +92,7 @@ export class Broker {
     return topics[0].topicId
   }
 
-  /** A Kafka broker may learn of a change only after the controller has responded. */
+  /** Waits until the partitions are available. A Kafka broker may learn of a change only after the controller has responded. */
   async awaitPartitions(name: string, count: number): Promise<void> {
     const partitions = Array.from({ length: count }, (_, partitionIndex) => ({ partitionIndex, timestamp: -1 }))
     await until(`${name} has ${count} partitions`, async () => {

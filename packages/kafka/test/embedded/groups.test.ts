@@ -51,7 +51,7 @@ test('a redrive is refused after a Kafka client commits without joining the grou
   await expect(letters.redrive()).rejects.toMatchObject({ code: 'GROUP_ACTIVE' })
 })
 
-test('a non-member Kafka client cannot commit until the group has handled its redriven records', async () => {
+test('a Kafka client outside the group cannot commit until the group has handled its redriven records', async () => {
   const events: KafkaEvent[] = []
   const { orders, letters, partition, billing } = await withDeadLetters({ onEvent: (event) => events.push(event) })
   await orders.consumer('audit', { follow: false }).each(() => {})
@@ -76,7 +76,7 @@ test('redriving a topic without dead letters does not create a group on it', asy
   expect((await orders.groups()).map(({ group }) => group)).toEqual(['billing'])
 })
 
-test('after hidden offsets are trimmed, a caught-up consumer continues and a lagging one is out of range', async () => {
+test('after hidden records are trimmed, a caught-up consumer can continue but a lagging one gets OFFSET_OUT_OF_RANGE', async () => {
   const { orders, letters, partition } = await withDeadLetters()
   await letters.redrive()
   expect([await partition.offsetAt(-1), orders.offsets()[0].next]).toEqual([3, 6])

@@ -132,7 +132,7 @@ describe('listenKafka', () => {
 })
 
 describe('application hooks', () => {
-  test('authenticate and authorize clients over TLS', async () => {
+  test('can authenticate and authorize clients over TLS', async () => {
     const walrus = await openLog()
     await Promise.all([walrus.topic('open'), walrus.topic('secret')])
     const { key, cert } = new OperatorCertificate('broker', { hosts: ['localhost'], isCa: true })
@@ -183,7 +183,7 @@ describe('application hooks', () => {
     expect(errors.join()).not.toContain('private')
   })
 
-  test("can revoke a connected client's permission, and deny access when they throw", async () => {
+  test("can revoke a connected client's permission, and access is denied if a hook throws", async () => {
     const walrus = await openLog()
     await Promise.all([walrus.topic('trips'), walrus.topic('buggy')])
     const events: KafkaEvent[] = []

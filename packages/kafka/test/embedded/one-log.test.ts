@@ -93,7 +93,7 @@ test("entities handle what KafkaJS writes, and KafkaJS reads the entities' event
   await expect.poll(() => Promise.all(['ann', 'bob'].map((key) => drivers.get(key).ask.total()))).toEqual([7, 1])
   expect(seen).toEqual(Array(3).fill(['Oslo', TIME_MS]))
 
-  // Small numbers are one byte in msgpack.
+  // In msgpack, a small number is encoded as a single byte with the same value.
   const events = (await consume('drivers', 'audit', 3)).map(({ key, value }) => `${key} ${[...value!]}`)
   expect(events.sort()).toEqual(['ann 2', 'ann 5', 'bob 1'])
 })

@@ -37,7 +37,7 @@ describe('an embedded partition', () => {
     ])
   })
 
-  test('lets a producer reset its sequence after it retries a batch on a recreated topic', async () => {
+  test('lets a producer reset its sequence once the producer has retried a batch on a recreated topic', async () => {
     const { walrus, trips } = await serve()
     await walrus.topic('trips')
     const { producerId } = await trips.newProducer()
@@ -142,7 +142,7 @@ describe('an embedded partition', () => {
     expect(offsets).toEqual([255, 2000, 255, 1500, -1])
   })
 
-  test('wakes a pending fetch when a record is appended or the topic is deleted, and is empty when recreated', async () => {
+  test('wakes a pending fetch on an append or when its topic is deleted, and is empty after the topic is recreated', async () => {
     const directory = temporaryDirectory()
     const { walrus, trips } = await serve({}, directory)
     const topic = await walrus.topic('trips', { codec: 'utf8' })
@@ -178,7 +178,7 @@ describe('an embedded partition', () => {
       expect(await new PartitionClient(kafka, 'trips', index).produce(encodeBatch(['a']))).toBe(0)
   })
 
-  test('refuses writes to an entity journal, and reports the end offset after the last event', async () => {
+  test('refuses writes if it belongs to an entity journal, and reports the offset after the last event as its end', async () => {
     const { walrus, trips } = await serve({ durability: 'disk' })
     const definition = defineJournaledActor<{ add(): void; plan(): void }, number, number>({
       initial: 0,

@@ -76,7 +76,7 @@ it('connections that send corrupt data leak no resources, and other clients stil
       await settled()
       counts.actions++
     }
-    // A corrupted length can leave a request incomplete, and that request holds the overdraft until it times out.
+    // A corrupted length can leave a request incomplete. Such a request blocks other large requests until it times out.
     for (let round = 0; round < 3; round++) {
       await rig.advance(DEFAULT_LIMITS.stalledMs)
       for (; unanswered.length > 0; await settled()) unanswered.pop()!()

@@ -49,7 +49,7 @@ test('FindCoordinator names the coordinator, and refuses transactions with a rea
   expect(coordinators[0].errorMessage).toContain('does not support transactions')
 })
 
-test('the first member joins without delay, and an unused member id expires', async () => {
+test('the first member joins without delay, and a member id that is issued but never used expires', async () => {
   const story = new Story()
   const { errorCode, memberId } = await story.joined({}, { version: 9 })
   expect([errorCode, story.saves]).toEqual([ErrorCode.MEMBER_ID_REQUIRED, 0])
@@ -61,7 +61,7 @@ test('the first member joins without delay, and an unused member id expires', as
   expect(story.timers).toBe(0)
 })
 
-test('members vote among the protocols that they all support', async () => {
+test('members choose a protocol by voting among those that they all support', async () => {
   const story = new Story()
   const { memberId } = await story.joined(offer('x', 'y', 'z'))
   for (const request of [offer('w'), offer(), { ...offer('x'), protocolType: 'connect' }]) {
@@ -72,7 +72,7 @@ test('members vote among the protocols that they all support', async () => {
   expect(answers.map(({ protocolName, members }) => `${protocolName} ${members.length}`)).toEqual(['z 0', 'z 0', 'z 3'])
 })
 
-test('commits are accepted while a rebalance is being prepared, but refused before the assignment or from an old generation', async () => {
+test('commits are accepted during PreparingRebalance, but refused during CompletingRebalance or if their generation is outdated', async () => {
   const story = new Story()
   const commit = (member: Joined): Promise<number> => story.time.run(story.commit(senderOf(member)))
   const first = await story.joined()
@@ -105,7 +105,7 @@ test('a member that does not rejoin in time is removed, and so is a leader that 
   expect(await story.heartbeat(next)).toBe(ErrorCode.UNKNOWN_MEMBER_ID)
 })
 
-test('a static member restarts without a rebalance, and its predecessor is fenced even after a failover', async () => {
+test('a static member restarts without a rebalance, and its previous instance stays fenced even after a failover', async () => {
   const story = new Story()
   const [leader, before] = await story.pair({ groupInstanceId: 'one' })
   const after = await story.joined({ groupInstanceId: 'one' })
@@ -146,7 +146,7 @@ test("a pending join fails with NOT_COORDINATOR when the coordinator's term ends
   expect([(await waiting).errorCode, story.timers]).toEqual([ErrorCode.NOT_COORDINATOR, 0])
 })
 
-test('native consumers keep Kafka members out of their topic, and displace stored members whose claim has lapsed', async () => {
+test('while native consumers read a topic, Kafka members cannot join on it, and stored members whose claim has lapsed are evicted', async () => {
   const story = new Story()
   const [leader] = await story.pair()
   story.replaceCoordinator().coordinator.close()

@@ -68,7 +68,7 @@ test('a partition moves only after its owner has revoked it, and commits with th
   expect([await story.commitAs('x', 1), await story.commitAs('x', 2)]).toEqual([ErrorCode.STALE_MEMBER_EPOCH, 0])
 })
 
-test('a member that has missed several responses can continue, but a member with a wrong epoch is fenced', async () => {
+test('a member that has missed several responses can continue, but a member with the wrong epoch is fenced', async () => {
   const story = new Story()
   await story.join('x')
   story.setTopic('a', 3)
@@ -153,7 +153,7 @@ test('a group can switch protocols only when empty, and its generation keeps inc
   expect(await story.join('x')).toBe('5: 0,1')
 })
 
-test('groups of every kind are listed, described and deleted', async () => {
+test('groups of every kind can be listed, described and deleted', async () => {
   const story = new Story()
   await story.join('x')
   await story.ask('JoinGroup', { ...CLASSIC_JOIN, groupId: 'classic' }, { version: 0 })
@@ -205,7 +205,7 @@ test('concurrent joins are stored in one write, and joins beyond the member limi
   expect([refused, story.saves]).toEqual([[ErrorCode.GROUP_MAX_SIZE_REACHED], 1])
 })
 
-test('at the group limit, a new group evicts the record of an empty one', async () => {
+test("when the limit on groups is reached, a new group evicts an empty group's record", async () => {
   const story = new Story()
   await story.join('x', { groupId: 'live' })
   await story.join('x')
@@ -257,7 +257,7 @@ test("a failure to store a member's expiry is reported, and the group is reloade
 })
 
 test.each(['DescribeGroups', 'ConsumerGroupDescribe', 'DeleteGroups'] as const)(
-  '%s queries the store only once for many unknown groups',
+  '%s queries the store only once, even if it names many unknown groups',
   async (name) => {
     const story = new Story()
     const calls = (['list', 'load', 'remove'] as const).map((method) => vi.spyOn(story.listener.term, method))

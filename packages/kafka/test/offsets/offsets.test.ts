@@ -82,7 +82,7 @@ test('each partition in a commit is validated independently', async () => {
     expect(await refused.commit({ offset: 0 })).toBe('INVALID_GROUP_ID')
 })
 
-test('out-of-range offsets are returned unchanged, and a native consumer clamps them to the partition', async () => {
+test("an out-of-range committed offset is returned unchanged, and a native consumer clamps it to the partition's range", async () => {
   const { topic, group } = await setUp()
   for (const offset of [-2, 1000]) {
     await group(`g${offset}`).commit({ offset })
@@ -120,7 +120,7 @@ test('a group cannot have native and Kafka members at the same time', async () =
   expect((await topic.consumer('g').read()).map(({ value }) => value)).toEqual(['c'])
 })
 
-test("a member from before a restart cannot overwrite a native consumer's later commit", async () => {
+test("a member that joined before a restart cannot overwrite a native consumer's later commit", async () => {
   const { walrus, topic, kafka, group } = await setUp()
   const member = (await group().join()) as Member
   await kafka.close()

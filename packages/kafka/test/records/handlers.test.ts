@@ -192,7 +192,7 @@ describe('Fetch', () => {
       (log: MemoryLog) => Object.assign(log, { leader: 2 }).partition.wake(),
       'NOT_LEADER_OR_FOLLOWER',
     ],
-  ])('stops waiting when %s, but not for a hidden record', async (_name, happen, error) => {
+  ])('stops waiting when %s, but not when a hidden record is appended', async (_name, happen, error) => {
     const log = new MemoryLog()
     const fetched = fetch(log, 0, { maxWaitMs: 500 })
     await nextTurn()
@@ -246,8 +246,8 @@ describe('Fetch', () => {
   })
 })
 
-describe('offsets without a visible record', () => {
-  test('never stall a reader or show up as lag', async () => {
+describe('an offset without a visible record', () => {
+  test('never stalls a reader or shows up as lag', async () => {
     for (let seed = SEED; seed < SEED + 30; seed++) {
       const random = randomOf(seed)
       const log = new MemoryLog()
@@ -276,7 +276,7 @@ describe('offsets without a visible record', () => {
     }
   })
 
-  test('lower the high watermark when compaction has removed the last record', async () => {
+  test('is excluded from the high watermark if compaction has removed the last record', async () => {
     const log = new MemoryLog({ cleanup: 'compact' })
     for (const key of 'ab') await produce(log, encodeBatch([{ key }]))
     log.partition.batches.pop()
@@ -310,7 +310,7 @@ describe('ListOffsets', () => {
     expect((await listOffset(log, -3, 6)).error).toBe('UNSUPPORTED_VERSION')
   })
 
-  test('confirms that the offsets are current before reporting them, as OffsetForLeaderEpoch does', async () => {
+  test('confirms that the offsets are current before reporting them, and so does OffsetForLeaderEpoch', async () => {
     const log = new MemoryLog()
     log.partition.onConfirm = () => log.partition.addRecords(text('a'))
     expect(await listOffset(log, -1)).toMatchObject({ offset: 1, leaderEpoch: 3 })
@@ -339,7 +339,7 @@ test('deleting all records does not put a caught-up consumer out of range', asyn
   expect(await fetch(log, 2)).toMatchObject({ error: 'NONE', offsets: [3] })
 })
 
-test('a request to the wrong broker, or with an old epoch, gets the current leader in its response', async () => {
+test('if a request goes to the wrong broker or has an old epoch, the response names the current leader', async () => {
   const log = new MemoryLog()
   const fenced = { error: 'FENCED_LEADER_EPOCH', currentLeader: { leaderId: 1, leaderEpoch: 3 } }
   expect(await fetch(log, 0, { currentLeaderEpoch: 2 })).toMatchObject(fenced)

@@ -138,8 +138,8 @@ function mutated(random: Random, bytes: Buffer, from = 0): Buffer {
   return Buffer.concat([bytes.subarray(0, at), Buffer.from(inserted), bytes.subarray(at + removed)])
 }
 
-describe('a round trip', () => {
-  test.each(ENCODINGS)('preserves random records with %s, for any fetch size', async (_name, options) => {
+describe('a round trip through the transcoder', () => {
+  test.each(ENCODINGS)('preserves random records (encoding: %s), for any fetch size', async (_name, options) => {
     for (let seed = SEED; seed < SEED + 15; seed++) {
       const random = randomOf(seed)
       const records = someRecords(random, 60)
@@ -174,10 +174,10 @@ describe('a round trip', () => {
   })
 })
 
-describe('a run of records without headers', () => {
+describe('transcoding a run of records without headers', () => {
   const alike = (count: number, value: NewRecord['value']): NewRecord[] => Array(count).fill({ value })
 
-  test('is preserved across windows, even if it is larger than the workspace', async () => {
+  test('preserves them across copy windows, even if the run is larger than the workspace', async () => {
     const random = randomOf(SEED)
     const records = Array.from({ length: 6000 }, (_, index) => ({
       key: index % 3 === 0 ? null : `key ${index}`,
@@ -210,16 +210,19 @@ describe('a run of records without headers', () => {
     ['key', RECORD_KEY_LENGTH_AT, -2],
     ['value', RECORD_VALUE_LENGTH_AT, -2],
     ['value', RECORD_VALUE_LENGTH_AT, 9],
-  ])('fails on a stored %s that extends beyond its batch (%d, %d)', async (_name, lengthAt, length) => {
-    const partition = store(encodeBatch(alike(2, '8 bytes.')))
-    partition.addRecords({ value: Buffer.alloc(100) })
-    partition.batches[0].bytes.writeInt32LE(length, BATCH_HEADER_BYTES + RECORD_HEADER_BYTES + 8 + lengthAt)
-    await expect(fetchFrom(partition)).rejects.toThrow(/malformed/)
-  })
+  ])(
+    'fails on a stored %s that extends beyond its batch (length field at %d set to %d)',
+    async (_name, lengthAt, length) => {
+      const partition = store(encodeBatch(alike(2, '8 bytes.')))
+      partition.addRecords({ value: Buffer.alloc(100) })
+      partition.batches[0].bytes.writeInt32LE(length, BATCH_HEADER_BYTES + RECORD_HEADER_BYTES + 8 + lengthAt)
+      await expect(fetchFrom(partition)).rejects.toThrow(/malformed/)
+    },
+  )
 })
 
 describe('headers', () => {
-  test('reach native readers as text if they are valid UTF-8, and the last duplicate wins', () => {
+  test('reach native readers as text if they are valid UTF-8, and the last value wins if a name is repeated', () => {
     const headers = [
       ['a', 'first'],
       ['a', 'é'],
@@ -296,7 +299,7 @@ describe('an invalid batch', () => {
     }
   })
 
-  test.each(COMPRESSIONS)('is refused if %s decompression exceeds the size limit', (_name, options) => {
+  test.each(COMPRESSIONS)('is refused if it decompresses to more than the size limit (%s)', (_name, options) => {
     const sized = (bytes: number) => encodeBatch([{ value: Buffer.alloc(bytes) }], options)
     expect(reasonOf(sized(DECOMPRESSED_BYTES_MAX - 20))).toBe('stored')
     expect(reasonOf(sized(DECOMPRESSED_BYTES_MAX))).toBe('MESSAGE_TOO_LARGE')
@@ -312,7 +315,7 @@ describe('an invalid batch', () => {
     )
   })
 
-  test('from the fuzzer is either refused or readable by both native and Kafka readers', async () => {
+  test('produced by the fuzzer is either refused, or stored in a form that both native and Kafka readers can read', async () => {
     const outcomes = new Set<string>()
     for (let seed = SEED; seed < SEED + 3000; seed++) {
       const random = randomOf(seed)

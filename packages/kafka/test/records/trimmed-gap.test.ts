@@ -27,6 +27,6 @@ test('a caught-up consumer can continue after retention removes its segment', as
   expect(await gapStartAfterRetention(['visible', 'hidden', 'hidden', 'hidden'])).toBeLessThanOrEqual(1)
 })
 
-test('a lagging consumer is out of range after retention removes its records', async () => {
+test('a lagging consumer is out of range after retention removes records that it has not read', async () => {
   expect(await gapStartAfterRetention(['visible', 'visible', 'visible', 'hidden'])).toBe(2)
 })

@@ -57,7 +57,7 @@ describe.each(LOGINS)('%s', (_mechanism, login) => {
   it('rejects a wrong password without logging it, and closes the connection', async () => {
     const rig = new Rig(HANDLERS)
     const client = rig.connect(SECURITY)
-    // A user who swaps the two fields sends the password as the user name.
+    // Swap the user name and password, as a user might by mistake. The password must not be logged in that case either.
     expect(await login(client, PASSWORD, `${PASSWORD}!`)).toBe(ErrorCode.SASL_AUTHENTICATION_FAILED)
     await client.closed
     expect(rig.refusals).toEqual([
@@ -190,7 +190,7 @@ describe('a session', () => {
     expect(await principalOf(ann)).toBe('ann')
   })
 
-  it('closes its connection immediately when revoked, and aborts the pending request', async () => {
+  it('closes its connection and aborts the pending request as soon as it is revoked', async () => {
     const { calls, handler } = heldHandler()
     const rig = new Rig({ Fetch: handler })
     const watches = new Set<() => void>()

@@ -25,7 +25,7 @@ function trickle(socket: { write(bytes: Buffer): unknown }, bytes: Buffer, size 
 }
 
 describe('ApiVersions', () => {
-  it('advertises only APIs that have a handler, and Produce from version 0', async () => {
+  it('advertises only APIs that have a handler, and lists Produce as supported from version 0', async () => {
     const { apiKeys } = await new Rig({ Produce: () => ({}), Heartbeat }).connect().send('ApiVersions')
     expect(apiKeys.map(Object.values)).toEqual([
       [0, 0, 11],
@@ -158,7 +158,7 @@ describe('a bad request closes only its own connection', () => {
 })
 
 describe('limits', () => {
-  it("no memory is allocated for a request's declared length, and a stalled request is dropped", async () => {
+  it("memory is not allocated in advance for a request's declared length, and a stalled request is dropped", async () => {
     const rig = new Rig({})
     const client = rig.connect()
     client.write(framed(Buffer.alloc(6), requestBytesMax))
@@ -314,7 +314,7 @@ describe('slow clients', () => {
     expect([congested.at(-1), rig.reasons]).toEqual([false, ['full']])
   })
 
-  it('cannot keep the memory overdraft by sending a large request slowly', async () => {
+  it("cannot hold on to the memory budget's overdraft by sending a large request slowly", async () => {
     const rig = new Rig({ Produce: () => ({}) }, { bufferedBytesMax: 128 * KIB })
     const slow = rig.socket()
     trickle(slow, produceFrame(1024 * KIB).subarray(0, 512 * KIB))

@@ -293,7 +293,7 @@ describe.each(API_NAMES.filter((name) => CASES[name]?.length > 0))('%s', (name) 
   })
 })
 
-it('permission on a group does not reveal the topics for which it has offsets', async () => {
+it('permission on a group does not reveal which topics the group has offsets in', async () => {
   const client = connectAs((_operation, { type }) => type === 'group')
   const { groups } = await client.send('OffsetFetch', { groups: [{ groupId: present.groupId, topics: null }] })
   expect(groups).toEqual([{ groupId: present.groupId, errorCode: 0, topics: [] }])

@@ -90,7 +90,7 @@ it.each([
   ['an overlong varint', 'ffffffffff01', /varint/],
   ['a string above the limit', '818002', /32767 bytes/],
   ['a tagged field that is longer than the request', '01 00000000 01 00 01 00 7f', /ends inside/],
-])('%s is malformed', (_name, body, message) => {
+])('a request with %s is rejected as malformed', (_name, body, message) => {
   const decode = () => decodeRequest('Heartbeat', 4, hex(`000c 0004 00000000 ffff 00 ${body}`))
   expect(decode).toThrow(MalformedMessage)
   expect(decode).toThrow(message)

@@ -52,7 +52,7 @@ export class SharedCache {
   copy({ slot, version, at }: CacheLocation, from: number, target: Uint8Array): boolean {
     if (Atomics.load(this.#words, VERSIONS_AT + slot) !== version) return false
     const source = this.bytes.subarray(at + from, at + from + target.length)
-    // `fill` uses memcpy. `set` would copy unaligned shared memory byte by byte, which takes ten times as long.
+    // Use `fill`, which calls memcpy. `set` would copy unaligned shared memory byte by byte, which takes ten times as long.
     if (source.length > 0) Buffer.from(target.buffer, target.byteOffset, target.length).fill(source)
     // Use a read-modify-write, because a plain load could be reordered before the end of the copy.
     return Atomics.add(this.#words, VERSIONS_AT + slot, 0) === version
@@ -107,7 +107,7 @@ export class BlockCache {
     this.#entries.set(entry.name, entry)
   }
 
-  /** Allocates a block in the loading state, evicting unread blocks last. Returns undefined if loading blocks leave no room. */
+  /** Allocates a block in the loading state. Unread blocks are evicted last. Returns undefined if blocks that are still loading leave no room. */
   add(name: string, length: number): Entry | undefined {
     let index = this.#findRoom(length)
     for (const isUnread of [false, true]) {

@@ -1,6 +1,6 @@
 import type { Extent } from '@walrus-log/core'
 
-/** The unit of fetching and caching. It is small enough that a seek wastes little, and large enough that a few requests fill a fast link. */
+/** The unit of fetching and caching. It is small enough that a seek wastes little, and large enough that a few requests saturate a fast link. */
 export const BLOCK_BYTES = 2 * 1024 * 1024
 export const AHEAD_BYTES_MAX = 24 * 1024 * 1024
 export const AHEAD_BLOCKS_MAX = 64

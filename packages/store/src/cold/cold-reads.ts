@@ -99,7 +99,7 @@ export class ColdReads {
         resolve()
       })
       void thread.ended.then(({ error }) => {
-        // Readers detect the thread's exit from the cache's state.
+        // Record the exit in the cache's state, which is how readers detect it.
         if (cache.state === RUNNING) cache.state = ENDED
         this.#fetching = undefined
         reject(error)

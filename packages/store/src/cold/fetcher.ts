@@ -7,7 +7,7 @@ import { AHEAD_BYTES_MAX, BLOCK_BYTES, blockName } from './blocks.js'
 /** `missing`: the object does not exist, or is too short. `busy`: the cache is full, so retry. */
 export type Fetched = CacheLocation | 'missing' | 'busy'
 
-/** Read-ahead starts no request while this many are in flight. */
+/** No read-ahead request is started while this many requests are in flight. */
 const REQUESTS_MAX = 16
 /** After a store failure, cache misses fail immediately for this long, so that queued readers do not each wait for the timeout. */
 const FAIL_FAST_MS = 1000
@@ -96,7 +96,7 @@ export class Fetcher {
     const entry = this.#cache.add(blockName(block), block.length)
     if (entry === undefined) return undefined
     const done = this.#get(block, entry)
-    // A failed read-ahead affects only readers that wait for that block.
+    // Ignore the rejection here. A failed read-ahead should affect only readers that are waiting for that block.
     done.catch(() => {})
     this.#loads.set(entry, { done, aheadBytes, startedMs: this.#nowMs() })
     return entry

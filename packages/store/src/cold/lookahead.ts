@@ -51,7 +51,7 @@ export class Lookahead {
         yield blocks
       }
     } catch {
-      // A segment was removed or is damaged. The reader will detect that when it gets there.
+      // A segment was removed or is damaged. Ignore that here, as the reader will find out when it reaches the segment.
       this.#bases.delete(directory)
     }
   }

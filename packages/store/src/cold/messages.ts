@@ -1,5 +1,5 @@
-// The protocol by which a thread reads from the store, knowing only a module URL. Messages use broadcast channels, which need no port
-// transfer. Their names derive from the random name in that URL.
+// The protocol that lets a thread read from the store when all it has is a module URL. Messages use broadcast channels, so no port has to
+// be transferred. The channel names are derived from the random name in that URL.
 //
 // 1. The reader sends `Hello` to the thread that owns the `ColdReads`, which starts the fetching thread and replies with the cache.
 // 2. The reader sends `FetchRequest` to the fetching thread, which replies with the block's location in the cache.

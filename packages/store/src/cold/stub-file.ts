@@ -137,7 +137,7 @@ export class StubFile implements OpenFile, OpenStub {
     this.write()
   }
 
-  /** The contents are durable in the store, and the stub was synced when it was written. */
+  /** Does nothing: the contents are durable in the store, and the stub was synced when it was written. */
   sync(): void {}
 
   close(): void {}

@@ -10,7 +10,7 @@ import { type Answer, fetchingChannel, post } from './messages.js'
 const CHECK_MS = 100
 /** The delay before a retry while the cache is full of loading blocks. */
 const BUSY_MS = 10
-/** A last-resort limit on a wait. The store client normally times out first, unless bytes keep trickling in or its thread is stuck. */
+/** A last-resort timeout. The store client normally times out first, unless bytes keep trickling in or the fetching thread is stuck. */
 const WAIT_MS_MAX = 120_000
 
 /** The reader's side of the protocol in `messages.ts`. Its calls block the thread. */

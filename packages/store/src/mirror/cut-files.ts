@@ -6,7 +6,7 @@ export interface SeenFile {
   head: Buffer
 }
 
-/** A quarter of the lowest per-process limit on open files that is in common use. */
+/** Limit on files held open for a cut: a quarter of the lowest common per-process limit on open files. */
 export const PINNED_FILES_MAX = 64
 
 const OUTDATED = 'EOUTDATED'

@@ -247,7 +247,7 @@ export class Cutter {
     const opened = this.#opening.get(topic.name)
     if (opened === undefined || opened.createdMs !== topic.createdMs) return
     this.#opening.delete(topic.name)
-    // Partitions that are being added have no slots yet, and no records.
+    // Skip partitions that are still being added. They have no slots or records yet.
     for (const [index, partition] of topic.partitions.slice(0, opened.slots.length).entries()) {
       const point = { baseOffset: 0, position: 0, offset: 0 }
       this.#open.set(partition, { slot: opened.slots[index], point, partition, topic, confirmed: undefined })

@@ -6,11 +6,11 @@ interface Damage {
   probe: (() => void) | undefined
 }
 
-/** Errors that persist until a file is repaired or removed. Running out of memory or descriptors is transient, and not specific to a topic. */
+/** Whether the error persists until a file is repaired or removed. Running out of memory or descriptors is transient, so it is not damage. */
 export const isDamage = (error: unknown): boolean =>
   ['SEGMENT_CORRUPT', 'FORMAT_VERSION', 'EIO', 'EACCES'].includes(systemErrorCode(error))
 
-/** An entity type's states and inbox refer to the offsets of its events, so its topics must stay in one cut. */
+/** Maps an entity type's topics to one name. They must stay in one cut, because the states and the inbox refer to event offsets. */
 const typeOf = (topic: string): string => topic.replace(/\.(states|inbox|answers)$/, '')
 
 /**
@@ -49,6 +49,6 @@ export class DamagedTopics {
   }
 }
 
-/** Damage in the schedule topic holds back every topic, because that topic stores the sequence numbers of its appends to the others. */
+/** Damage in the schedule topic holds back all topics, because the schedule topic stores the sequence numbers of its appends to them. */
 export const holdsBack = (damaged: string, topic: string): boolean =>
   damaged === SCHEDULE_TOPIC || typeOf(damaged) === typeOf(topic)

@@ -124,7 +124,7 @@ export function decodeHead(head: Uint8Array, file: string): { header?: SegmentHe
 function inspectOpen(folder: Folder, baseOffset: number, file: string, open: OpenFile): LocalSegment | undefined {
   const { fs, directory } = folder
   const has = (name: string): boolean => fs.exists(path.join(directory, name))
-  // Check this first, because sealing writes the index last.
+  // Check for the index before reading any header. Sealing writes the index last, so if it exists, the other files are complete.
   const isSealed = has(indexFileName(baseOffset))
   const longHead = readHead(open, COMPRESSED_HEAD_BYTES)
   const { header, isCompressed } = decodeHead(longHead, file)

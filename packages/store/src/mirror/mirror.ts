@@ -52,7 +52,7 @@ export interface MirrorOptions {
   onProgress?(): void
   /** Called before a cut is uploaded. `hasDamage` is true if the cut skips topics. */
   onCut?(hasDamage: boolean): void
-  /** Pauses or resumes compaction and compression. They are paused if they keep replacing files before the upload. */
+  /** Pauses or resumes compaction and compression. They are paused if they keep replacing files before those can be uploaded. */
   pauseRewrites?(isPaused: boolean): void
 }
 
@@ -75,7 +75,7 @@ const IN_FLIGHT_BYTES_MAX = 64 * 1024 * 1024
 const OUTDATED_CUTS_MAX = 8
 /** Rewrites pause after this many consecutive outdated cuts. */
 const OUTDATED_CUTS_TO_PAUSE = 2
-/** If this many cuts become outdated although rewrites are paused, retention must be the cause, so rewrites resume. */
+/** If this many cuts become outdated even with rewrites paused, the cause must be retention, so rewrites resume. */
 const OUTDATED_CUTS_TO_RESUME = 32
 const PAUSE_EVERY_MS = 200
 
@@ -148,13 +148,13 @@ export class Mirror {
 
   /** Starts a round immediately, or right after the current one. */
   hurry(): void {
-    // A failing disk is retried by the timer, not on every append.
+    // If the disk is failing, leave the retry to the timer instead of retrying on every append.
     if (!this.#failures.has('disk')) this.#requestRound()
   }
 
   /**
-   * Resolves once everything acknowledged before the call is in the bucket. Waits through outages. If `topic` is given, damage in other
-   * topics is ignored. Lost objects then count only if they block new records, so that the topic can still be opened and trimmed.
+   * Resolves once everything acknowledged before the call is in the bucket, waiting out any outage. If `topic` is given, damage in other
+   * topics is ignored, and so are lost objects unless they block new records. This lets the topic still be opened and trimmed.
    */
   stored(topic?: string): Promise<void> {
     if (this.#end !== undefined) return Promise.reject(this.#end)
@@ -291,7 +291,7 @@ export class Mirror {
     this.#options.pauseRewrites?.(this.#end === undefined && this.#outdatedCount >= OUTDATED_CUTS_TO_PAUSE)
   }
 
-  /** Runs one round. Resolves to a function that gives the error, if any, with which a `stored` call for a topic must reject. */
+  /** Runs one round. Resolves to a function that maps a topic to the error, if any, that its `stored` callers must get. */
   async #round(writer: Writer): Promise<(topic: string | undefined) => unknown> {
     const { clock, link, onEvent } = this.#options
     const cutMs = clock.nowMs()
@@ -359,7 +359,7 @@ export class Mirror {
       return [this.#isRevisionDue ? REVISION_KEY : SETTINGS_KEY, String(this.#options.raiseRevision(revisionMin))]
     } catch (error) {
       if (!isDiskFull(error)) throw error
-      // Keep committing, because disk space can be freed only after a commit. A later commit stores the revision.
+      // The disk is full. Commit anyway, because space can be freed only after a commit. A later commit stores the revision.
       this.#isRevisionDue = true
       return settings.length > 0 ? [SETTINGS_KEY, String(revisionMin)] : undefined
     }
@@ -405,7 +405,7 @@ export class Mirror {
 
   #fail(failing: Failing, cause: unknown): void {
     const reported = this.#failures.get(failing)
-    // Report again if an outage turns into a permanent error, because such an error will not clear by itself.
+    // Report the failure again if an outage turns into a permanent error, because such an error will not clear by itself.
     const isNowPermanent = failing === 'request' && faultOf(reported) === 'transient' && faultOf(cause) !== 'transient'
     if (this.#end !== undefined || (reported !== undefined && !isNowPermanent)) return
     const error = this.#explained(cause)

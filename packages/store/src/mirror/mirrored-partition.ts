@@ -121,7 +121,7 @@ export class MirroredPartition {
     }
     const before = basesWithSuffix(names, PRODUCERS_SUFFIX).findLast((base) => base < (bases[0] ?? Infinity))
     this.#producersBefore = before === undefined ? undefined : inspectCompanion(folder, producersFileName(before))
-    // Read this after the listing, because a trim records its first offset before it removes a file.
+    // Read the state after listing the folder, because a trim records its first offset before it removes a file.
     const { offsetFirst, producersSince } = loadState(this.#fs, this.#directory)
     const offsetKept = Math.min(bases[0] ?? 0, this.#stored()?.first ?? Infinity)
     this.#begin = { offsetFirst: Math.max(offsetFirst, offsetKept), producersSince }
@@ -288,7 +288,7 @@ export class MirroredPartition {
       const content = this.#uploads.files.use(file, (open) => readCompanion(open, file))
       into.set(content.subarray(position, position + into.length))
     }
-    // The header contains the segment id, and ends with a checksum of the entire file.
+    // Build the id from the header, which contains the segment id and ends with a checksum of the entire file.
     const id = Buffer.concat([head.subarray(8, 12), head.subarray(-4)]).toString('hex')
     files.push({ partition: this.path, name, id, bytes, isSealed: true, meta, source: file, bytesNew: bytes, read })
   }

@@ -88,7 +88,7 @@ export class MirroredTopic {
       texts.set(name, text(bytes))
       this.#fileNames.add(name)
     }
-    // Also verifies the file.
+    // Loading the config also verifies the settings file.
     if (ends !== undefined && !this.#isKnown(this.#loadConfig())) throw outdated(this.#directory)
     for (const [name, value] of texts) {
       const key = `${this.name}/${name}`

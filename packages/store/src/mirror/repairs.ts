@@ -11,7 +11,7 @@ const CHECK_VALID_MS = 10_000
 const CHECKS_MAX = 8
 /** Limit on lost objects recorded for the next writer. Its first sweep finds the rest. */
 const RECORDED_MAX = 100
-/** A failed repair backs off for this multiple of its duration, so that it barely delays the commits of other topics. */
+/** After a failed repair, wait this many times as long as the repair took, so that retries barely delay the commits of other topics. */
 const PAUSE_FACTOR = 10
 const PAUSE_MS_MAX = 30_000
 
@@ -77,7 +77,7 @@ export class Repairs {
       byTopic.get(topic)!.push(gap)
     }
     this.errors = new Map([...byTopic].map(([topic, found]) => [topic, this.#explain(found)]))
-    // Record the newest keys, because a trim removes the oldest objects first.
+    // Keep only the newest keys. Older objects matter less, because a trim removes them first.
     const keys = [...new Set(gaps.map(({ key }) => key))].slice(-RECORDED_MAX).join(' ') || null
     if (keys !== (writer.manifest.state.get(LOST_KEY) ?? null)) await writer.commit({ state: [[LOST_KEY, keys]] })
     this.#listener.onSettled()

@@ -27,7 +27,7 @@ export class SegmentUpload {
   readonly #uploads: Uploads
   readonly #verified: Boundary
 
-  /** Appends to `stored` if it is a prefix of the local file. Otherwise recovery has truncated the local file, so `stored` is replaced. */
+  /** Appends to `stored` if it is a prefix of the local file. If it is not, recovery has truncated the local file, and `stored` is replaced. */
   constructor(uploads: Uploads, segment: LocalSegment, stored: StoredFile | undefined, hasSameIndex: boolean) {
     this.#uploads = uploads
     this.head = segment.log.head
@@ -49,7 +49,7 @@ export class SegmentUpload {
     return this.#verified.offset > offset
   }
 
-  /** Finds the length of the batches in a full segment. The segment is not sealed yet, so zeros may still follow them. */
+  /** Finds the total length of the batches in a full but unsealed segment, whose file may still end with zeros. */
   findDataBytes(segment: LocalSegment, offsetEnd: number): number {
     const { files, verifier } = this.#uploads
     const end = { position: Number.POSITIVE_INFINITY, offset: offsetEnd }
@@ -58,7 +58,7 @@ export class SegmentUpload {
     return this.#verified.position
   }
 
-  /** The end of the complete batches in a segment without a writer. Throws if anything but a torn write follows them. */
+  /** Finds the end of the complete batches in a segment that has no writer. Throws if they are followed by anything but a torn write. */
   findEnd(segment: LocalSegment): Boundary {
     const { segmentId, log } = segment
     const scan = this.#uploads.files.use(log, (file) => scanSegment({ file, segmentId, ...this.#verified }))

@@ -46,9 +46,9 @@ import {
 } from './stored-log.js'
 
 export interface CatchUpOptions extends Transfer {
-  /** The time that appears in the new name of a damaged file. */
+  /** The timestamp to put in a damaged file's name when the file is renamed. */
   timeMs: number
-  /** The directory already holds this log, so any missing data counts as lost, and later records may have been lost with it. */
+  /** Set if the directory already holds this log. Any missing data then counts as lost, and later records may have been lost with it. */
   isResume?: boolean | undefined
 }
 
@@ -214,7 +214,7 @@ class CatchUp {
     const folder = path.join(this.#options.directory, name)
     const publish = (file: string): void => publishFile(fs, folder, file, Buffer.from(files.get(file)!))
     const topics = new TopicStore(fs, this.#options.directory)
-    // If partitions were added after this copy of the directory was made, its old settings and producers would hide them.
+    // Overwrite the settings and producers if the topic has gained partitions since this copy was made, or the new ones would stay hidden.
     const hasGrown = topics.has(name) && topics.get(name).partitions < partitions.length
     const missing = [...files.keys()].filter(
       (file) => (hasGrown && file !== HISTORY_FILE) || !fs.exists(path.join(folder, file)),

@@ -76,7 +76,7 @@ export function compareSegment(fs: FileSystem, directory: string, segment: Store
   const hasIndex = index !== undefined && hasCompanion(fs, directory, index)
   const isSealed = fs.exists(beside(indexFileName(segment.base)))
   if (isSealed && fs.exists(beside(gapsFileName(segment.base)))) {
-    // A segment with gaps may lack its header, so only its length distinguishes it from a stub that a power failure has emptied.
+    // A segment with gaps may have no header, so only its length distinguishes it from a stub that was emptied by a power failure.
     const gaps = segment.companions.find((file) => file.name === gapsFileName(segment.base))
     if (gaps !== undefined && local.bytes < log.bytes && hasCompanion(fs, directory, gaps)) return 'lost'
     return hasIndex ? 'same' : 'later'
@@ -85,7 +85,7 @@ export function compareSegment(fs: FileSystem, directory: string, segment: Store
   if (own === undefined || stored === undefined) return 'lost'
   if (own.segmentId !== stored.segmentId) return 'other'
   if (own.generation !== stored.generation) return (own.generation ?? 0) > (stored.generation ?? 0) ? 'later' : 'lost'
-  // A segment is synced before its index is written, and the index contains a digest of all its batches.
+  // A matching index is proof enough: it contains a digest of all batches, and the segment was synced before the index was written.
   if (hasIndex && (own.version !== stored.version || local.bytes >= log.bytes)) return 'same'
   if (headOf(log).length > SEGMENT_HEADER_BYTES) return 'lost'
   return withFile(openSegmentFile(fs, name, 'read'), (file) => compareBytes(file, own, log))

@@ -66,7 +66,7 @@ type Fenced = Pick<Manifest, 'epoch' | 'tenure'>
 
 export function directoryKind({ logId, hasTopics, note }: DirectoryFacts): DirectoryKind {
   if (note?.restoring !== undefined) return 'half restored'
-  // A note without `log.id` or topics is ignored: it is a hidden file that survived `rm -r *`.
+  // Ignore a note if there is neither a `log.id` nor a topic. The note is a hidden file, so it survives `rm -r *`.
   if (note !== undefined && note.epoch > 0 && (hasTopics || logId !== undefined)) return 'mirrored'
   return hasTopics ? 'unmirrored' : 'empty'
 }

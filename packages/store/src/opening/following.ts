@@ -22,7 +22,7 @@ export interface FollowingOptions {
   onRecovered(): void
 }
 
-/** The retry delay. It prevents a busy loop: readers retry at once during an outage, and the store may fail at once, as with revoked keys. */
+/** The retry delay. Without it, readers would spin during an outage in which every request fails immediately (e.g. with revoked keys). */
 const RETRY_MS = 250
 
 /** Invariant: at most one poll is in flight, and the queued poll `#next` has not sent a request yet. */

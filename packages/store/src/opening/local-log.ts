@@ -1,4 +1,4 @@
-// Checks whether a directory that has had a store can be used without it.
+// Checks whether a directory that was used with a store can now be used without that store.
 
 import path from 'node:path'
 import { type FileSystem, isWalrusError, readStub, TopicStore, WalrusError } from '@walrus-log/core'
@@ -29,7 +29,7 @@ function isStub(fs: FileSystem, file: string): boolean {
 
 const invalid = (message: string): WalrusError => new WalrusError('INVALID_ARGUMENT', message, { field: 'store' })
 
-/** A stub refers to objects in its original prefix, so it cannot be mirrored to a new prefix. */
+/** Throws if the directory contains a stub. A stub refers to objects in its original prefix, so it cannot be mirrored to a new one. */
 export function requireAllLocal(fs: FileSystem, directory: string, place: StorePlace): void {
   const stub = findStub(fs, directory)
   if (stub === undefined) return

@@ -44,7 +44,7 @@ export type StoreThreadMessage =
   | readonly ['event', event: { type: StoreEvent['type'] }, error?: EncodedError]
   | readonly ['lag', seconds: number, bytes: number]
   | readonly ['settled']
-  /** An attempt has failed, but this does not count as an outage yet. */
+  /** An attempt has failed, but the failure does not count as an outage yet. */
   | readonly ['retry', error: EncodedError]
   /** The thread cannot continue, and must be replaced. */
   | readonly ['broken', error: EncodedError]

@@ -6,7 +6,7 @@ import { storeSettings } from '../settings.js'
 import { readStoreNote } from './store-note.js'
 
 const PREFIX = 'walrus-scratch-'
-/** Younger directories never count as abandoned, because the process that created them may be about to lock them. */
+/** A directory younger than this never counts as abandoned, because the process that created it may be about to lock it. */
 const ABANDONED_AGE_MS_MIN = 60_000
 
 export interface ScratchDirectory {

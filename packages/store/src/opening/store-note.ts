@@ -1,4 +1,4 @@
-// The note: a file in a namespace directory that records its store and the progress of a takeover.
+// Reads and writes the note, a file in a namespace directory that records the directory's store and the progress of a takeover.
 
 import path from 'node:path'
 import { crc32 } from 'node:zlib'

@@ -122,7 +122,7 @@ async function write(fs: FileSystem, linkPlace: LinkPlace): Promise<Partial<Stor
 
 const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id'
 
-/** A copy of the files has a different inode. A clone of the whole disk has a different device, or runs under a different boot id. */
+/** Identifies a directory, so that copies are detected. A file copy gets a new inode, and a disk clone has another device or boot id. */
 function identityOf(directory: string): { host: string; mount: string } {
   const { ino, dev } = statSync(directory, { bigint: true, throwIfNoEntry: false }) ?? {}
   // Without a boot id, use the boot time. It is imprecise, but a mismatch only makes a restart wait for the lease.

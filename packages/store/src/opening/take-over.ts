@@ -64,7 +64,7 @@ export interface TakeOverOptions {
   timeMs(): number
   /** Distinguishes this directory from a copy of it, as far as possible. */
   host: string
-  /** Identifies this boot and mount, which differ for a clone of the whole disk. Without it, clones are not detected. */
+  /** Identifies the current boot and mount, to tell this disk from a clone of it. If omitted, clones are not detected. */
   mount?: string | undefined
   /** How long to wait for another host that is still committing, or for a store that is down. */
   lockWaitMs: number
@@ -157,8 +157,8 @@ class TakeOver {
   }
 
   /**
-   * Commits are the only sign that the other host is alive, so this polls until the lease expires or a commit arrives, even beyond
-   * `lockWaitMs`. Otherwise, a log opened without `lockWaitMs` could never take over from a dead host.
+   * Waits for the lease, then fences. Commits are the other host's only sign of life, so polling continues until the lease expires or a
+   * commit arrives, even beyond `lockWaitMs`. Otherwise, a log without `lockWaitMs` could never take over from a dead host.
    */
   async #fence(): Promise<{ writer: Writer; action: Action }> {
     const { store, clock } = this.#options
@@ -203,7 +203,7 @@ class TakeOver {
   async #decide(follower: Follower): Promise<Action> {
     const { fs, directory, place } = this.#options
     const foreignKey = follower.manifest.commit === 0 ? await this.#foreignKey() : undefined
-    // The key may be the first commit of another host.
+    // Poll again, because the unexpected key may be another host's first commit.
     if (foreignKey !== undefined) await follower.poll()
     const hasTopics = fs
       .list(directory)
@@ -234,7 +234,7 @@ class TakeOver {
     const { fs, directory, store, place, clock, host, mount = '', writer } = this.#options
     const note = this.#note
     const server = crc32(place.endpoint ?? '').toString(16)
-    // The bucket may have been copied to this server from the one that its last writer used.
+    // Check whether the last writer used a different server, in which case the bucket may have been copied from there.
     const serverBefore = manifest.tenure?.owner.split(' ')[3] ?? server
     const hasMoved =
       serverBefore !== server || (note !== undefined && note.epoch > 0 && note.endpoint !== place.endpoint)

@@ -47,7 +47,7 @@ interface Incarnation {
 
 /**
  * The host's handle on a store thread. It keeps the process alive only while a call is in flight. Once the log is open, a thread that exits
- * is replaced, and its calls are retried. Only `stored` waits for that indefinitely.
+ * is replaced, and its calls are retried. Only `stored` waits indefinitely for the replacement.
  *
  * Invariant: the previous thread has exited before the next one starts.
  */
@@ -82,7 +82,7 @@ export class StoreThread {
     return { lagSeconds: Math.max(this.#lag.seconds, downSeconds), lagBytes: this.#lag.bytes }
   }
 
-  /** Threads in a crash loop keep rereading the same bytes, which does not count as progress. */
+  /** The progress counter. It is frozen during a crash loop, in which each new thread only rereads the same bytes. */
   get progress(): number {
     if (this.#restartCount > 1 && performance.now() - this.#current.startedMs < RESTART_MS_MAX) return this.#progress
     this.#progress = Atomics.load(this.#signals, PROGRESS_AT)

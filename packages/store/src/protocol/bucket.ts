@@ -9,7 +9,7 @@ export interface ReadCommit {
   dataAt: number
 }
 
-/** Runs `action` for each item, `width` at a time. After a failure, it starts no more, and waits for the running ones. */
+/** Runs `action` for each item, `width` at a time. After a failure, no more actions are started, and the running ones are awaited. */
 export async function inParallel<Item>(
   items: readonly Item[],
   width: number,

@@ -94,7 +94,7 @@ export class Collector {
     if (due.length === 0) return
     const garbage = due.filter(this.#garbage())
     for (const key of due) this.#candidates.delete(key)
-    // A policy or a lock may forbid a deletion permanently. To avoid blocking other deletions, leave the object to a later sweep.
+    // A policy or a lock may forbid a deletion permanently. Leave such an object to a later sweep, so that other deletions can proceed.
     let refusal: unknown
     const remove = (key: string): Promise<void> =>
       store.delete(key, { signal }).catch((error: unknown) => {

@@ -20,7 +20,7 @@ interface Piece extends Extent {
   at: number
 }
 
-/** Reading through a gap of this size is cheaper than another request. */
+/** Reading and discarding a gap of up to this size is cheaper than making another request. */
 const GAP_BYTES_MAX = 2 ** 20
 const SMALL_BYTES_MAX = 2 ** 20
 const SMALL_REQUESTS_MAX = 16

@@ -1,4 +1,4 @@
-// A writer starts with a fence: a commit without data, after the newest commit. The previous writer then finds its next number taken.
+// A writer starts with a fence: an empty commit after the newest one. The previous writer then finds that its next commit number is taken.
 
 import { WalrusError } from '@walrus-log/core'
 import type { Follower, Handover } from './follower.js'
@@ -43,7 +43,7 @@ export async function fence(
     const frame = encodeFrame('commit', commit)
     const outcome = await bucket.store.put(commitKey(number), commitParts(frame), { ifAbsent: true, signal })
     if (outcome === 'exists' && (await bucket.readCommit(number))?.commit.writer !== writer) continue
-    // The number may have been free only because the collector deleted that commit, in which case a checkpoint covers it.
+    // Retry if a checkpoint already covers this number: it was free only because the collector had deleted the original commit.
     if ((await bucket.newest('checkpoints/')) >= number) continue
     const handover = follower.handOver()
     handover.manifest.prepare(commit, frame.length)(newUpdate())

@@ -41,7 +41,7 @@ export class Follower {
   /** The changes that have accumulated since the last successful poll. */
   #update: Update | undefined = { ...newUpdate(), isReloaded: true }
   #listedMs = -Infinity
-  /** Since when the store has been reachable without showing a new commit. */
+  /** The start of the current period in which the store has been reachable but has shown no new commit. */
   #silentSinceMs: number | undefined
   #silentMs = 0
   #isSpent = false
@@ -77,7 +77,7 @@ export class Follower {
     })
   }
 
-  /** Like `poll`, but verifies that no commit is missing, because a writer must not put its fence into a gap. */
+  /** Like `poll`, but verifies that no commit is missing, so that a writer does not write its fence into a gap in the commit numbers. */
   findEnd(): Promise<void> {
     return this.#inOrder(async () => {
       const newest = await this.bucket.newest('commits/')
@@ -98,7 +98,7 @@ export class Follower {
     try {
       if (mustList || this.#isListingDue()) await this.#loadNewer()
       await this.#readCommits()
-      // The process may have paused during the reads.
+      // Check again whether a listing is due, because the process may have been suspended during the reads.
       while (this.#manifest.commit > 0 && this.#isListingDue() && (await this.#loadNewer())) await this.#readCommits()
     } catch (error) {
       // The writer may be unable to reach the store too, so it gets a full lease once the store is back.
@@ -154,7 +154,7 @@ export class Follower {
       if (isAhead && newest === tried) throw damaged(missing, 'is missing')
       tried = newest
       missing = (isAhead && (await this.#load(newest))) || ''
-      // The collector has just deleted it, so there must be a newer checkpoint.
+      // The collector has just deleted part of this checkpoint, so there must be a newer one.
       if (missing !== '') continue
       this.#listedMs = listedMs
       return isAhead

@@ -40,7 +40,7 @@ export interface Edits {
   splices?: readonly Splice[] | undefined
   /** The staged extents to drop, identified by `placeOf`. */
   unstaged?: readonly string[] | undefined
-  /** If a fence lacks this field, all staged extents are dropped, because it comes from an older writer that will collect them. */
+  /** A fence without this field drops all staged extents: its writer runs an older release, and will collect them as garbage. */
   staged?: readonly Staged[] | undefined
 }
 
@@ -63,7 +63,7 @@ export interface Checkpoint {
   isClosed: boolean
   /** The numbers of the fences that are kept, in order. */
   fences: readonly number[]
-  /** The last fence directly followed a closing commit. */
+  /** Set if the last fence directly followed a closing commit. */
   isFenceSpare?: true | undefined
   staged?: readonly Staged[] | undefined
   state: [string, string][]

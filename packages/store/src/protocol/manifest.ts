@@ -23,7 +23,7 @@ interface Partition extends PartitionOffsets {
   readonly files: Map<string, StoredFile>
 }
 
-/** Limit on retained fences. A writer needs an extra check if more takeovers than this happen while it is paused: see `Writer`. */
+/** Limit on retained fences. `Writer` makes an extra check in case more takeovers than this have happened while it was paused. */
 export const FENCES_MAX = 1024
 
 export const newUpdate = (): Update => ({ isReloaded: false, state: new Set(), partitions: new Map() })
@@ -69,7 +69,7 @@ export class ManifestState implements Manifest {
   isClosed = false
   /** The commits that are never collected. */
   fences: readonly number[] = []
-  /** The last fence directly followed a clean close, so it had no writer to stop. The next fence replaces it in `fences`. */
+  /** Set if the last fence directly followed a clean close, and thus had no writer to stop. The next fence replaces it in `fences`. */
   isFenceSpare = false
   /** Keyed by `placeOf`. */
   readonly staged = new Map<string, Staged>()

@@ -11,9 +11,9 @@ export interface Tuning {
   /** During a long commit, finished uploads are staged this often, so that they are not lost if the writer dies. */
   stageMs: number
   checkpointCommits: number
-  /** The minimum size of an open file's data objects, which stay below twice this size. Also limits the data in a commit or pack. */
+  /** The minimum size of an open file's data objects; the maximum is just under twice this. Also limits the data in a commit or pack. */
   dataBytes: number
-  /** A sealed file's tail gets its own data object if it has at least this size. */
+  /** A sealed file's tail gets its own data object if it is at least this large. */
   packBelowBytes: number
   /** Files per page: 10,000 segments, with three files each, need two pages. */
   pageFiles: number

@@ -79,7 +79,7 @@ export interface FileWrite extends FileName {
    * not enough, because all headers that end with their own CRC-32 have the same CRC-32.
    */
   readonly origin?: string | undefined
-  /** Fills `into` or throws. Called for any range below `bytes`, several at a time, until `commit` has returned. */
+  /** Fills `into` or throws. May be called concurrently, for any range below `bytes`, until `commit` has returned. */
   read(position: number, into: Uint8Array): void | Promise<void>
 }
 

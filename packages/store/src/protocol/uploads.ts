@@ -43,7 +43,7 @@ export interface Earlier {
   /** The uploads of a failed commit, keyed by path. */
   leftovers: ReadonlyMap<string, Splice>
   staged: ReadonlyMap<string, Staged>
-  /** Called when an upload completes, and `extents` may have grown. */
+  /** Called when an upload completes, at which point `extents` may have grown. */
   onUploaded(): void
 }
 
@@ -61,7 +61,7 @@ function tailStart({ locations }: StoredFile): number {
 
 /**
  * The position from which an open file's tail is merged into a pack. The merge starts at the first extent that is stored in a commit, or
- * that is no longer than all later extents combined. This keeps the number of tail extents, and of moves per byte, logarithmic.
+ * that is not larger than all later extents combined. This keeps the number of tail extents, and of moves per byte, logarithmic.
  */
 function mergeStart({ locations, bytes }: StoredFile): number {
   let position = 0
@@ -75,7 +75,7 @@ function mergeStart({ locations, bytes }: StoredFile): number {
 }
 
 export class Uploads {
-  /** Complete after `run`. */
+  /** This list is complete once `run` has finished. */
   readonly splices: Splice[] = []
   /** The data of the commit, after `run`. */
   body: Uint8Array = new Uint8Array(0)

@@ -70,7 +70,7 @@ export class Writer {
   #failed: Uploads | undefined
   #checkpointAt: number
   #committedMs: number
-  /** When the last successful commit was first sent. No other writer can have started before then. */
+  /** When the last successful commit was first sent. No other writer can have taken over before that time. */
   #sentMs: number
   #isSettlingDue = false
   #isStagingDue = false
@@ -212,7 +212,7 @@ export class Writer {
     this.#closing ??= this.#calls(() =>
       this.#maintenance(async () => {
         this.#session.signal.throwIfAborted()
-        // Move open tails too. Otherwise they would never move if each writer made only a few commits.
+        // Move the tails of open files too. Otherwise they would never be moved if each writer made only a few commits.
         await this.#session.attempt('move', () => this.#move(() => true))
         await this.#commits(() => this.#put({ isClosing: true }))
         this.#release(this.#failed?.keys ?? [])
@@ -283,7 +283,7 @@ export class Writer {
     this.#isStagingDue = true
     void this.#session.attempt('staging', async () => {
       const leftMs = (): number => this.#stagedMs + this.#tuning.stageMs - this.#session.clock.nowMs()
-      // Wait, so that a commit whose uploads have finished goes first. New uploads restart the delay.
+      // Wait before staging, so that a commit whose uploads have finished can go first. New uploads restart the delay.
       do await this.#session.sleep(Math.max(leftMs(), 1))
       while (leftMs() > 0)
       await this.#commits(async () => {
@@ -330,7 +330,7 @@ export class Writer {
     this.#options.onCommit?.(update)
   }
 
-  /** Whether our commit won this number. If the outcome is unknown, the writer stops, because it cannot safely reuse the number. */
+  /** Tries to claim the commit number, and returns whether we won it. An unknown outcome stops the writer, as reusing the number is unsafe. */
   async #win({ commit, writer }: Commit, parts: readonly Uint8Array[]): Promise<boolean> {
     const session = this.#session
     const sentMs = session.clock.nowMs()
@@ -380,7 +380,7 @@ export class Writer {
       this.#collector.release(keyOf(old, location))
   }
 
-  /** Tails with a lost object are left to `repair`. */
+  /** Moves the selected files' tails to packs, except for tails with a lost object, which are left to `repair`. */
   async #move(isWanted: (file: StoredFile) => boolean): Promise<void> {
     const isMoved = (file: StoredFile): boolean => !file.isSettled && isWanted(file) && !this.lacks(file)
     const files = [...this.#manifest.files()].filter(isMoved)
@@ -483,7 +483,7 @@ export class Writer {
   async #reportLost(): Promise<void> {
     const { keys } = this.#lost
     const message = `the store has lost at least ${keys.size} of the log's objects, such as ${keys.values().next().value}. Any that are still on the disk will be uploaded again; check that no lifecycle rule or other program deletes objects`
-    // Make an empty commit first. If a successor has deleted the objects, this commit finds that we are fenced, and no loss is reported.
+    // Make an empty commit first. If a successor deleted the objects, the commit reveals that we are fenced, and no loss is reported.
     await this.#commits(() => this.#put({}))
     this.#session.failed('objects', new WalrusError('SEGMENT_CORRUPT', message))
   }

@@ -40,7 +40,7 @@ const REMEDIES: Readonly<Record<StoreFault, string>> = {
   unsupported: "check that the endpoint is an S3 API, and run 'walrus store check'",
 }
 
-/** Without `s3:ListBucket`, Amazon returns 403 for a missing key. */
+/** The permissions that each method needs. Without `s3:ListBucket`, Amazon returns 403 for a missing key. */
 const PERMISSIONS: Readonly<Record<StoreMethod, string>> = {
   put: 's3:PutObject on the prefix, and set store.encryption if a policy demands it',
   get: 's3:GetObject on the prefix and s3:ListBucket on the bucket',

@@ -145,7 +145,7 @@ export class Requests {
     }
   }
 
-  /** The signature covers `Content-MD5`, so the body needs no second hash. */
+  /** Signs a request without hashing its body, which is already protected by the signed `Content-MD5` header. */
   #sign({ method, target, headers }: S3Request<unknown>, credentials: Credentials) {
     const { host, pathname } = this.#url
     const path = pathname === '/' ? target.replace(/^\/?/, '/') : pathname + target

@@ -15,7 +15,7 @@ interface ProviderModule {
 
 /** Amazon issues new credentials at least this long before the old ones expire. */
 const RENEW_BEFORE_MS = 5 * 60_000
-/** The minimum interval between provider calls while the credentials are valid. Also how long to wait for a call that hangs. */
+/** The minimum interval between provider calls while the credentials are valid. Also the timeout for a call that hangs. */
 const RENEW_PAUSE_MS = 10_000
 
 const GIVE_KEYS = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give store.credentials'

@@ -131,12 +131,12 @@ class S3Store implements ObjectStore {
   }
 }
 
-/** A server that has already sent its status reports a failure in the body, and a proxy may return its own HTML page. */
+/** Status 200 is not enough: a server may report a late failure in the body, and a proxy may return its own HTML page. */
 const isSuccess = (answer: Answer): boolean => answer.status === 200 && !/<(Error|html)[\s>]/i.test(bodyText(answer))
 
 const hasObject = ({ status }: Head): boolean => status === 200 || status === 206
 
-/** A missing bucket and a proxy's error page are also 404s. Mistaking either for a missing key would make the log look empty. */
+/** Status 404 is not enough: it may mean a missing bucket or a proxy's error page, which would make the log look empty if misread. */
 const isMissingKey = (answer: Answer): boolean =>
   answer.status === 404 && textOf(bodyText(answer), 'Code') === 'NoSuchKey'
 

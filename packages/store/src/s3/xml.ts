@@ -31,7 +31,7 @@ export function textOf(xml: string, name: string): string | undefined {
 
 /**
  * Parses a `ListObjectsV2` response, and strips `prefix` from its keys. Returns undefined unless it is a complete listing of that prefix.
- * The request sets no `encoding-type`, because servers disagree on what `+` means with it.
+ * The request does not set `encoding-type`, because servers disagree on what `+` means in URL-encoded keys.
  */
 export function parseListing(xml: string, prefix: string): Listing | undefined {
   if (!xml.includes('</ListBucketResult>')) return undefined

@@ -163,7 +163,7 @@ function* piecesOf(fs: FileSystem, directory: string, from: number, end: number,
       if (fill.bytes === 0 || position.offset <= from) continue
       let at = 0
       while (batchBaseOffset(window, at) + batchRecordCount(window, at) <= from) at += batchLength(window, at)
-      // If the topic used to be compacted, its replicas may have merged empty batches differently.
+      // Split an empty batch that spans `from`. If the topic was once compacted, its replicas may have merged empty batches differently.
       if (batchBaseOffset(window, at) < from && batchKeptCount(window, at) === 0) {
         yield new Region(fillerFrom(window, at, from).buffer)
         at += batchLength(window, at)

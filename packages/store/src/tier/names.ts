@@ -14,7 +14,7 @@ export interface ObjectName {
   partition: string
   name: string
   first: number
-  /** The version of the partition's metadata on which the upload is based. Only that version's successor can add the object. */
+  /** The version of the partition's metadata that the upload is based on. The object can be added only in the very next version. */
   version: number
   /** 0 for records; otherwise the height of an index page. */
   level: number

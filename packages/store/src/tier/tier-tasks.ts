@@ -91,7 +91,7 @@ export class TierTasks {
   /** The id of the cluster that has claimed the prefix, or undefined if it is empty. Rejects with `INVALID_ARGUMENT` for other content. */
   async identify(): Promise<string | undefined> {
     const { store } = this.#options
-    // List first, because a cluster writes its claim before anything else.
+    // List before reading the claim. A cluster writes its claim first, so if the listing shows any of its objects, the claim exists.
     const other = await this.#anyKey()
     const claim = await store.get(CLAIM_KEY, { bytesMax: CLAIM_BYTES_MAX }).catch((error) => {
       if (faultOf(error) !== 'damaged') throw error
@@ -118,7 +118,7 @@ export class TierTasks {
     return this.identify()
   }
 
-  /** An id that is stable as long as the folder is not moved, and differs for any copy of its files. */
+  /** Returns an id that stays the same as long as the folder is not moved. A copy of the folder gets a different id. */
   folderId(directory: string): string {
     return this.#options.folderId(directory)
   }
@@ -143,7 +143,7 @@ export class TierTasks {
     return found
   }
 
-  /** Writes the claim unless it exists. Resolves to whether the stored claim has this token. */
+  /** Writes the claim unless it exists. Resolves to true if the stored claim has this token. */
   async claimOwner(number: number, token: string): Promise<boolean> {
     await this.#options.store.put(ownerKey(number), [Buffer.from(token)], { ifAbsent: true })
     return this.isOwner(number, token)
@@ -204,8 +204,8 @@ export class TierTasks {
   }
 
   /**
-   * Checks that the objects and pages needed to read `[from, to)` exist, with one request each. It may stop early, even if nothing is
-   * missing: `next` is the end of the checked range.
+   * Checks that the objects and pages needed to read `[from, to)` exist, with one request each. The check may stop early even if nothing is
+   * missing, so `next` gives the end of the range that was checked.
    */
   async check(
     { partition, root }: StoredPartition,
@@ -319,7 +319,7 @@ export class TierTasks {
     })
   }
 
-  /** Returns the keys of those given objects that cannot be referenced by this root or by any later root. */
+  /** Returns the keys of the given objects that neither this root nor any later root can reference. */
   async garbage({ partition, version, root }: StoredPartition, objects: readonly ObjectName[]): Promise<string[]> {
     const garbage: string[] = []
     for (const object of objects) {

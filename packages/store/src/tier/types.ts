@@ -44,7 +44,7 @@ export interface TailSurvey {
   segments: number
   /** The sealed, committed bytes that await upload, and when the oldest such segment was sealed. Undefined if there are none. */
   lag: { bytes: number; sinceMs: number } | undefined
-  /** A full segment is not committed yet. */
+  /** Whether there is a full segment that is not committed yet. */
   isCommitting: boolean
   /** The first offset that `localRetention` would keep, and the time at which that changes. */
   localFirst: number

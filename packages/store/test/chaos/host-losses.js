@@ -23,7 +23,7 @@ import { startFaultProxy } from '../support/fault-proxy.js'
  * @property {(line: string) => void} say
  */
 
-/** Small segments, so that each host seals, compacts and trims some. @type {import('../../../cluster/test/bank/bank.js').BankOptions} */
+/** Segments are small, so that every host seals, compacts and trims a few. @type {import('../../../cluster/test/bank/bank.js').BankOptions} */
 const BANK = { accounts: 20, partitions: 2, segmentBytes: 8 * 1024, askTimeoutMs: 30_000 }
 /** A successor waits for the lease to expire. A short grace period makes the collector run soon, which exposes wrong deletions. */
 const TIMES = { everyMs: 50, leaseMs: 1_000, graceMs: 5_000 }

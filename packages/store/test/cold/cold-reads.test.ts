@@ -161,7 +161,7 @@ test('a corrupt object is named in the error, and is evicted from the cache', as
   expect(file.read(new Uint8Array(file.size()), 0, file.size(), 0)).toBe(file.size())
 })
 
-test("a backup's error names the corrupt object, not the backup's copy", async () => {
+test("a failed backup names the corrupt object in its error, not the backup's copy of the file", async () => {
   const { walrus, objects, directory } = await coldLog()
   const { key } = readStub(disk, path.join(directory, segmentFileName(0)))!.extents[1]
   objects.get(key)![1000] ^= 1

@@ -77,7 +77,7 @@ const counter = defineJournaledActor<{ add(): number }, number, number>({
 })
 
 test.each(['threads', 'inline'] as const)(
-  "a 'store' append is invisible until it is in the bucket, and does not block other topics (%s)",
+  "a 'store' append is invisible until it is in the bucket, and does not block other topics (writers: %s)",
   async (writers) => {
     const { direct, store, interrupt } = await interruptible()
     const directory = temporaryDirectory()

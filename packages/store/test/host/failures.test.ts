@@ -148,7 +148,7 @@ const counter = defineJournaledActor<{ add(): number }, number, number>({
   commands: (_context, { persist }) => ({ add: () => persist(1, (sum) => sum) }),
 })
 
-test('an ask or a commit that the store has not confirmed has an unknown outcome', async () => {
+test("an actor's ask or a consumer's commit has an unknown outcome if the store has not confirmed it", async () => {
   const server = await memoryServer()
   const { walrus } = await open(temporaryDirectory(), {
     store: { ...server.store, timeoutMs: 8000 },

@@ -107,7 +107,7 @@ describe('a cut', () => {
     for (const key of ['b', 'c', 'd']) put(states, key, '1')
     await host.stored()
     states.compact()
-    // Notify the mirror of the rewritten tombstone only, as happens if it reads during the compaction pass.
+    // Notify the mirror only of the segment with the tombstone, as would happen if it read its notices in the middle of a compaction.
     host.log.notices.splice(0, Infinity, { type: 'partition', topic: 'states', partition: 0, rewritten: 1 })
     await host.stored()
     const { records } = (await world.restore()).get('states')!.partitions[0]
@@ -189,7 +189,7 @@ describe('a cut', () => {
     expect([reads, host.events, (await world.restore()).size]).toEqual([2, [], 0])
   })
 
-  test('reads no files if the log is idle, and no extra files if the log has many segments and topics', async () => {
+  test('reads no files if the log is idle, and its disk accesses do not grow with the number of segments and topics', async () => {
     const callsOfRounds = async (size: number): Promise<number[]> => {
       const { world, host } = await started()
       for (let topic = 0; topic < size; topic++) host.log.topic(`idle${topic}`)[0].append('0')
@@ -209,8 +209,8 @@ describe('a cut', () => {
   })
 })
 
-describe('a damaged disk', () => {
-  test('is reported, and its batches are not uploaded', async () => {
+describe('damage on the disk', () => {
+  test('is reported, and the damaged batches are not uploaded', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events')
     events.append('good')
@@ -254,7 +254,7 @@ describe('a damaged disk', () => {
     expect((await new MirroredHost(world).start('third')).openingEvents).toEqual([{ type: 'store-takeover' }])
   })
 
-  test('does not cause repeated uploads, and stops being an error once the damage is trimmed', async () => {
+  test('does not cause repeated uploads, and stops being an error once the damaged segment is trimmed', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 1 })
     appendEach(
@@ -282,7 +282,7 @@ describe('a damaged disk', () => {
       'a missing open segment',
       (host: MirroredHost) => host.disk.remove(path.join(DIRECTORY, 'events', '0', segmentFileName(0))),
     ],
-  ])('with %s does not block other topics', async (_, damage) => {
+  ])('such as %s does not block other topics', async (_, damage) => {
     const { world, host } = await started()
     for (const name of ['events', 'others']) host.log.topic(name)[0].append('0')
     damage(host)
@@ -291,7 +291,7 @@ describe('a damaged disk', () => {
     expect([...(await world.restore()).keys()]).toEqual(['others'])
   })
 
-  test('blocks every topic if the damage is in the schedule topic', async () => {
+  test('blocks every topic if it is in the schedule topic', async () => {
     const { world, host } = await started()
     const [[scheduled], [others]] = [SCHEDULE_TOPIC, 'others'].map((name) => host.log.topic(name))
     await host.stored()
@@ -315,7 +315,7 @@ describe('a damaged disk', () => {
     expect(valuesOf(await world.restore(), 'events')).toEqual(['good'])
   })
 
-  test('does not remove sealed segments from the bucket', async () => {
+  test('does not cause sealed segments to be removed from the bucket', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 1 })
     appendEach(events, numbers(0, 5))
@@ -329,7 +329,7 @@ describe('a damaged disk', () => {
     expect(valuesOf(await world.restore(), 'events')).toEqual(numbers(0, 6))
   })
 
-  test('does not truncate the stored copy of a partition that has not been recovered', async () => {
+  test('does not cause the stored copy of an unrecovered partition to be truncated', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events')
     events.append('0')
@@ -344,7 +344,7 @@ describe('a damaged disk', () => {
 })
 
 describe('recovery', () => {
-  test('that truncates a segment is mirrored, even if the segment has grown again', async () => {
+  test('is mirrored if it truncates a segment, even if the segment has grown again since', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 4 })
     appendEach(events, ['a', 'b'])
@@ -358,7 +358,7 @@ describe('recovery', () => {
     expect(valuesOf(await world.restore(), 'events')).toEqual(['a', 'b', 'x', 'y'])
   })
 
-  test('that removes segments is mirrored', async () => {
+  test('is mirrored if it removes segments', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 2 })
     appendEach(events, numbers(0, 7))
@@ -376,7 +376,7 @@ describe('recovery', () => {
     expect(valuesOf(await world.restore(), 'events')).toEqual(['0', 'x', 'y', 'z', 'a', 'b', 'c'])
   })
 
-  test('that leaves a gap is mirrored', async () => {
+  test('is mirrored if it leaves a gap', async () => {
     const world = new World()
     const first = new MirroredHost(world)
     const [events] = first.log.topic('events')

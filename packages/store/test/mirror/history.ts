@@ -116,7 +116,7 @@ export class History {
         checkRecords(topic, index, partition)
       }
     }
-    // Oldest first, because one topic's deletion may show that the cut is later than the next topic's creation.
+    // Check the oldest topic first, because its deletion may prove that the cut was taken after the next topic was created.
     const absent = this.#topics.filter((topic) => !topics.some((present) => present.topic === topic))
     for (const { config, created, deleted } of absent.sort((left, right) => left.created - right.created))
       if (created <= from.moment) has(deleted, `no ${config.name}`)

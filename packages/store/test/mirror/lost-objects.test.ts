@@ -22,7 +22,7 @@ async function started() {
   return { world, host, events, key, offloadable, types }
 }
 
-/** Starts a host whose first segment is a stub, and whose object a reader has found missing. */
+/** Starts a host whose first segment is a stub. The stub's object is missing, and a reader has reported that. */
 async function lost() {
   const scene = await started()
   const { world, host, events, key } = scene

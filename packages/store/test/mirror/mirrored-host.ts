@@ -1,4 +1,4 @@
-// A host that takes over a simulated bucket and mirrors a simulated log to it, and a function that restores the bucket.
+// Provides a host that takes over a simulated bucket and mirrors a simulated log to it, and a function that restores a log from the bucket.
 
 import path from 'node:path'
 import type { StoreEvent } from '@walrus-log/actors'

@@ -44,7 +44,7 @@ describe('a round', () => {
 })
 
 describe('an outage', () => {
-  test('is reported once, shows as lag, keeps no files open, and needs no intervention', async () => {
+  test('is reported once, shows up as lag, leaves no files open, and needs no manual recovery', async () => {
     const { world, host, events } = await started()
     world.bucket.outage = 'transient'
     appendLarge(events, 40)
@@ -78,7 +78,7 @@ describe('an outage', () => {
     expect(host.events.map(({ type }) => type)).toEqual(['store-failed', 'store-recovered'])
   })
 
-  test('that affects uploads is not reported as over when only idle commits succeed', async () => {
+  test('that affects uploads is not reported as resolved if only idle commits succeed', async () => {
     const { world, host, events } = await started()
     world.bucket.intercept = ({ key }) => (key.startsWith('data/') ? 'failed' : undefined)
     appendLarge(events, 4)
@@ -91,7 +91,7 @@ describe('an outage', () => {
     expect(host.events.map(({ type }) => type)).toEqual(['store-failed', 'store-recovered'])
   })
 
-  test('is reported again when it becomes a credentials error', async () => {
+  test('is reported again if it turns into a credentials error', async () => {
     const { world, host } = await started()
     for (const fault of ['transient', 'credentials'] as const) {
       world.bucket.outage = fault
@@ -162,7 +162,7 @@ describe('a backlog', () => {
     expect(valuesOf(await world.restore(), 'events', 2)).toEqual(['0'])
   })
 
-  test('is not starved by compaction that keeps replacing more files than a cut can pin', async () => {
+  test('is still uploaded if compaction keeps replacing more files than a cut can pin', async () => {
     const { world, host } = await started()
     const partitions = host.log.topic('states', { partitions: PINNED_FILES_MAX, cleanup: 'compact', segmentEntries: 2 })
     const change = (): void => {
@@ -187,7 +187,7 @@ describe('a backlog', () => {
   test.each([
     ['is sent slowly', 1, 'resolved'],
     ['is resent repeatedly', Infinity, 'STORE_UNAVAILABLE'],
-  ])('counts only the first attempt as progress when an object %s', async (_, sendings, end) => {
+  ])("counts only an object's first upload attempt as progress (the object %s)", async (_, sendings, end) => {
     const world = new World()
     const open = world.bucket.open.bind(world.bucket)
     world.bucket.open = (options) => {

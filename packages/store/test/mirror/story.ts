@@ -47,7 +47,7 @@ class Story {
   #unacknowledged: (() => void) | undefined
   readonly #producers = new Map<string, { id: number; epoch: number }>()
   readonly #commits: { objects: Map<string, Uint8Array>; promised: number }[] = []
-  /** The probability that the log takes a step before one of the mirror's calls. */
+  /** The probability that the log takes a step before any given call of the mirror. */
   #busyness: number
   /** Steps that the log may still take in this turn. */
   #stepsLeft = 0
@@ -136,7 +136,7 @@ class Story {
       history.promised = Math.max(history.promised, moment)
       this.#noteCommit()
     }
-    // A crash rejects the promise.
+    // Ignore the rejection that a crash causes.
     this.#host.mirror.stored().then(keep, () => {})
   }
 
@@ -205,7 +205,7 @@ class Story {
     this.#noteCommit()
     await this.#checkCommits()
     const stored = await world.restore()
-    // Each partition has lost a different amount, which matches no moment in the history. So start a new history from the next cut.
+    // The partitions have lost different amounts, so the log matches no moment in the history. Start a new history from the next cut.
     world.bucket.heal()
     await host.stored()
     await world.restore()

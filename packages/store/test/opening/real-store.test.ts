@@ -28,7 +28,7 @@ async function appendAll(topic: Topic<string>, values: readonly string[]): Promi
   for (const value of values) await producer.append(value)
 }
 
-test('an empty directory restores the records, groups, pauses and named producers of a lost one', async () => {
+test('after a directory is lost, opening an empty one restores the records, groups, pauses and named producers', async () => {
   const store = { ...(await testStore()).options, everyMs: 50 }
   const directory = temporaryDirectory()
   const first = await open(directory, { store, durability: 'os' })

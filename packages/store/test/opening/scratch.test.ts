@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { scratchDirectory } from '#store/opening/scratch.js'
 import { temporaryDirectory } from '../../../core/test/support/temporary.js'
 
-test('a scratch directory is private, and cleanup removes only that directory and those of dead processes', async () => {
+test('a scratch directory is private, and cleanup removes only that directory and any left by dead processes', async () => {
   const parent = temporaryDirectory()
   const [live, dead, starting, other] = [
     'walrus-scratch-live',
@@ -29,6 +29,6 @@ test('a scratch directory is private, and cleanup removes only that directory an
   expect(fs.readdirSync(parent).sort()).toEqual(['other', 'walrus-scratch-live', 'walrus-scratch-starting'])
 })
 
-test('an unusable parent directory is reported with advice', async () => {
+test('the error for an unusable parent directory says how to fix the problem', async () => {
   await expect(scratchDirectory(path.join(temporaryDirectory(), 'missing'))).rejects.toThrow(/ENOENT.*set TMPDIR/)
 })

@@ -1,4 +1,4 @@
-// Pauses processes at exactly the requests where a pause matters. Random seeds rarely hit these.
+// Pauses processes at exactly those requests where a pause matters. Random simulations rarely hit these cases.
 
 import { expect, test } from 'vitest'
 import { commitKey } from '#store/protocol/keys.js'
@@ -22,7 +22,7 @@ async function falseFence(bench: Bench) {
   return { writer, opened, collect }
 }
 
-test('a new writer fences again, at the end of the log, if its first fence reused a collected commit number', async () => {
+test('a new writer writes a second fence at the end of the log if its first one reused the number of a collected commit', async () => {
   const { writer, opened, collect } = await falseFence(new Bench())
   await collect()
   const late = await opened
@@ -31,7 +31,7 @@ test('a new writer fences again, at the end of the log, if its first fence reuse
   await expect(writer.commit({})).rejects.toMatchObject({ code: 'STORE_FENCED' })
 })
 
-test('a follower whose clock has stopped does not follow a false fence', async () => {
+test('a follower whose clock has stopped is not misled by a fence that reuses the number of a collected commit', async () => {
   const bench = new Bench()
   const { opened, collect } = await falseFence(bench)
   const follower = bench.follower('', { ...bench.clock, nowMs: () => 0 })
@@ -66,7 +66,7 @@ test("a writer that is unaware of being fenced does not delete its successor's o
   expect(await bench.read(stored(await bench.load(), '0.log'))).toEqual(content(10))
 })
 
-test('a move does not restore a file that was replaced in the meantime', async () => {
+test('moving a file to a pack does not bring back a version that was replaced in the meantime', async () => {
   const bench = new Bench()
   const writer = await bench.writer()
   await writer.commit(writing(fileOf('0.log', 10, true, 'old')))

@@ -33,7 +33,7 @@ async function runWriter(bench: Bench, files: FileWrite[], count: number): Promi
   return commit
 }
 
-/** Writes a fence like a writer from before staged extents existed. */
+/** Writes a fence as an older release would, without staged extents. */
 function putFence({ bucket }: Bench, commit: number, fence: Tenure | undefined): void {
   const frame = encodeFrame('commit', { commit, epoch: commit, writer: `writer${commit}`, fence })
   bucket.objects.set(commitKey(commit), Buffer.concat(commitParts(frame)))
@@ -63,7 +63,7 @@ describe('a backlog', () => {
     await expectIntact(bench, backlog(''))
   })
 
-  test('does not reuse a staged extent whose file has changed, and the collector deletes that extent', async () => {
+  test('is uploaded without reusing a staged extent whose file has changed, and the collector deletes that extent', async () => {
     const bench = new Bench()
     await runWriter(bench, backlog('first'), 14)
     const changed = backlog('second').map((file) => ({
@@ -94,7 +94,7 @@ describe('a backlog', () => {
 })
 
 describe('fences', () => {
-  test('that follow a clean close are collected', async () => {
+  test('are collected if they follow a clean close', async () => {
     const bench = new Bench()
     for (let count = 0; count < 20; count++) await (await bench.writer({ tuning })).close()
     await bench.writer({ tuning })

@@ -28,7 +28,7 @@ test('with ten times as many segments, commits and checkpoints cost the same, an
   expect(large.opening).toMatchObject({ get: 4, list: 3, put: 1 })
 })
 
-test('opening does not download the data in commits, and a restore needs one request per commit', async () => {
+test('opening a log does not download the data stored in commits, and a restore needs one request per commit', async () => {
   const bench = new Bench()
   const writer = await bench.writer()
   for (let count = 1; count <= 10; count++)
@@ -60,7 +60,7 @@ test('a file that grows with each commit keeps few extents, and its bytes are mo
   expect(await bench.read(stored(await bench.load(), '0.log'))).toEqual(content(1500))
 })
 
-test('an idle log keeps a bounded number of objects, and lists rarely', async () => {
+test('an idle log keeps a bounded number of objects, and rarely lists the bucket', async () => {
   const bench = new Bench()
   await bench.writer()
   let objectsMax = 0

@@ -123,7 +123,7 @@ test('a commit aborted before its response has an unknown outcome, and leaves no
   expect(bench.time.nowMs()).toBeLessThan(GRACE_MS)
 })
 
-test("a fenced writer's late checkpoint does not become the newest", async () => {
+test('a checkpoint that arrives late from a fenced writer does not count as the newest one', async () => {
   const bench = new Bench()
   const tuning = { looseFiles: 1, checkpointCommits: 2, idleMs: Infinity }
   const first = await bench.writer({ tuning, graceMs: 100 * GRACE_MS })
@@ -137,7 +137,7 @@ test("a fenced writer's late checkpoint does not become the newest", async () =>
   expect(await bench.read(stored(await bench.load(), '0.log'))).toEqual(content(10))
 })
 
-test('a PUT that arrives after its object was collected is collected too', async () => {
+test('an object that is recreated by a late PUT after its deletion is deleted again', async () => {
   const bench = new Bench()
   const writer = await bench.writer({ tuning: { ...SMALL, idleMs: Infinity } })
   await bench.time.pass(40 * GRACE_MS)

@@ -180,7 +180,7 @@ test.each<[string, Reply]>([
     'is truncated',
     (response) => response.writeHead(206, { ...PART, 'Content-Length': 3 }).write('2', () => response.destroy()),
   ],
-])('a range whose body %s is fetched again', async (_name, answer) => {
+])('a range is fetched again if its body %s', async (_name, answer) => {
   const { store, seen } = await answering(answer, reply(206, '234', PART))
   expect(await store.get('a', RANGE)).toEqual(Buffer.from('234'))
   expect(seen.map(({ headers }) => headers.range)).toEqual(['bytes=2-4', 'bytes=2-4'])
@@ -210,7 +210,7 @@ test.each<[string, Reply]>([
   ['an invalid size', listing(entry('shop/a', '-1'))],
   ['a page without its token', listing('<IsTruncated>true</IsTruncated>')],
   ['a repeated page', listing('<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>')],
-])('%s is rejected as a listing', async (_name, answer) => {
+])('a listing response is rejected as invalid: %s', async (_name, answer) => {
   await expect((await answering(answer)).store.list('', { from: 't' })).rejects.toMatchObject({ fault: 'unsupported' })
 })
 
@@ -236,7 +236,7 @@ test('a PUT reports the bytes that it sends', async () => {
   expect(sent).toBe(2 ** 20)
 })
 
-test('only a PUT has the headers for encryption, and they are signed', async () => {
+test('encryption headers are sent only with a PUT, and are signed', async () => {
   const { endpoint, seen } = await scriptedServer(reply(200))
   const option = { url: 's3://bucket/shop', endpoint, credentials: KEYS, encryption: 'aws:kms', kmsKeyId: 'alias/log' }
   const store = openStore(storeSettings(option, {}))

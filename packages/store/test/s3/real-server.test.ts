@@ -52,7 +52,7 @@ test('calls succeed despite 503s, resets, and lost or truncated responses', asyn
   expect(verdicts).toEqual([])
 })
 
-test('HTTPS works with a trusted certificate, and sends nothing without one', async () => {
+test("HTTPS works if the server's certificate is trusted, and no request is sent if it is not", async () => {
   const { options, env } = await testStore()
   const secret = makeSecret()
   const proxy = await startFaultProxy(options.endpoint, { tls: makeNodeCertificate(secret, ['127.0.0.1']) })

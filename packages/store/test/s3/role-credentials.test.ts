@@ -47,7 +47,7 @@ test('credentials are fetched once, and renewed before they expire', async () =>
   expect([await idAt(56), await idAt(56)]).toEqual(['id-1', 'id-2'])
 })
 
-test("a provider's outage matters only once the credentials have expired", async () => {
+test('an outage of the provider causes errors only once the credentials have expired', async () => {
   const { state, idAt } = role()
   await idAt(0)
   state.isDown = true

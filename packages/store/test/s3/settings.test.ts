@@ -71,7 +71,7 @@ test.each<[unknown, string, Record<string, string>?]>([
   [{ url, credentials: { accessKeyId: 'HIDDEN' } }, 'secretAccessKey is missing'],
   [{ url, credentials: { ...credentials, secretAccessKey: 'HIDDEN\n' } }, 'line breaks'],
   [url, 'AWS_ACCESS_KEY_ID is missing', { AWS_SECRET_ACCESS_KEY: 'HIDDEN' }],
-])('%j is rejected without leaking a secret', (option, words, variables = {}) => {
+])('the store option %j is rejected without leaking a secret', (option, words, variables = {}) => {
   const check = (): unknown => storeSettings(option, variables)
   expect(check).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT', field: 'store' }))
   expect(check).toThrow(words)
@@ -119,6 +119,6 @@ test.each([
   [{ encryption: true }, /must be one of AES256/],
   [{ encryption: 'AES256', kmsKeyId: 'key' }, /needs the encryption aws:kms/],
   [{ encryption: 'aws:kms', kmsKeyId: 'a\nb' }, /id, alias or ARN/],
-])('%j is refused', (option, message) => {
+])('the store option %j is refused', (option, message) => {
   expect(() => storeSettings({ url, ...option }, {})).toThrow(message)
 })

@@ -37,7 +37,7 @@ test.each<[string, (host: Host) => unknown]>([
   }
 })
 
-test('a restored directory is reused after a crash, and later settings are kept when an older snapshot of it is opened', async () => {
+test('a restored directory is reused after a crash, and the latest settings survive the opening of an older snapshot', async () => {
   const first = await change(await started(), { durability: 'disk' }).close()
   const host = await first.world.host().open()
   await host.append('t', ['unstored']).crash().open()
@@ -63,7 +63,7 @@ test('a directory is reused after a power failure at any step of committing new 
   }
 })
 
-test('a full disk does not block commits, and settings changed meanwhile are kept when an older snapshot is opened', async () => {
+test('a full disk does not block commits, and settings changed while it is full survive the opening of an older snapshot', async () => {
   const host = await started()
   const snapshot = snapshotOf(host)
   const { bytesFree } = host.disk
@@ -88,7 +88,7 @@ test('a snapshot does not undo a settings change that was made before the topic 
   expect(settingsOf(await snapshot.open())).toEqual(settingsOf(host))
 })
 
-test('settings changed while the disk is full are kept after a crash, and after an older snapshot is opened', async () => {
+test('settings changed while the disk is full survive both a crash and the opening of an older snapshot', async () => {
   const host = await started()
   const snapshot = snapshotOf(host)
   const { bytesFree } = host.disk

@@ -40,7 +40,7 @@ test('read-ahead grows up to its limit during sequential reads', async () => {
   expect(aheads).toEqual([1, 2, 4, 8, ...Array(4).fill(AHEAD_BYTES_MAX / BLOCK_BYTES)])
 })
 
-test.each([1, 4, 12])('%i sequential readers fetch each block once', async (readers) => {
+test.each([1, 4, 12])('sequential reads fetch each block only once (readers: %i)', async (readers) => {
   const { fetcher, state, firstByte } = fetching(32)
   const files = Array.from({ length: readers }, (_, reader) => blocksOf(`file ${reader}`, 60))
   for (let at = 0; at < 60; at++) {
@@ -71,7 +71,7 @@ test('readers share a request, and a block that is loading is not evicted', asyn
   expect(state.gets).toBe(1)
 })
 
-test('missing objects and failures are not cached, and misses fail fast for one second after a failure', async () => {
+test('missing objects and failures are not cached, and cache misses fail immediately for one second after a failure', async () => {
   const { fetcher, state, firstByte } = fetching(4)
   const [cached, other] = blocksOf('a', 2)
   await fetcher.fetch(cached, [])

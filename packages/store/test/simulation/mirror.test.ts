@@ -19,14 +19,17 @@ test('after objects are lost, stored() resolves only once the bucket is restorab
   expect(counts.faults.get('object lost')).toBeGreaterThan(0)
 })
 
-test.each([10, 38])('a move that encounters a lost object leaves it to the repair: seed %i', async (seed) => {
-  const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map<string, number>() }
-  await runVanishingStory(seed, counts)
-  expect(counts.faults.get('object lost')).toBeGreaterThan(0)
-})
+test.each([10, 38])(
+  'moving a tail to a pack skips a lost object and leaves it to be repaired (seed %i)',
+  async (seed) => {
+    const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map<string, number>() }
+    await runVanishingStory(seed, counts)
+    expect(counts.faults.get('object lost')).toBeGreaterThan(0)
+  },
+)
 
 test.each([1180, 1189])(
-  'a partition truncated below its first offset by a power failure waits for recovery: seed %i',
+  'a partition that a power failure truncated below its first offset waits for recovery (seed %i)',
   async (seed) => {
     const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map<string, number>() }
     await runStory(seed, counts)

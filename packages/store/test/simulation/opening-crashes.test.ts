@@ -51,7 +51,7 @@ describe('a restore', () => {
     ['an empty directory', 'process'],
     ['an empty directory', 'power'],
     ['a former host', 'process'],
-  ])('survives a crash at every step in %s: %s lost', async (kind, loss) => {
+  ])('survives a crash at any step (starting from %s, with a %s failure)', async (kind, loss) => {
     const first = new OpeningWorld()
     const former = (await filled(first)).append('t', ['unstored']).crash()
     await (await first.host().open()).close()
@@ -75,7 +75,7 @@ describe('a restore', () => {
   })
 
   test.each([false, true])(
-    'completes despite repeated interruptions (another host in between: %s)',
+    'completes despite repeated interruptions (another host opens the log in between: %s)',
     async (isOvertaken) => {
       const world = new OpeningWorld()
       world.tuning = { dataBytes: 256, packBelowBytes: 32 }
@@ -146,7 +146,7 @@ describe('a restore', () => {
     expect(world.time.nowMs() - startMs).toBeLessThan(2000)
   })
 
-  test('that is slow keeps the lease, reports its progress, and follows extents that move', async () => {
+  test('keeps the lease, reports its progress, and follows moved extents, even when it is slow', async () => {
     const world = new OpeningWorld()
     world.graceMs = 5000
     world.tuning = { checkpointCommits: 3 }
@@ -169,7 +169,7 @@ describe('a restore', () => {
     expect(last.bytes).toBe(last.bytesTotal)
   })
 
-  test('of ten times as many segments needs at most two more requests, and no more syncs', async () => {
+  test('needs at most two more requests, and no more syncs, for ten times as many segments', async () => {
     const costs = []
     for (const segments of [30, 300]) {
       const world = new OpeningWorld()
@@ -189,7 +189,7 @@ describe('a restore', () => {
 })
 
 describe('a reopened directory', () => {
-  test('restores the records lost in a power failure, so that the bucket keeps one history', async () => {
+  test("regains the records that it lost in a power failure, so that its history does not diverge from the bucket's", async () => {
     let repairs = 0
     for (let seed = 1; seed <= 25; seed++) {
       const world = new OpeningWorld(seed)
@@ -217,16 +217,19 @@ describe('a reopened directory', () => {
     expect(repairs).toBeGreaterThan(0)
   })
 
-  test.each([1, 2])('is moved aside if it has %d conflicting records at stored offsets', async (count) => {
-    const world = new OpeningWorld()
-    const host = await (await world.host().open()).append('t', ['a', 'b']).stored()
-    host.log('t').sync()
-    const copy = world.host(host.disk.clone(), host.name)
-    await host.append('t', ['c', 'd']).close()
-    await copy.append('t', ['X', 'Y'].slice(0, count)).close()
-    expect((await copy.open()).values('t')).toEqual(['a', 'b', 'c', 'd'])
-    expect(wasPutAside(copy)).toBe(true)
-  })
+  test.each([1, 2])(
+    'is moved aside if its records conflict with those in the bucket (conflicting records: %d)',
+    async (count) => {
+      const world = new OpeningWorld()
+      const host = await (await world.host().open()).append('t', ['a', 'b']).stored()
+      host.log('t').sync()
+      const copy = world.host(host.disk.clone(), host.name)
+      await host.append('t', ['c', 'd']).close()
+      await copy.append('t', ['X', 'Y'].slice(0, count)).close()
+      expect((await copy.open()).values('t')).toEqual(['a', 'b', 'c', 'd'])
+      expect(wasPutAside(copy)).toBe(true)
+    },
+  )
 
   test('keeps a trim and a deletion that had not reached the bucket', async () => {
     const world = new OpeningWorld()
@@ -271,7 +274,7 @@ describe('a reopened directory', () => {
     expect((await host.world.host().open()).values('t')).toEqual(FILLED.t)
   })
 
-  test('does not delete later topics if it is an earlier copy of the disk, even if it has a newer topic of its own', async () => {
+  test('does not delete topics created after it was copied from the original disk, even if it has a newer topic of its own', async () => {
     const world = new OpeningWorld()
     const host = await filled(world)
     const copy = world.host(host.disk.clone())

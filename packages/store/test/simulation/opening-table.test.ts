@@ -224,7 +224,7 @@ describe('the lease', () => {
     await original.append('t', ['still']).stored()
   })
 
-  test('a clone that looks identical to its host fences the original, which is then locked out', async () => {
+  test('a clone that is indistinguishable from the original host fences the original, which is then locked out', async () => {
     const world = new OpeningWorld()
     const original = await (await world.host().open()).append('t', OLD).stored()
     const clone = await world.host(original.disk.clone(), original.name).open()

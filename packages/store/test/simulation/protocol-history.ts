@@ -1,5 +1,5 @@
 // The authoritative history of a simulated bucket, and the checks that run whenever an object changes.
-// The first object stored under a commit's key is that commit. Later objects can only appear after the collector has deleted it.
+// The first object stored under a commit's key is the real commit. Another can use that key only after the collector deletes the first.
 
 import assert from 'node:assert/strict'
 import { decodeCheckpoint, decodeCommit } from '#store/protocol/formats.js'

@@ -204,7 +204,7 @@ export class ProtocolStory {
         onBroken: (error) => {
           this.#failure ??= error
         },
-        // A writer that has paused may try to move a tail that has been collected.
+        // Tolerate SEGMENT_CORRUPT after a pause, because the writer may try to move a tail that was collected in the meantime.
         onFailure: (error) => {
           const code = systemErrorCode(error)
           if (code !== 'STORE_UNAVAILABLE' && !(code === 'SEGMENT_CORRUPT' && process.pausedUntilMs > 0))

@@ -119,14 +119,14 @@ describe('the stub format', () => {
   })
 })
 
-describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s', (compression) => {
+describe.each([undefined, 'lz4'] as const)('a partition of stubs with compression %s', (compression) => {
   test('can be read from any offset, and passes verification', () => {
     const fixture = Fixture.restored(compression)
     for (const from of [0, 7, 10, 39, 40]) expect(fixture.values(from)).toEqual(VALUES.slice(from))
     expect(fixture.findings()).toEqual([])
   })
 
-  test('opens in every recovery mode, and computes its size and retention, without a request', () => {
+  test('can be opened in every recovery mode, and have its size and retention computed, without a request to the store', () => {
     const { fs, disk } = Fixture.written(compression)
     const decide = (on: FileSystem) =>
       [{ bytes: 2500 }, { ms: 1 }].map((limit) => decideRetention(on, PARTITION, OPEN, limit, { nowMs: START_MS + 9 }))
@@ -143,7 +143,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
     expect(new SegmentReader(local, PARTITION).locateTimestamp(START_MS + 1, 45).baseOffset).toBe(40)
   })
 
-  test('an outage is not reported as damage or skipped as a gap', () => {
+  test('does not treat an outage as damage, or skip it as a gap', () => {
     const fixture = Fixture.restored(compression)
     fixture.isDown = true
     const reader = new SegmentReader(fixture.fs, PARTITION, { skip: true })
@@ -155,7 +155,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
     expect(fill().next.offset).toBe(10)
   })
 
-  test('readers and verify name the object that is damaged or missing', () => {
+  test('names the damaged or missing object when a read or a verification fails', () => {
     for (const isMissing of [false, true]) {
       const fixture = Fixture.restored(compression)
       const key = fixture.keyOf(10)
@@ -168,7 +168,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
     }
   })
 
-  test('a lost index is rebuilt from the store, and no recovery mode truncates a stub', () => {
+  test('rebuilds a lost index from the store, and has no stub truncated in any recovery mode', () => {
     for (const recovery of MODES) {
       const fixture = Fixture.restored(compression)
       fixture.disk.remove(nameOf(10).replace('.log', '.index'))
@@ -182,7 +182,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
     }
   })
 
-  test('an offloaded segment is downloaded again byte for byte, unless its object is damaged', () => {
+  test('downloads an offloaded segment again byte for byte, unless its object is damaged', () => {
     const fixture = Fixture.written(compression)
     const original = readWholeFile(fixture.disk, nameOf(10))
     stubSegment(fixture.fs, LOG, PARTITION, fixture.upload(10))
@@ -196,7 +196,7 @@ describe.each([undefined, 'lz4'] as const)('a partition of stubs, compression %s
   })
 })
 
-test('a power failure during a recall leaves the stub or the whole segment, and after it the segment', () => {
+test('a power failure while a segment is being downloaded leaves either the stub or the whole segment, and a later one leaves the segment', () => {
   const { disk, fs, objects } = Fixture.restored()
   checkPowerFailures(
     disk,
@@ -225,7 +225,7 @@ test('a stub with a damaged header is not mistaken for a torn segment', () => {
   }
 })
 
-test('a stub rejects writes, is not compressed, and survives compaction', () => {
+test('a stub rejects writes, is skipped by compression, and survives compaction', () => {
   const fixture = Fixture.restored()
   const file = fixture.fs.open(nameOf(0), 'write')
   expect(() => file.truncate(0)).toThrow(coded('EROFS'))
@@ -321,7 +321,7 @@ describe('creating stubs', () => {
     }
   })
 
-  test('the reserve makes room on a full disk', () => {
+  test('the reserve file makes room for a stub on a full disk', () => {
     const fixture = Fixture.written()
     ensureReserve(fixture.fs, LOG)
     fixture.disk.bytesFree = 0
@@ -335,7 +335,7 @@ describe('creating stubs', () => {
     expect(fixture.values()).toEqual(VALUES)
   })
 
-  test('the reserve makes room on a file system that frees space only when the removal is synced', () => {
+  test("the reserve file makes room even if the file system frees space only once the file's removal is synced", () => {
     const fixture = Fixture.written()
     const { disk } = fixture
     ensureReserve(fixture.fs, LOG)
@@ -389,7 +389,7 @@ describe('creating stubs', () => {
     expect(fixture.values()).toEqual(VALUES)
   })
 
-  test('compacted topics and the cursors stay local', () => {
+  test('compacted topics and the cursor log stay on the local disk', () => {
     const configs = [config, { ...config, cleanup: 'compact' as const }, { ...config, name: '__cursors' }]
     expect([...configs, { ...config, localRetention: {} }].map(isOffloaded)).toEqual([true, false, false, false])
   })

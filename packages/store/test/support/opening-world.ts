@@ -80,7 +80,7 @@ export class Host {
   readonly disk: SimulatedDisk
   readonly name: string
   readonly events: StoreEvent[] = []
-  /** Identifies the mount. It differs for a clone of the disk, and after a reboot. */
+  /** Identifies the mount. A clone of the disk has a different value, and so does the same disk after a reboot. */
   mount = 'mount'
   endpoint: string | undefined
   readonly #logs = new Map<string, PartitionLog>()
@@ -171,7 +171,7 @@ export class Host {
     return log
   }
 
-  /** Only full segments are synced. */
+  /** Appends the values. Only full segments are synced. */
   append(topic: string, values: readonly string[]): this {
     for (const value of values) append(this.log(topic), value)
     return this
