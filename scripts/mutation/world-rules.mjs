@@ -197,7 +197,7 @@ export const WORLD_RULES = [
   rule('a node is not removed while a topic needs it', ['node/api/cluster-admin', 'if («short.length === 0»)', 'true']),
   inTest(
     'world/operators',
-    'has refilled the topic',
+    'leader is not removed',
     rule('a removal checks the remaining replicas', ['node/api/cluster-admin', '«lacking.push(copy)»', '0']),
   ),
   inTest(
@@ -399,7 +399,7 @@ export const WORLD_RULES = [
   ),
   inTest(
     '../../command/test/node-log',
-    'terminal is stopped',
+    'terminal is paused',
     rule('writes to a terminal do not block', ['@command/output/line-log', '«!isFile(2)»', 'false']),
   ),
   inTest(
@@ -510,7 +510,7 @@ export const WORLD_RULES = [
     ]),
   ),
   inStory(
-    'only node accepts new topics',
+    'node of a cluster',
     rule('drained nodes accept new topics if no other node can', ['node/topics', '«fit.length > 0»', 'true']),
   ),
   inStory(
@@ -531,7 +531,7 @@ export const WORLD_RULES = [
   ),
   inTest(
     'world/operators',
-    'logs once if its join address',
+    'node that was first',
     rule('a lone node logs that its --join address does not answer', [
       'node/membership/joining',
       '«isDoubtful && !isReported»',
@@ -693,7 +693,7 @@ export const WORLD_RULES = [
     ]),
   ),
   inBankStory(
-    'without offsets',
+    'keeps its balances when',
     ofBank(
       "the offset of an entity's state is never guessed",
       [
@@ -709,7 +709,7 @@ export const WORLD_RULES = [
     ),
   ),
   inBankStory(
-    'has cancelled',
+    'receipts for a partition',
     ofBank('a drained partition is released', [
       'log/groups/consumer-session',
       '!share.isRevoked && «!this.#isDraining(number)»',
@@ -717,7 +717,7 @@ export const WORLD_RULES = [
     ]),
   ),
   inBankStory(
-    'cannot be granted',
+    'keeps its consumers running',
     ofBank(
       "the coordinator does not hold a member's heartbeat",
       [

@@ -20,10 +20,12 @@ test('the cluster page checks each aim against per-round ratios or the longest p
     ],
   }
   const page = pageOf({ ...measured, rounds, failures: { etcd: 'go build ended with 1' } })
-  expect(page).toContain('| binary protocol: 1 client waits | bare loop in C | 0.45 | 0.5 (0.1..0.6) | 0.4 | yes |')
-  expect(page).toContain('| 0.25 (0.25..0.25) | 0.4 | **no**, by a factor of 2.0; nor by the bare loop in Node |')
+  expect(page).toContain('| binary protocol: 1 waiting client | bare loop in C | 0.45 | 0.5 (0.1..0.6) | 0.4 | yes |')
+  expect(page).toContain(
+    '| 0.25 (0.25..0.25) | 0.4 | **no**, by a factor of 2.0; the bare loop in Node also misses it |',
+  )
   expect(page).toContain('| 0.4 (0.3..1.5) |  | **no**, by a factor of 1.5 |')
-  expect(page).toMatch(/10 pipeline \| Kafka.* not measured \|/)
+  expect(page).toMatch(/10 pipelining \| Kafka.* not measured \|/)
   expect(page).toMatch(/\*\*etcd .*\*\* is not measured: go build ended with 1/)
 })
 
@@ -35,6 +37,6 @@ test('the 200-topic aim is judged against the faster peer of each round, and onl
   expect(pageWith(rounds)).toContain('The ratio is 2 (2..4). Reached: **no**, by a factor of 1.5.')
   expect(pageWith({ ...rounds, walrus: rates(1350, 1500, 600) })).toContain('The ratio is 3 (3..3). Reached: yes.')
   const lacking = pageWith({ walrus: rounds.walrus, kafka: rounds.kafka }, { nats: 'go build ended with 1' })
-  expect(lacking).toContain('the better peer: not measured.')
+  expect(lacking).toContain('the rate of the faster peer: not measured.')
   expect(lacking).toMatch(/\*\*NATS .*\*\* is not measured: go build ended with 1/)
 })

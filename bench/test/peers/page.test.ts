@@ -37,15 +37,15 @@ describe('the benchmark page', () => {
   })
 
   it('lists a peer that completed only some rounds', () => {
-    expect(tables()).toContain('- sonic-boom: 2 of 3 rounds; the others failed, or it was not there')
+    expect(tables()).toContain('- sonic-boom: 2 of 3 rounds; the rest failed or were not run')
     expect(tables()).not.toContain('- Kafka: 3 of 3')
   })
 
   it('reports the background load', () => {
     const results = someResults()
     results.peers[1].workloads[0].rounds[0] = measurement(50, { disturbance: { others: 0.25, stolen: 0.01 } })
-    expect(page(results)).toContain("kernel's own threads took 0 % (at most 25 %) of the processors' time,")
-    expect(page(results)).toContain('other guests of the host 0 % (at most 1 %).')
+    expect(page(results)).toContain('kernel threads used 0 % (at most 25 %) of the CPU time,')
+    expect(page(results)).toContain('other virtual machines on the host used 0 % (at most 1 %).')
   })
 
   it('reports the background load of the single steady run', () => {
@@ -53,11 +53,11 @@ describe('the benchmark page', () => {
     const rounds = [measurement(50, { disturbance: { others: 0.16, stolen: 0.1 } })]
     results.settings.workloads.push(steadyWorkload(60))
     results.peers[0].workloads.push({ workload: 'steady', settings: '', rounds })
-    expect(tables(results)).toContain("took 16 % of the processors' time, other guests of the host 10 %")
+    expect(tables(results)).toContain('used 16 % of the CPU time, and other virtual machines on the host used 10 %')
   })
 
   it('has a paragraph for each faster peer', () => {
-    expect(page()).toContain('**sonic-boom is faster here** (2.50 of our rate). ')
+    expect(page()).toContain('**sonic-boom is faster here** (2.50 times our rate). ')
     expect(page()).not.toContain('**Kafka is faster here**')
   })
 
@@ -71,7 +71,7 @@ describe('the benchmark page', () => {
   })
 
   it('shows whether each aim is reached', () => {
-    expect(page()).toContain('| Kafka as in the original (Kafka) | 3 | 2.00 (2.00..4.00) |  | **no** |')
+    expect(page()).toContain('| Kafka as in the original benchmark (Kafka) | 3 | 2.00 (2.00..4.00) |  | **no** |')
   })
 
   it('marks an aim that even bare writes do not reach', () => {
@@ -84,7 +84,7 @@ describe('the benchmark page', () => {
         .split('\n')
         .find((line) => line.includes('Kafka as in the original'))
     }
-    expect(rowWith(125)).toContain('| 2.00 (2.00..4.00) | 2.50 | no, nor can it be |')
+    expect(rowWith(125)).toContain('| 2.00 (2.00..4.00) | 2.50 | no, nor do bare writes |')
     expect(rowWith(150)).toContain('| 2.00 (2.00..4.00) | 3.00 | **no** |')
   })
 
@@ -115,7 +115,7 @@ describe('the benchmark page', () => {
 
   it('shows sync calls and records per sync, if they were counted', () => {
     const results = someResults()
-    expect(tables(results)).not.toContain('Whether the same is promised')
+    expect(tables(results)).not.toContain('Syncs per acknowledgement')
     results.peers[1].workloads[0].syncs = { calls: { fsync: 2, fdatasync: 8 }, records: 100 }
     expect(tables(results)).toContain('| Kafka | none-10 | 100 | fsync 2, fdatasync 8 | 10.0 |')
   })
@@ -172,7 +172,9 @@ describe('the section for a reader workload', () => {
 
   it('marks a peer as better only if its read rate is higher than ours', () => {
     expect(tables(readers())).toContain('| Kafka | 100 | 50..100 | 0.50 |')
-    expect(tables(readers())).toContain('**sonic-boom is better here** (2.50 of our records/s, all readers together). ')
+    expect(tables(readers())).toContain(
+      '**sonic-boom is better here** (2.50 times our figure for "records/s, all readers together"). ',
+    )
     expect(tables(readers())).not.toContain('**Kafka is better here**')
   })
 

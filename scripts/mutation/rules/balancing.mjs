@@ -63,7 +63,7 @@ export const BALANCING_RULES = [
     '«synced > progress.synced» ||',
     'false',
   ]),
-  schedule('has rotated', 'a rotation is not undone', ['balancing/schedule', '«canWait» ?', 'false']),
+  schedule('no move is planned', 'a rotation is not undone', ['balancing/schedule', '«canWait» ?', 'false']),
   story("lease's entry limit", 'a failover from a full lease triggers planning at once', [
     'balancing/schedule',
     '&& «!this.#isChanging(partition, chain.at(-2))»',
@@ -85,7 +85,7 @@ export const BALANCING_RULES = [
     ['replication/reassignment', '«synced < this.#round.end»', 'false'],
     ['replication/reassignment', '«synced >= log.next»', 'true'],
   ),
-  leader('rotation of a full lease', 'a move preserves the number of caught-up replicas', [
+  leader('when a full lease', 'a move preserves the number of caught-up replicas', [
     'replication/handover',
     '«[holder, ...added]»',
     '[holder]',
@@ -100,7 +100,7 @@ export const BALANCING_RULES = [
     '«nodes.get(node)?.isBalanced === true»',
     'true',
   ]),
-  leader('a move expires', 'a move expires', ['replication/handover', '«move.hasLapsed»', 'false']),
+  leader('requested move expires', 'a move expires', ['replication/handover', '«move.hasLapsed»', 'false']),
   leader('proposed lease', 'a proposed replica keeps its files', [
     'replication/partition-leader',
     '«this.#proposed.add(replica)»',
@@ -121,7 +121,7 @@ export const BALANCING_RULES = [
     '«!followers.includes(node)»',
     'true',
   ]),
-  story('current one is down', 'files stay until all replicas are up', [
+  story('keeps its records while', 'files stay until all replicas are up', [
     'node/moved-replicas',
     '«peers.isAlive(copy)»',
     'true',

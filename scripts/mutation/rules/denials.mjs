@@ -36,7 +36,7 @@ export const DENIAL_RULES = [
     '«isDenial(error) && batch === this.#sent[0]»',
     'false',
   ]),
-  denial('leader lookup is denied', 'a batch that was already sent has an unknown outcome', [
+  denial('append has an unknown', 'a batch that was already sent has an unknown outcome', [
     'client/append-batching',
     '«isInDoubt && isDenial(other)»',
     'false',
@@ -46,7 +46,7 @@ export const DENIAL_RULES = [
     '«isInDoubt && isDenial(error)»',
     'false',
   ]),
-  denial('a revocation ends them all', 'waiting readers are notified', [
+  denial('granting a right does', 'waiting readers are notified', [
     'log/forward/forwarding-loop',
     '«shared.deny(this.#denials.store(error))»',
     'undefined',

@@ -21,7 +21,7 @@ export const EACH_RULES = [
     '|| «this.#unmarked !== undefined»)',
     'false',
   ]),
-  guard('two kills', 'a single crash does not dead-letter a record', [
+  guard('dead-lettered if the process', 'a single crash does not dead-letter a record', [
     GUARD,
     'else if («delivery.hasCrashed»)',
     'true',
@@ -43,7 +43,7 @@ export const EACH_RULES = [
     '«this.deliveries.stop()»',
     'undefined',
   ]),
-  crash('waits a limited time', 'a suspect record pauses the other consumers', [
+  crash('retry of a record', 'a suspect record pauses the other consumers', [
     'log/groups/each/each-exclusion',
     '«running === 0»',
     'true',

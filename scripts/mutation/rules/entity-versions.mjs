@@ -19,7 +19,7 @@ export const ENTITY_VERSION_RULES = [
     'this.#isSuperseded = «true»',
     'false',
   ]),
-  inVersions('even without stored states', 'versions: newer events are refused when a partition opens', [
+  inVersions('old definition is refused', 'versions: newer events are refused when a partition opens', [
     'entities/storage/partition-store',
     '«versionOf(headers)»',
     '1',
@@ -34,12 +34,12 @@ export const ENTITY_VERSION_RULES = [
     'reentrant: «kind.options.reentrant ?? true»',
     'true',
   ]),
-  inTurns('is not a cycle', 'versions: only an ask that completes a cycle is refused', [
+  inTurns('waits for a slow', 'versions: only an ask that completes a cycle is refused', [
     'entities/deadlocks',
     "«awaited.get(this.#waiting.get(ask) ?? '')»",
     '[]',
   ]),
-  inIds('within idsMax or idsMs', 'versions: ids within idsMs are kept', [
+  inIds('message id is remembered', 'versions: ids within idsMs are kept', [
     'entities/storage/remembered-answers',
     'if («idsMs > 0»',
     'false',

@@ -30,12 +30,12 @@ export const GATE_RULES = [
     '[address, queue] of «this.#queues»',
     '[...this.#queues].sort(([, one], [, other]) => other.size - one.size)',
   ]),
-  admission('a full port keeps', 'an authenticated client is not evicted', [
+  admission('port at its connection', 'an authenticated client is not evicted', [
     'net/access/admission',
     '«this.#unauthenticated.oldestOfLongest()»',
     '[...this.#connections][0]',
   ]),
-  admission('a full port keeps', 'a TLS handshake gets no plaintext reply', [
+  admission('port at its connection', 'a TLS handshake gets no plaintext reply', [
     'net/access/admission',
     '«wantsTls ? undefined : fullFarewell»',
     'fullFarewell',

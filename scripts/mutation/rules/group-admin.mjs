@@ -24,7 +24,7 @@ export const GROUP_ADMIN_RULES = [
     'await log.catchUp();\n            «this.#requireChangeable(change)»',
     'undefined',
   ]),
-  inGroup('while it is being written', 'a claim waits until the change is written', [
+  inGroup('takes effect first', 'a claim waits until the change is written', [
     'cursor/consumer-group',
     'if («this.#isChanging»)',
     'false',
@@ -70,7 +70,7 @@ export const GROUP_ADMIN_RULES = [
     'assignment.isPaused = «this.#isPaused»',
     'false',
   ]),
-  inGroup('ends with the deletion', 'a deletion ends the pause', [
+  inGroup('when the group is deleted', 'a deletion ends the pause', [
     'cursor/group-change',
     'return «isDeletion» &&',
     'false',

@@ -31,14 +31,14 @@ export const HOST_WAL_RULES = [
   ),
   hostRule(
     'records acknowledged through the WAL do not count as synced',
-    'keeps the old file until',
+    'keeps the old write-ahead',
     'write/partition-progress',
     '«this.#wal.noteAcknowledged(point.offset)»',
     'void 0',
   ),
   hostRule(
     'a checkpoint waits for the sync thread',
-    'keeps the old file until',
+    'keeps the old write-ahead',
     'write/checkpoint-syncs',
     '«done !== this.#id»',
     'false',
@@ -60,7 +60,7 @@ export const HOST_WAL_RULES = [
   ),
   hostRule(
     'a close after a failed sync replays the WAL',
-    'is replayed at a close',
+    'close if a sync',
     'write/partition-writer',
     '«this.#files.abandonIfInDoubt()»',
     'void 0',
@@ -88,14 +88,14 @@ export const HOST_WAL_RULES = [
   ),
   hostRule(
     'no record is refused before its partition has left the WAL',
-    'if a partition cannot leave',
+    'reports an unknown outcome',
     'write/write-failures',
     '«!failure.isUntouched»',
     'true',
   ),
   hostRule(
     'tickets stay within the open file limit',
-    'get no more tickets',
+    'join the write-ahead log',
     'write/partition-wal',
     '«this.#wal.hasRoom»',
     'true',

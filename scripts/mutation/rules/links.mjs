@@ -58,10 +58,10 @@ export const LINK_RULES = [
     "onClosed = () => onFailed(«'lost'»)",
     "'nobody'",
   ]),
-  inNodes('accepted as final', 'a final refusal requires TLS', ['net/link-guard', '«!hasSecret»', 'true']),
+  inNodes('refusal is treated as', 'a final refusal requires TLS', ['net/link-guard', '«!hasSecret»', 'true']),
   inNodes('4 KiB', 'a greeting has a size limit', ['net/link', ', «GREETING_BYTES_MAX»)', 'undefined']),
   inNodes('4 KiB', 'a link is admitted after its greeting', ['net/links', '«admit()»;', 'undefined']),
-  inClients('without a secret', 'a client falls back to plain TCP only with allowPlain', [
+  inClients('client does not trust', 'a client falls back to plain TCP only with allowPlain', [
     'net/dialler',
     '&& «proofs.allowPlain»',
     'true',

@@ -21,17 +21,17 @@ export const NODE_RULES = [
     '«epochLast > 0» &&',
     'false',
   ]),
-  directories('refused on every attempt', 'a directory with an older stamp is refused', [
+  directories('copy of a node', 'a directory with an older stamp is refused', [
     'node/membership/node-admission',
     '«stamp < (known.stamp ?? 0)»',
     'false',
   ]),
-  directories('while its original runs', 'a copied directory cannot join while its original runs', [
+  directories('started from a copy', 'a copied directory cannot join while its original runs', [
     'node/membership/membership',
     '«this.#besideOriginal(hello)»;',
     'undefined',
   ]),
-  directories('its empty mount point', 'a node that founded a cluster by mistake exits', [
+  directories('founded a new cluster', 'a node that founded a cluster by mistake exits', [
     'node/membership/membership',
     'if («isMistaken»',
     'false',

@@ -32,23 +32,23 @@ export const REMINDER_RULES = [
     'false',
   ]),
   scripted('is dropped if its command fails', 'a failed command sets no reminder', [OWN, 'if («hasFailed»)', 'false']),
-  scripted('a later one has cancelled it', 'the last call wins', [OWN, '«!written.has(held.change[0])»', 'true']),
-  scripted('missed periods are merged', 'missed periods are merged into one run', [
+  scripted('set by a slow', 'the last call wins', [OWN, '«!written.has(held.change[0])»', 'true']),
+  scripted('order of due time', 'missed periods are merged into one run', [
     'entities/storage/reminder-set',
     '«Math.floor((nowMs - atMs) / everyMs)»',
     '0',
   ]),
-  scripted('is retried with a backoff', 'a failed reminder is retried with backoff', [
+  scripted('retried if its handler', 'a failed reminder is retried with backoff', [
     'entities/storage/reminder-set',
     ': «retryPauseMs(failures)»)',
     '1000',
   ]),
-  scripted('while the clock was ahead runs again', 'opening a partition checks states with future timestamps', [
+  scripted('again within its period', 'opening a partition checks states with future timestamps', [
     'entities/storage/due-states',
     'if («isDue»)',
     'false',
   ]),
-  scripted('that crashes the process', 'a crash counts against the suspect that ran alone', [
+  scripted('postponed for an hour', 'a crash counts against the suspect that ran alone', [
     'entities/crash-guard',
     '«token === marks.alone»',
     'false',
@@ -58,7 +58,7 @@ export const REMINDER_RULES = [
     'if («decision.isAtOnce»)',
     'true',
   ]),
-  onDisk('lock out earlier releases', 'a checkpoint locks out earlier releases', [
+  onDisk('stay readable by earlier', 'a checkpoint locks out earlier releases', [
     'entities/storage/states',
     '«rest.hasControl» ?',
     'false',
@@ -73,12 +73,12 @@ export const REMINDER_RULES = [
     '«this.#deletions.maybeHold(message)»',
     'false',
   ]),
-  scripted("does not let a subscription's records", "a deletion keeps the subscriptions' offsets", [
+  scripted('does not cause redelivered', "a deletion keeps the subscriptions' offsets", [
     'entities/storage/states',
     'if («done === undefined»)',
     'true',
   ]),
-  repairs('later calls are on time', 'an early run is not mistaken for a clock that was ahead', [
+  repairs('reminder that is run', 'an early run is not mistaken for a clock that was ahead', [
     'entities/storage/reminder-set',
     'if («dueMsOf(reminder) < atMs && nowMs < atMs»)',
     'false',

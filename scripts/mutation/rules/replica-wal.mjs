@@ -31,7 +31,7 @@ export const REPLICA_WAL_RULES = [
     'false',
   ),
   wal(
-    'began before its last write',
+    'not treat its last',
     'replica WAL: a sync acknowledges only the writes that it covers',
     'replication/storage/replica-syncer',
     '«offset >= this.#request.offset»',
@@ -143,7 +143,7 @@ export const REPLICA_WAL_RULES = [
     'false',
   ),
   gathering(
-    'before the answers',
+    'written before the replies',
     'replica WAL: a watermark is written before the reply',
     'replication/storage/replica-storage',
     '«!this.#watermarks.hasChanges»',

@@ -67,7 +67,7 @@ export const RIGHTS_RULES = [
     '«!verdict.mayBeNew»)',
     'true',
   ]),
-  inCallers('rate-limited refreshes', 'refreshes are rate-limited', [
+  inCallers('authentication attempts with invalid', 'refreshes are rate-limited', [
     'security/authenticator',
     '«this.#refreshedMs + REFRESH_PAUSE_MS»',
     '0',

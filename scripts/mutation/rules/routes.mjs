@@ -54,7 +54,7 @@ export const ROUTE_RULES = [
     '«this.#checks - at >= IDLE_CHECKS»',
     'false',
   ]),
-  inClients('credited with the progress', 'routes: held batches are credited with progress', [
+  inClients('during a route change', 'routes: held batches are credited with progress', [
     'client/append-batching',
     '...«part.queue.held»]',
     '[]',
@@ -84,12 +84,12 @@ export const ROUTE_RULES = [
     '«partBytes + lengths[part]»',
     '0',
   ]),
-  inClients('without the key', "routes: a thread's client port requires the key", [
+  inClients('s port does not', "routes: a thread's client port requires the key", [
     'net/client-connections',
     '«!isSameKey(key, hello.key)»',
     'false',
   ]),
-  inNodes('without its key', "routes: a thread's Raft port requires the key", [
+  inNodes('s port sends no', "routes: a thread's Raft port requires the key", [
     'net/links',
     '|| «isSameKey(key, hello.key)»',
     'true',
@@ -109,7 +109,7 @@ export const ROUTE_RULES = [
     '«this.#announced.has(partition)»',
     'false',
   ]),
-  inNodes('share one write', "routes: a turn's messages share a write", [
+  inNodes('message of a turn', "routes: a turn's messages share a write", [
     'net/link',
     '«this.#writes.gather()»',
     'undefined',

@@ -56,7 +56,7 @@ export const SCHEDULING_RULES = [
     'pending.intent = «part.intent»',
     '[]',
   ]),
-  story('due in a year', 'pending items are copied before a trim', [
+  story('log past a record', 'pending items are copied before a trim', [
     STORE,
     '«candidate.offsetOf(id) === offset»',
     'false',
@@ -87,7 +87,11 @@ export const SCHEDULING_RULES = [
     '«new Map(sequences)»',
     'new Map()',
   ]),
-  loss('counts identical records', 'a record matches only one item', [RECONCILE, 'item.isTaken = «true»', 'false']),
+  loss('several identical records exactly', 'a record matches only one item', [
+    RECONCILE,
+    'item.isTaken = «true»',
+    'false',
+  ]),
   loss('missing from the history', 'a producer that is ahead reveals a loss', [
     DELIVERY,
     'if («this.#isBehind»)',

@@ -21,7 +21,7 @@ export const SECURE_STATES_RULES = [
     '&& «!this.#isSecure»',
     'true',
   ]),
-  story('shows as exposed', 'every member needs a secret', [
+  story('secret is reported as', 'every member needs a secret', [
     'node/security/securing',
     'isSecure ? «this.#obstacle()» :',
     'undefined',
@@ -37,12 +37,12 @@ export const SECURE_STATES_RULES = [
     '(«isCurrent» || !this.#hasSecret)',
     'true',
   ]),
-  story('can drop its secret', 'replayed modes are ignored', [
+  story('cluster can stop using', 'replayed modes are ignored', [
     'node/security/securing',
     'if («!this.#isCurrent»)',
     'false',
   ]),
-  story('missed the undo', 'greetings carry the mode', [
+  story('was down during secure --undo', 'greetings carry the mode', [
     'node/security/securing',
     '«security !== undefined» && cluster',
     'false',

@@ -13,7 +13,7 @@ const inPlacement = (story, name, place, instead) =>
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const THREAD_RULES = [
   inStory(
-    'a reader that waits',
+    'waiting reader gets no',
     "threads: a dead thread's callers retry",
     'dispatch',
     "«systemErrorCode(error) === 'ACTOR_FAILED'»",
@@ -35,7 +35,12 @@ export const THREAD_RULES = [
     '«sharing.has(partition)»',
     'false',
   ),
-  inPlacement('one slow round', 'threads: one slow round does not make a replica large', '?? 0) < «BUSY_ROUNDS»', '1'),
+  inPlacement(
+    'single load spike does',
+    'threads: one slow round does not make a replica large',
+    '?? 0) < «BUSY_ROUNDS»',
+    '1',
+  ),
   inPlacement(
     'similarly busy',
     'threads: a move must improve the balance',
@@ -66,14 +71,14 @@ export const THREAD_RULES = [
     'true',
   ),
   inStory(
-    'port is unreachable',
+    'moves to a thread',
     'threads: no replica moves to a thread with an unreachable port',
     'threads/data-threads',
     'return «thread.isReached» ||',
     'true',
   ),
   inStory(
-    'port is unreachable',
+    'moves to a thread',
     'threads: unreachable ports cause only one warning',
     'threads/data-threads',
     'this.#hasWarned = «true»',
@@ -87,14 +92,14 @@ export const THREAD_RULES = [
     'false',
   ),
   inStory(
-    'a thread that dies',
+    'no records are lost when a thread dies',
     "threads: a dead thread's log is replayed",
     'threads/remote-thread',
     '«replayWals(machine, args.directory, this.thread)»',
     'undefined',
   ),
   inStory(
-    'a thread that dies',
+    'no records are lost when a thread dies',
     'threads: thread 0 takes over from a dead thread',
     'replicas',
     '«wanted.isOver» ? main',

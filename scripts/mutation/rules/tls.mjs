@@ -26,7 +26,7 @@ export const TLS_RULES = [
     'true',
   ]),
   inOpenssl('sessions are not resumed', 'sessions are not resumed', [TLS, '«constants.SSL_OP_NO_TICKET»', '0']),
-  inFiles('half-renewed pair', 'a problem with the certificate files is reported once', [
+  inFiles('renewed certificate is reported', 'a problem with the certificate files is reported once', [
     'security/own-certificates',
     '«message !== this.#reported»',
     'true',

@@ -28,12 +28,16 @@ export const TOPIC_ADMIN_RULES = [
     'false',
   ]),
   inCluster('old topic handle', 'a read includes them', ['log/host/forwarding-host', '«count <= ends.length»', 'true']),
-  inCluster('older client', 'a member on an older client is assigned none', [
+  inCluster('group member that runs', 'a member on an older client is assigned none', [
     'groups/coordinator',
     '«partitions > member.partitions»',
     'false',
   ]),
-  inCluster('older node', 'all nodes must be upgraded first', ['node/topics', '«older.length === 0»', 'true']),
+  inCluster('partitions cannot be added', 'all nodes must be upgraded first', [
+    'node/topics',
+    '«older.length === 0»',
+    'true',
+  ]),
   foundIn('world/adoption', 'added partitions: ')('nodes that join', 'an adopted topic keeps its first lease number', [
     'node/topics',
     '«entry.leaseFirst ?? 1»',

@@ -16,7 +16,7 @@ export const TRACING_RULES = [
     'return «outsideTrace(handle)»',
     'handle()',
   ]),
-  inTracing('only if they all share it', 'a mixed batch continues no trace', [
+  inTracing('span to the traces', 'a mixed batch continues no trace', [
     'runtime/tracing/records',
     '«trace?.traceparent !== shared?.traceparent»',
     'false',

@@ -27,7 +27,7 @@ export const WAL_RULES = [
     'update.secondAt);\n        «file.sync()»',
     '0',
   ]),
-  scripted('a state update keeps the ticket', 'with a trim and a fence', [
+  scripted('a state update keeps the ticket', 'ticket in the state', [
     'log/state-file',
     '{ ...STATE_NONE, ...placed, ...«change» }',
     '{ ...change, ticket: 0 }',
@@ -63,12 +63,12 @@ export const WAL_RULES = [
     '«nowMs - demand.sharedMs >= IDLE_MS»',
     'false',
   ]),
-  scripted('large writes bypass the WAL', 'leaves a large write', [
+  scripted('large writes bypass the WAL', 'bypassed by a large', [
     'log/wal/wal-member',
     '&& «length <= WAL_WRITE_BYTES_MAX» &&',
     'true',
   ]),
-  scripted('no entry acknowledges bytes after a gap', 'leaves a large write', [
+  scripted('no entry acknowledges bytes after a gap', 'bypassed by a large', [
     'log/wal/wal-member',
     '«this.offsetSynced >= this.#offsetBypassed»',
     'true',
@@ -78,7 +78,7 @@ export const WAL_RULES = [
     'point: «member.isCovered»',
     'true',
   ]),
-  scripted("a segment's first write gets a segment sync", 'first write to a segment sync', [
+  scripted("a segment's first write gets a segment sync", 'bypassed by a new', [
     'log/wal/wal-member',
     '«position > SEGMENT_HEADER_BYTES»',
     'true',
@@ -91,7 +91,7 @@ export const WAL_RULES = [
   // Failures and checkpoints.
   scripted(
     'a failed frame acknowledges nothing',
-    'without refusing a record when it fails: sync error',
+    'and refuses no record: sync error',
     ['log/wal/wal', '«error === undefined» && point', 'true'],
     ['log/wal/wal', '«this.#fail(error)»', '0'],
   ),

@@ -28,13 +28,13 @@ export const AIMS: readonly Aim[] = [
 export const TOPICS_AIM = { name: 'walrus', peers: ['kafka', 'nats'], least: 3 }
 
 /** Text for the page, based on profiles of the nodes. */
-export const REASONS = `Where the time goes, by \`perf\` on the nodes:
+export const REASONS = `Where the time goes, according to \`perf\` on the nodes:
 
-- **Clients that wait** are bound by the two cores, and not by the disk. Most of the time is JavaScript without any hot function, which finds
-  the processor's caches cold after each change of thread. An application's entry also goes to its forwarding thread and back, which a client of the text
-  protocol is spared. The bare loop in Node has one thread and a few lines for each node, and its clients are in Go.
-- **Pipelines and readers** pay for copies. In each node, a batch is put together from the socket's pieces, and the frame of an append has a
-  CRC-32. A reader has one piece of 1 MiB under way while it works on the one before.
+- **Waiting clients** are limited by the two cores, not by the disk. Most of the time is spent in JavaScript, with no single hot function, and
+  the CPU caches are cold after each thread switch. An application's entries also make a round trip to its forwarding thread, which text-protocol
+  clients avoid. The bare loop in Node runs one thread and a few lines of code per node, and its clients are in Go.
+- **Pipelines and readers** spend their time copying. Each node assembles a batch from the chunks that it reads from the socket, and each append frame has a
+  CRC-32. A reader fetches the next 1 MiB while it processes the previous chunk.
 
-A node that has started again first reads the open segments of its replicas. A second node that is killed before that is done leaves one of
-three, and clients wait for seconds. So the benchmark waits for \`walrus cluster wait\` between its kills.`
+A restarted node first reads the open segments of its replicas. If a second node is killed before that finishes, only one node of
+three is available, and clients stall for seconds. The benchmark therefore runs \`walrus cluster wait\` between kills.`

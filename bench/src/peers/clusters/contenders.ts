@@ -82,8 +82,7 @@ export const CONTENDERS: readonly Contender[] = [
   {
     name: 'bare',
     title: 'bare loop in C',
-    about:
-      'sends, writes, syncs and answers, and does nothing else: no checksum, offset, topic or recovery. Clients in Go',
+    about: 'only sends, writes, syncs and replies, without checksums, offsets, topics or recovery. Clients in Go',
     workloads: WRITES,
     warmUpSeconds: 0.1,
     isBare: true,
@@ -96,7 +95,7 @@ export const CONTENDERS: readonly Contender[] = [
   {
     name: 'bare-node',
     title: 'bare loop in Node',
-    about: 'the same, with one thread in each node, which blocks in its sync. Clients in Go',
+    about: 'the same, with one thread per node, which blocks during each sync. Clients in Go',
     workloads: WRITES,
     warmUpSeconds: 1,
     isBare: true,
@@ -109,7 +108,7 @@ export const CONTENDERS: readonly Contender[] = [
     name: 'walrus',
     title: 'Walrus for Node, binary protocol',
     about:
-      '`walrus serve` as it comes. Each client is a producer of its own; all are in one process, which has one connection for records to each node. **Its syncs are fewer than those of the bare loops** where clients wait: two replicas sync before each answer, as there, but the third one does so only each 10 ms or 256 KiB',
+      '`walrus serve` with default settings. Each client is a separate producer. All run in one process, which sends records over one connection per node. With waiting clients, **it syncs less often than the bare loops**: in both, two replicas sync before each acknowledgement, but here the third syncs only every 10 ms or 256 KiB',
     workloads: WORKLOADS,
     warmUpSeconds: 7,
     setUp: async () => ({
@@ -120,7 +119,7 @@ export const CONTENDERS: readonly Contender[] = [
   {
     name: 'walrus-text',
     title: 'Walrus for Node, text protocol',
-    about: 'the same nodes. Clients in Go, read back by `GET`',
+    about: 'the same nodes. Clients in Go, which read back with `GET`',
     workloads: ['1', '16', '100'],
     warmUpSeconds: 7,
     setUp: async (tools) => ({
@@ -132,7 +131,7 @@ export const CONTENDERS: readonly Contender[] = [
     name: 'kafka',
     title: `Kafka ${kafka.VERSION}`,
     about:
-      'brokers that are controllers too, with heaps of 1 GiB as by its own scripts. `flush.messages=1`, `acks=all`: it waits for the syncs of all three replicas, where the others wait for two. Its Java client; `linger.ms` 0, or 5 with batches of 256 KiB when it pipelines',
+      'combined brokers and controllers, with the 1 GiB heaps that its start scripts set. `flush.messages=1`, `acks=all`: it waits for all three replicas to sync, whereas the others wait for two. Uses its Java client, with `linger.ms` 0, or 5 and batches of 256 KiB when pipelining',
     workloads: [...WRITES, 'topics'],
     warmUpSeconds: 7,
     async setUp(tools) {
@@ -161,7 +160,7 @@ export const CONTENDERS: readonly Contender[] = [
   {
     name: 'nats',
     title: `NATS JetStream ${nats.VERSION}`,
-    about: 'file streams with three replicas, and `sync_interval: always`. Its Go client',
+    about: 'file streams with three replicas, and `sync_interval: always`. Uses its Go client',
     workloads: [...WRITES, 'topics'],
     warmUpSeconds: 0.1,
     async setUp(tools) {
@@ -186,7 +185,7 @@ export const CONTENDERS: readonly Contender[] = [
     name: 'etcd',
     title: `etcd ${ETCD_VERSION}`,
     about:
-      'as it comes, which syncs its log. An entry is a new key. Its Go client; 400 entries under way each, because it refuses more than 5,000 in all',
+      'default settings, with which it syncs its log. Each entry is a new key. Uses its Go client, with 400 entries in flight per client, because etcd rejects more than 5,000 in total',
     workloads: WRITES,
     warmUpSeconds: 0.1,
     depth: 400,

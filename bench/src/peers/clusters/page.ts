@@ -21,10 +21,10 @@ export interface ClusterResults extends RunResults {
 }
 
 const COLUMNS: Partial<Record<keyof Figures, string>> = {
-  1: '1 client waits',
-  16: '16 wait',
-  100: '100 wait',
-  pipelined: '10 pipeline',
+  1: '1 waiting client',
+  16: '16 waiting',
+  100: '100 waiting',
+  pipelined: '10 pipelining',
   read: 'one reader',
   memory: 'memory, MiB',
   pause: 'pause, s',
@@ -52,7 +52,7 @@ function aimRow(results: ClusterResults, { name, figure, against, least, most }:
   const value = figure === 'pause' ? Math.max(...values) : median(values)
   const factor = least === undefined ? value / most! : least / value
   const isOutOfReach = ofNode.length > 0 && median(ofNode) < least!
-  const missed = `${missedBy(factor)}${isOutOfReach ? '; nor by the bare loop in Node' : ''}`
+  const missed = `${missedBy(factor)}${isOutOfReach ? '; the bare loop in Node also misses it' : ''}`
   return [...what, aim, spreadOf(values), ofNode.length > 0 ? shown(median(ofNode)) : '', factor <= 1 ? 'yes' : missed]
 }
 
@@ -72,7 +72,7 @@ function failuresOf({ rounds, failures }: RunResults): string[] {
 /** Each round is compared with its fastest peer. There is no verdict unless all peers were measured. */
 function topicsVerdictOf(run: RunResults): string {
   const { name, peers, least } = TOPICS_AIM
-  const aim = `The aim is ${least} times the better peer`
+  const aim = `The aim is ${least} times the rate of the faster peer`
   const toEach = peers.map((peer) => valuesOf(run, name, 'topics', peer))
   if (toEach.some(({ length }) => length === 0)) return `${aim}: not measured.`
   const ratios = toEach[0].map((_, round) => Math.min(...toEach.map((values) => values[round])))
@@ -81,12 +81,12 @@ function topicsVerdictOf(run: RunResults): string {
 }
 
 function manyTopicsOf(run: RunResults | undefined): string {
-  const method = `200 clients wait for each acknowledgement, each on a topic of its own. The systems are set up as above, so each acknowledges only what is synced.
-This is a separate run with clusters of its own: \`npm run bench:peers -- clusters --workload topics --out docs/internals\` measures it alone, and keeps the other
+  const method = `200 clients wait for each acknowledgement, each on its own topic. The systems are configured as above, so they acknowledge only synced entries.
+This is a separate run on new clusters: \`npm run bench:peers -- clusters --workload topics --out docs/internals\` measures it alone, and keeps the other
 figures. The topics are created once, warmed up, written in every round, and read back at the end.`
-  if (run === undefined) return `${method}\n\nIt is not measured yet.`
+  if (run === undefined) return `${method}\n\nThis workload has not been measured yet.`
   const rows = Object.keys(run.rounds).map((name) => [titleOf(name), spreadOf(valuesOf(run, name, 'topics'))])
-  const rates = table(['', 'entries a second'], rows)
+  const rates = table(['', 'entries per second'], rows)
   return [method, conditionsOf(run), rates, topicsVerdictOf(run), ...failuresOf(run)].join('\n\n')
 }
 
@@ -103,20 +103,20 @@ export function pageOf(results: ClusterResults): string {
   return `# Clusters, side by side
 
 Three nodes of each system and their clients, all on one machine and one disk. \`npm run bench:peers -- clusters --out docs/internals\` writes this page
-from \`benchmarks-clusters.json\`. Read the ratios, because absolute numbers are this machine's.
+from \`benchmarks-clusters.json\`. Rely on the ratios, because absolute numbers depend on the machine.
 
 ${conditionsOf(results)}
 
-## Entries a second
+## Entries per second
 
 ${table(['', ...Object.values(COLUMNS)], medians)}
 
 ## Aims
 
-A ratio is the median of the rounds' ratios, with the least and the most of them. One of the two aims of the reader is enough.
+Each ratio is the median of the per-round ratios, followed by their range. The reader needs to reach only one of its two aims.
 
 ${table(
-  ['work', 'against', 'aim', 'Walrus for Node', 'bare loop in Node', 'reached'],
+  ['workload', 'against', 'aim', 'Walrus for Node', 'bare loop in Node', 'reached'],
   AIMS.map((aim) => aimRow(results, aim)),
 )}
 
@@ -124,12 +124,12 @@ ${REASONS}
 
 ## How it is measured
 
-- An entry has 1,024 bytes. It goes to a new topic with one partition and three replicas. Each system is set to sync before it acknowledges, as said below; the syncs were not counted.
-- A client *waits* for each acknowledgement, or *pipelines* with 1,000 entries under way. Clients talk to the node that writes the topic.
-- Everything is read back, and compared byte by byte and in each client's order. *One reader* is the rate of that, for what was pipelined.
-- *Memory* is the most that each of the three nodes ever had resident, added up.
-- The *pause* is the longest wait of 16 clients while the node that writes is killed by SIGKILL. It is measured for the binary protocol only, after all rounds.
-- All clusters are started first, and warmed up: ours and Kafka for 7 s on each of three topics of each workload, because each node has to compile the code of the one that writes. A round then measures each of them once, while the others run idle.
+- Entries are 1,024 bytes, and are written to a new topic with one partition and three replicas. Each system is configured to sync before it acknowledges, as described below; the syncs were not counted.
+- A client *waits* for each acknowledgement, or *pipelines* with 1,000 entries in flight. Clients connect to the topic's leader.
+- Everything is read back, and compared byte by byte and in each client's order. *One reader* is the rate at which the pipelined entries are read back.
+- *Memory* is the sum of the three nodes' peak resident sizes.
+- The *pause* is the longest wait of 16 clients when the leader is killed with SIGKILL. It is measured for the binary protocol only, after all rounds.
+- All clusters are started first, and warmed up: ours and Kafka for 7 s on each of three topics per workload, so that every node has compiled the leader's code. Each round then measures one cluster at a time, while the others are idle.
 
 ${[...measured.map(({ title, about }) => `- **${title}**: ${about}.`), ...failuresOf(results)].join('\n')}
 

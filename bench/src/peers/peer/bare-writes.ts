@@ -2,15 +2,16 @@ import type { Peer } from '../peer.js'
 import { nodeDriver } from './node-driver.js'
 
 export const BARE_WRITES = 'bare-writes'
-const CANNOT = 'it keeps no records, and is there to show what the disk and the system take'
-const NO_BOUND = 'it appends, and who syncs each record is faster where the blocks of the file are there before'
+const CANNOT = 'it stores no records, and only shows what the disk and the operating system can sustain'
+const NO_BOUND =
+  'it grows its file, so it is not an upper bound here: syncing each record is faster if the blocks are preallocated'
 
 /** Not a real peer, but an approximate upper bound for any log: see `mostOf` in `page/goals.ts`. */
 export const bareWrites: Peer = {
   name: BARE_WRITES,
   title: 'Bare writes',
   about:
-    'No log, but what the disk and the system take: the same bytes, made once, are written to a plain file a producer again and again.',
+    'A baseline for what the disk and the operating system can sustain. Each producer repeatedly writes the same prepared bytes to its own plain file.',
   async setUp() {
     return {
       version: process.version,

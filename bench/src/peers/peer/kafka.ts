@@ -37,14 +37,14 @@ export const kafka: readonly Peer[] = [
     'original',
     'kafka',
     'Kafka',
-    'One KRaft broker, the Java client as in the original page: acks=all, linger 0, batches of 16,384 bytes, one client for all threads.',
+    'One KRaft broker, with the Java client configured as in the original Walrus benchmark: acks=all, linger 0, batches of 16,384 bytes, one client for all threads.',
     () => 'linger.ms=0, batch.size=16384, 32 MiB of buffer for all',
   ),
   kafkaPeer(
     'tuned',
     'kafka-tuned',
     'Kafka, tuned',
-    'One KRaft broker, a Java client a producer: acks=all, linger 5 ms, batches of 256 KiB, or of 1 MiB where each is synced.',
+    'One KRaft broker, with one Java client per producer: acks=all, linger 5 ms, batches of 256 KiB, or of 1 MiB if each batch is synced.',
     ({ kind, durability }) =>
       `linger.ms=${kind === 'tail' || kind === 'steady' ? 0 : 5}, batch.size=${durability === 'each' ? 1_048_576 : 262_144}, ${TUNED_BUFFER_MEBIBYTES} MiB of buffer each`,
   ),
@@ -68,9 +68,9 @@ function kafkaPeer(
       return {
         version: VERSION,
         cannot: {
-          loop: 'its client here is that of Java',
+          loop: 'this benchmark uses its Java client',
           topics: ONE_TOPIC,
-          ...(mode === 'tuned' ? { steady: 'one Kafka for an hour is enough' } : {}),
+          ...(mode === 'tuned' ? { steady: 'the hour-long run needs only one Kafka configuration' } : {}),
         },
         warmUpSeconds: WARM_UP_SECONDS,
         settings: (workload) =>

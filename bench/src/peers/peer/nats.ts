@@ -16,15 +16,15 @@ export const nats: Peer = {
   name: 'nats',
   title: 'NATS JetStream',
   about:
-    'A file stream a producer, one replica, a connection each; the official Go client, publishing asynchronously. It syncs record by record; its batches, which that client cannot send yet, are not used.',
+    'One file stream with one replica, and one connection, per producer. The official Go client publishes asynchronously. JetStream syncs each record separately. Batch publishing is not used, because that client does not support it yet.',
   async setUp(tools) {
     const folder = await prepareNats(tools)
     return {
       version: VERSION,
-      cannot: { loop: 'its client here is that of Go', topics: ONE_TOPIC },
+      cannot: { loop: 'this benchmark uses its Go client', topics: ONE_TOPIC },
       unable: ({ durability, depth }) =>
         durability === 'each' && depth > SYNCED_DEPTH_MAX
-          ? 'it syncs record by record, so that more in flight only wait longer'
+          ? 'it syncs each record separately, so more records in flight would only wait longer'
           : undefined,
       settings: ({ durability, depth }) =>
         `sync_interval: ${SYNC_INTERVAL[durability]}, ${depth === 1 ? 'one' : depth} in flight`,

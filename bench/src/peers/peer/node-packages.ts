@@ -6,8 +6,8 @@ import type { Durability } from '../workload.js'
 import { nodeDriver } from './node-driver.js'
 
 const CANNOT = {
-  tail: 'its readers are not told of new records',
-  topics: 'not measured: its driver here has a file or a database for each topic',
+  tail: 'its readers are not notified of new records',
+  topics: 'not measured: its driver uses a separate file or database per topic',
 }
 
 /** The npm packages that a Node application might use instead of Walrus. Each runs one thread per producer. */
@@ -15,13 +15,13 @@ export const nodePackages: readonly Peer[] = [
   nodePackage({
     name: 'sonic-boom',
     about:
-      'A plain file a producer, without boundaries or checksums; bytes gathered to 64 KiB, or to all in flight where each is synced.',
+      'One plain file per producer, without record boundaries or checksums. It buffers 64 KiB per write, or all in-flight records if each write is synced.',
     settings: { none: 'fsync: false', each: 'fsync: true', second: 'fsync: false, fdatasync each second' },
   }),
   {
     name: 'write-stream',
     title: 'fs.WriteStream',
-    about: 'A plain file a producer, without boundaries or checksums.',
+    about: 'One plain file per producer, without record boundaries or checksums.',
     async setUp() {
       return {
         version: process.version,
@@ -38,7 +38,7 @@ export const nodePackages: readonly Peer[] = [
   nodePackage({
     name: 'better-sqlite3',
     about:
-      'A database a producer, since writers of one wait for each other; write-ahead log, a transaction for all in flight.',
+      'One database per producer, because writers to the same database block each other. WAL mode, with one transaction for all in-flight records.',
     settings: {
       none: 'journal_mode = WAL, synchronous = OFF',
       each: 'journal_mode = WAL, synchronous = FULL',
@@ -47,24 +47,25 @@ export const nodePackages: readonly Peer[] = [
   }),
   nodePackage({
     name: 'lmdb',
-    about: 'An environment a producer, since writers of one wait for each other; put, and one wait for all in flight.',
+    about:
+      'One environment per producer, because writers to the same environment block each other. It calls `put` for each record, and waits once for all in-flight records.',
     settings: { none: 'noSync', each: 'flushed', second: 'noSync, fdatasync each second' },
   }),
   nodePackage({
     name: 'classic-level',
-    about: 'A database a producer; one batch for all in flight; no compression, write buffer of 64 MiB.',
+    about: 'One database per producer; one batch for all in-flight records; no compression, write buffer of 64 MiB.',
     settings: { none: 'sync: false', each: 'sync: true', second: 'sync: true once a second' },
   }),
   nodePackage({
     name: 'hypercore',
-    about: 'A core a producer; one append for all in flight. It also hashes and signs what it holds.',
+    about: 'One hypercore per producer, and one append for all in-flight records. It also hashes and signs its data.',
     settings: { none: 'its own', each: 'its own', second: 'its own' },
     cannot: {
       ...CANNOT,
-      tail: 'a core is read in the thread that writes it; elsewhere it is followed over a network',
-      readers: 'not measured: one thread at a time may open a core',
+      tail: 'a hypercore can be read only in the thread that writes it, or over a network',
+      readers: 'not measured: only one thread at a time can open a hypercore',
     },
-    unable: (durability) => (durability === 'none' ? undefined : 'it has no way to sync what is appended'),
+    unable: (durability) => (durability === 'none' ? undefined : 'it cannot sync its appends'),
   }),
 ]
 

@@ -1,2 +1,2 @@
 /** Why a peer skips the many-topic workloads. */
-export const ONE_TOPIC = 'not measured: its driver here has one topic for each producer'
+export const ONE_TOPIC = 'not measured: its driver supports only one topic per producer'

@@ -12,12 +12,12 @@ export const redis: Peer = {
   name: 'redis',
   title: 'Redis Streams',
   about:
-    'A stream a producer, a connection each; XADD pipelined, commands made beforehand so that the client costs next to nothing. All that it holds is in memory too. With `everysec`, it goes on answering for up to two seconds while a sync keeps it from writing.',
+    'One stream and one connection per producer. XADD commands are encoded in advance and pipelined, so the client costs almost nothing. Redis also keeps all data in memory. With `everysec`, it keeps replying for up to two seconds while a sync blocks its writes.',
   async setUp(tools) {
     const folder = await tools.prepared('redis', (made) => unpackDebianPackages(tools, made))
     return {
       version: debianVersion(folder, 'redis-server'),
-      cannot: { steady: 'its file grows until all of it is written anew from memory' },
+      cannot: { steady: 'its file grows until it is completely rewritten from memory' },
       packages: await installNodePackages(tools),
       settings: ({ durability, depth }) =>
         `appendonly yes, appendfsync ${APPEND_FSYNC[durability]}, ${depth === 1 ? 'one' : depth} in flight`,

@@ -16,11 +16,11 @@ type Call = 'append' | 'batch'
 type Backend = 'fd' | 'mmap'
 
 const READ_BACK =
-  'Read back by `batch_read_for_topic` with more than a block at once: with less, this version leaves records out at the end of the sealed blocks.'
+  'Records are read back with `batch_read_for_topic`, more than a block at a time, because with smaller reads this version skips records at the end of sealed blocks.'
 const ABOUT: Record<Call, string> = {
-  append: `\`append_for_topic\`, a call a record from a thread a producer. It syncs each block of 10 MiB that is full, whatever the schedule. ${READ_BACK}`,
+  append: `\`append_for_topic\`, with one call per record and one thread per producer. It syncs each full 10 MiB block, regardless of the fsync schedule. ${READ_BACK}`,
   batch:
-    '`batch_append_for_topic` of all in flight from a thread a producer. It syncs every batch before it returns, whatever the schedule.',
+    '`batch_append_for_topic`, with all in-flight records in one batch and one thread per producer. It syncs every batch before it returns, regardless of the fsync schedule.',
 }
 
 /** Four variants of the original crate: each of its two append calls on each of its two storage backends. */
@@ -44,10 +44,10 @@ function walrusRustPeer(call: Call, backend: Backend): Peer {
       return {
         version: VERSION,
         cannot: {
-          tail: 'its readers are not told of new records',
+          tail: 'its readers are not notified of new records',
           loop: 'it does not run in Node',
           readers: 'not measured: a topic has one cursor, which all its readers share',
-          ...(call === 'batch' ? { topics: 'not measured: a batch is of one topic' } : {}),
+          ...(call === 'batch' ? { topics: 'not measured: a batch cannot span topics' } : {}),
         },
         settings: ({ durability, depth }) =>
           `${SCHEDULE[durability]}, ${backend} backend, ${call === 'batch' ? `batches of ${Math.min(depth, BATCH_RECORDS_MAX)}` : 'one in flight'}`,

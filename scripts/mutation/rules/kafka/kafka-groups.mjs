@@ -43,12 +43,12 @@ export const KAFKA_GROUPS_RULES = [
     '«(topic?.partitions ?? 0) <= (known?.partitions ?? 0)»',
     'true',
   ]),
-  inClassic('commits are accepted while', 'commits are refused until a new generation has its assignments', [
+  inClassic('commits are accepted during', 'commits are refused until a new generation has its assignments', [
     CLASSIC,
     "errorCode || («this.state === 'CompletingRebalance'»",
     'false',
   ]),
-  inClassic('predecessor is fenced', 'a static member fences its predecessor', [
+  inClassic('static member restarts without', 'a static member fences its predecessor', [
     CLASSIC,
     '«member.id !== sender.memberId»',
     'false',

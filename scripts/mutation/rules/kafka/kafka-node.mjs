@@ -18,7 +18,7 @@ export const KAFKA_NODE_RULES = [
     'if («answer === UNKNOWN_PRODUCER»)',
     'false',
   ]),
-  partitions('a retried split batch', 'a split batch whose parts are not contiguous reports no base offset', [
+  partitions('retry of a split', 'a split batch whose parts are not contiguous reports no base offset', [
     'node/kafka/ordered-appends',
     '«offset === offsets[index - 1] + recordCounts[index - 1]»',
     'true',
@@ -58,7 +58,7 @@ export const KAFKA_NODE_RULES = [
     'a leader confirms its lease before it reports an offset as out of range',
     ['node/kafka/led-partition', 'await «topics.refresh(majority.signal)»', 'Promise.resolve()'],
   ),
-  security('both tokens of a name', 'revoking a token closes its connections', [
+  security('log in with either', 'revoking a token closes its connections', [
     'node/kafka/access',
     '«authenticator.watch(caller, end)»',
     '() => {}',

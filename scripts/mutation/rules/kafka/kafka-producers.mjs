@@ -18,7 +18,7 @@ export const KAFKA_PRODUCERS_RULES = [
     'true',
   ]),
   inTable(MODEL, "a duplicate batch gets the original's offset", [TABLE, 'return «recent[at + 2]»;', 'ADMIT']),
-  inTable('wraps its sequence', 'sequences wrap', [
+  inTable('can wrap its sequence', 'sequences wrap', [
     '@core/log/producers/kafka-producers',
     '«(sequenceFirst + recordCount) % SEQUENCES»',
     '(sequenceFirst + recordCount) % (SEQUENCES + 1)',
@@ -29,12 +29,12 @@ export const KAFKA_PRODUCERS_RULES = [
     'if («isKafka && epoch > entry.epoch»)',
     'false',
   ]),
-  inTable('wraps its sequence', 'a sequence that has wrapped to 0 is stored', [
+  inTable('can wrap its sequence', 'a sequence that has wrapped to 0 is stored', [
     TABLE,
     'sequenceNext === 0 && «recent.length === 0»',
     'true',
   ]),
-  inTable('least recently used order', 'a producer with an unacknowledged batch is not evicted', [
+  inTable('evicted from a full', 'a producer with an unacknowledged batch is not evicted', [
     TABLE,
     '>> 2], «acknowledgedOffset»)',
     'Infinity',

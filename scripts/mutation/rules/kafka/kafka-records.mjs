@@ -7,12 +7,12 @@ const inTranscoding = foundIn('@kafka/records/transcoding', 'Kafka records: ')
 
 /** @type {import('../world-rule.mjs').WorldRule[]} */
 export const KAFKA_RECORDS_RULES = [
-  inHandlers('never stall a reader', 'a fetch keeps reading until it finds a visible record', [
+  inHandlers('never stalls a reader', 'a fetch keeps reading until it finds a visible record', [
     'records/fetch',
     '«progress.bytes > 0 && this.#bytes >= minBytes»',
     'true',
   ]),
-  inHandlers('never stall a reader', 'the reported end follows the last visible record', [
+  inHandlers('never stalls a reader', 'the reported end follows the last visible record', [
     'records/visible-end',
     '«isHidden(region, record, topic)»',
     'false',

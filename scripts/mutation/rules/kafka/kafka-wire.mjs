@@ -47,7 +47,7 @@ export const KAFKA_WIRE_RULES = [
     '«!echoedNonce.endsWith(nonce)»',
     'false',
   ]),
-  inAuthentication('immediately when revoked', 'revoking a session closes its connection', [
+  inAuthentication('aborts the pending request', 'revoking a session closes its connection', [
     DISPATCHER,
     '«this.#connection.destroy()»',
     'undefined',

@@ -12,7 +12,7 @@ export const STORE_COLD_RULES = [
     '«bytes === extentsBytes(settled.extents)»',
     'true',
   ]),
-  inStubs('stay local', 'compacted topics stay local', [
+  inStubs('topics and the cursor', 'compacted topics stay local', [
     'log/maintenance/offloading',
     "«cleanup === 'compact'»",
     'false',
@@ -22,7 +22,7 @@ export const STORE_COLD_RULES = [
     '«base < compressedTo»',
     'true',
   ]),
-  inStubs('the reserve makes room', 'the reserve file is deleted when the disk is full', [
+  inStubs('the reserve file makes room', 'the reserve file is deleted when the disk is full', [
     'log/retention/offload',
     '«removeIfExists(fs, path.join(logDirectory, RESERVE_FILE))»',
     'undefined',

@@ -70,7 +70,7 @@ export const STORE_DURABILITY_RULES = [
   ),
   storeRule(
     'an unconfirmed batch has an unknown outcome',
-    'has an unknown outcome at the time limit',
+    'outcome when its time',
     'commit/settlement',
     "«encodeRefusal('unstored')»",
     "encodeRefusal('write')",

@@ -42,7 +42,7 @@ export const STORE_MIRROR_RULES = [
     '«this.#storedIdentity()?.createdMs === this.createdMs»',
     'true',
   ]),
-  inCuts('is reported, and its batches are not uploaded', 'batches are verified before upload', [
+  inCuts('damaged batches are not', 'batches are verified before upload', [
     'mirror/batch-verifier',
     "«check !== 'sound' || !isInPlace»",
     'false',
@@ -57,22 +57,22 @@ export const STORE_MIRROR_RULES = [
     '«isRead && findDifference(open, file, position, into) === undefined»',
     'isRead',
   ]),
-  inCuts('does not remove sealed segments from the bucket', 'a segment that is missing on disk stays in the bucket', [
+  inCuts('does not cause sealed', 'a segment that is missing on disk stays in the bucket', [
     'mirror/mirrored-partition',
     '«this.#isMissingOnDisk(base, ends)»',
     'false',
   ]),
-  inCuts('does not truncate the stored copy', 'only recovery truncates a partition', [
+  inCuts('not cause the stored', 'only recovery truncates a partition', [
     'mirror/mirrored-partition',
     '«end.offset < stored.next»',
     'false',
   ]),
-  inCuts('that truncates a segment is mirrored', 'a stored file is extended only if its tail matches the local file', [
+  inCuts('mirrored if it truncates', 'a stored file is extended only if its tail matches the local file', [
     'mirror/segment-upload',
     '«hasSameIndex || endsAlike(stored)»',
     'true',
   ]),
-  inCuts('that removes segments is mirrored', 'a stub needs the same index in the bucket', [
+  inCuts('mirrored if it removes', 'a stub needs the same index in the bucket', [
     'mirror/stored-files',
     '«hasHead(open, index)»',
     'true',
@@ -82,7 +82,7 @@ export const STORE_MIRROR_RULES = [
     'resolve, reject } of «this.#waiting.splice(0, count)»',
     'this.#waiting.splice(0)',
   ]),
-  inRounds('is reported once, shows as lag', 'an outage closes the pinned files', [
+  inRounds('shows up as lag', 'an outage closes the pinned files', [
     'mirror/cutter',
     '«this.#log.uploads.files.unpinAll()»',
     'undefined',
@@ -92,12 +92,12 @@ export const STORE_MIRROR_RULES = [
     '«this.#pinned.size < PINNED_FILES_MAX»',
     'true',
   ]),
-  inRounds('is not starved by compaction', 'rewrites pause for cuts that keep failing', [
+  inRounds('still uploaded if compaction', 'rewrites pause for cuts that keep failing', [
     'mirror/mirror',
     '«this.#outdatedCount >= OUTDATED_CUTS_TO_PAUSE»',
     'false',
   ]),
-  inRounds('when only idle commits succeed', 'an outage ends only when the failed request succeeds', [
+  inRounds('affects uploads is not', 'an outage ends only when the failed request succeeds', [
     '@store/protocol/session',
     '«this.#retryingCount === 0»',
     'true',

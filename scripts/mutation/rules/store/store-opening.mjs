@@ -59,7 +59,7 @@ export const STORE_OPENING_RULES = [
     '«this.#tails.push(comparison)»',
     'undefined',
   ]),
-  inCrashes('conflicting records at stored', 'a conflicting history is not overwritten', [
+  inCrashes('aside if its records', 'a conflicting history is not overwritten', [
     DOWNLOADS,
     '«tail?.wholeBytes ?? 0»',
     '0',
@@ -74,13 +74,9 @@ export const STORE_OPENING_RULES = [
     "if (own === undefined || stored === undefined)\n        return «'lost'»",
     "'same'",
   ]),
-  inCrashes('extents that move', 'a download follows extents that move', [
-    DOWNLOADS,
-    '«current(file) === file»',
-    'true',
-  ]),
+  inCrashes('when it is slow', 'a download follows extents that move', [DOWNLOADS, '«current(file) === file»', 'true']),
   inCrashes('only for settled segments', 'compacted topics are downloaded', [CATCH_UP, '«!topic.staysLocal»', 'true']),
-  inCrashes('earlier copy', 'a topic that the directory never had is not deleted', [
+  inCrashes('does not delete topics created', 'a topic that the directory never had is not deleted', [
     CATCH_UP,
     '«!names.has(deletionMark(name, createdMs))»',
     'false',

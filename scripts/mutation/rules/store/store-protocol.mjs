@@ -33,7 +33,7 @@ export const STORE_PROTOCOL_RULES = [
   bySeeds('a fence is never deleted', 'collector', '«!fences.has(parsed.commit)»', 'true'),
   byTest(
     'pauses',
-    'fences again',
+    'writer writes a second',
     'a new writer checks for a later checkpoint',
     'fence',
     "«(await bucket.newest('checkpoints/')) >= number»",
@@ -56,7 +56,7 @@ export const STORE_PROTOCOL_RULES = [
   ),
   byTest(
     'pauses',
-    'false fence',
+    'follower whose clock has',
     'a follower verifies a fence before following it',
     'follower',
     'if («hasFence» &&',
@@ -125,7 +125,7 @@ export const STORE_PROTOCOL_RULES = [
   byTest('writer', 'is not collected', 'pending uploads are not collected', 'collector', '«pending.has(key)»', 'false'),
   byTest(
     'writer',
-    'late checkpoint',
+    'checkpoint that arrives late',
     'a writer writes a checkpoint before it sweeps',
     'writer',
     '«this.#checkpoints.commit < this.epoch»',
@@ -150,7 +150,7 @@ export const STORE_PROTOCOL_RULES = [
   ),
   byTest(
     'writer',
-    'arrives after',
+    'object that is recreated',
     'a failed PUT brings the next sweep forward',
     'session',
     '«this.onLatePut?.()»',

@@ -32,22 +32,22 @@ export const STORE_TIER_RULES = [
     'collect(storedPartition(this.#parts, partition), «objects»)',
     '[]',
   ]),
-  inTiered('a rescue continues', 'a rescue continues where the bucket ends', [
+  inTiered('continues from the last', 'a rescue continues where the bucket ends', [
     'node/api/rescue',
     'trimmed, «stored.next»)',
     '0',
   ]),
-  inShortened('continues where the bucket ends', 'a shortened replica continues where the bucket ends', [
+  inShortened('only replica continues from', 'a shortened replica continues where the bucket ends', [
     'node/leases',
     '«lease.first < stored.next»',
     'false',
   ]),
-  inTiered('a rescue continues', "a replica starts over with the bucket's producers", [
+  inTiered('continues from the last', "a replica starts over with the bucket's producers", [
     'replication/failover',
     'log.producers.states(), ...«stored»]',
     '[]',
   ]),
-  inShortened('waits for the producer state', "a replica waits for the bucket's producers", [
+  inShortened('only replica waits until', "a replica waits for the bucket's producers", [
     'replication/replica',
     'if («startsOver» && ',
     'false',
@@ -82,7 +82,7 @@ export const STORE_TIER_RULES = [
     '«store === active.id»',
     'true',
   ]),
-  inTiered('a manual trim of the only replica', 'a manual trim does not trim the bucket', [
+  inTiered('trimming the only replica', 'a manual trim does not trim the bucket', [
     TIER,
     '«isLost && next > catalog.trimmed(partition)»',
     'false',
@@ -119,7 +119,7 @@ export const STORE_TIER_RULES = [
     '«(await this.#hasForeignObjects())»',
     'false',
   ]),
-  inTiered('names a corrupt object', 'a block is verified', [
+  inTiered('error names the damaged', 'a block is verified', [
     'tier/object-cache',
     '«areBatches(region, first, next)»',
     'true',
