@@ -1,4 +1,4 @@
-// The rules of Raft, in the format of lease-rules.mjs. Each quotes built code in packages/cluster/dist/raft/.
+// Mutation rules for Raft, in the format of lease-rules.mjs. Each quotes built code in packages/cluster/dist/raft/.
 
 /** Name, file, quoted code, replacement. @type {[string, string, string, string][]} */
 export const RAFT_RULES = [

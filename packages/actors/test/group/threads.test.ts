@@ -110,7 +110,7 @@ describe('consumers of one group in several threads', () => {
     },
   )
 
-  test.each(['throw', 'exit'] as const)('lose no record if a thread ends by %s', async (end) => {
+  test.each(['throw', 'exit'] as const)('lose no records if a thread ends abruptly (%s)', async (end) => {
     const topic = await newTopic()
     await append(topic, 0, 200)
     const doomed = new ConsumerThread(topic, 'each', { end })

@@ -9,7 +9,7 @@ import {
   laneAt,
 } from '#actors/runtime/memory/layout.js'
 
-test('a writer that dies while releasing a lane has advanced both its head and its count, or neither', () => {
+test('if a writer dies while releasing a lane, the head and the written count advance together or not at all', () => {
   const at = laneAt(3)
   const before = { head: 10, written: 4 }
   const after = { head: 25, written: 7 }

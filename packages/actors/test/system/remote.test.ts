@@ -21,7 +21,7 @@ describe('a remote object', () => {
     await expect(remote.fail('on purpose')).rejects.toMatchObject({ name: 'RangeError', message: 'on purpose' })
   })
 
-  test('cannot be created by passing a log to wrapRemote() instead of an actor system', async () => {
+  test('needs an actor system, so wrapRemote() throws if it is given a log', async () => {
     const { ref } = await calculator()
     const log = { spawn: async () => ref, actors: async () => undefined }
     expect(() => wrapRemote(log as never, ref as never)).toThrow(expect.objectContaining({ field: 'spawner' }))

@@ -41,7 +41,7 @@ type First = Hello | RefusalMessage
 export class Link {
   /** Bytes written to the socket so far, including the greeting. */
   sentBytes = 0
-  /** Undefined during the dial. */
+  /** Undefined until the connection is established. */
   connection: Connection | undefined
   readonly #machine: Pick<Machine, 'nowMs' | 'soon'>
   /** Set together with `connection`, as is `#writes`. */

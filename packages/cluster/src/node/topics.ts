@@ -195,7 +195,7 @@ export class Topics {
       const entry = this.#catalog.topics.get(topic) ?? this.#catalog.unusable.get(topic)
       if (entry?.createdMs !== createdMs) return
       const count = (this.#catalog.deleted.get(topic)?.count ?? 0) + 1
-      // Use the later of the two times, because an earlier version dated a topic's files by each node's own clock.
+      // Use the later of the two times, because an earlier version timestamped a topic's files with each node's clock.
       const deleted: DeletedEntry = { count, untilMs: Math.max(createdMs, this.#machine.dateMs()) }
       const set: [string, unknown][] = [
         [topicKey(topic), null],

@@ -6,7 +6,7 @@ import type { Replicator } from './replicator.js'
  * free space. The missing records are not fetched again, because they would refill the disk.
  *
  * Only the metadata defines where a partition begins. So the leader keeps accepting writes, but makes readers of the missing records wait,
- * does not start new replicas at its own first offset, and hands the lease to a replica that has more. The records count as lost only when
+ * does not start new replicas at its own first offset, and hands the lease to a replica with older records. The records count as lost only when
  * every node that may have them has replied without them, or has been removed.
  */
 export class MissingPrefix {

@@ -111,7 +111,7 @@ function beginGets() {
   return { gets, get, next }
 }
 
-test('new GETs wait for the request in flight, and are served after any GETs that it left unanswered', async () => {
+test('new GETs wait while a request is in flight, and earlier unanswered GETs are served first', async () => {
   const { get, next } = beginGets()
   const answers = [get(), get()]
   const first = await next()

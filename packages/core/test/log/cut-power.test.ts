@@ -159,7 +159,7 @@ describe('unacknowledged data that was truncated', () => {
   ])('leaves no orphaned index and no hole, whichever directory changes survive: %s', (_, onRolled) => {
     const disk = new SimulatedDisk()
     const durable = segments(disk, ['refused', 'refused too'], onRolled)
-    // Kill the process at each call of the cut, and lose some of the pending directory changes.
+    // Kill the process at each disk call of `cutPartition`, and lose some of the pending directory changes.
     for (let calls = 0, isDone = false; !isDone; calls++) {
       for (const fate of fates(4)) {
         const again = disk.clone()

@@ -156,7 +156,7 @@ describe('an index', () => {
     tail.close()
   })
 
-  it('is trusted if a power failure left preallocated zeros in its segment, and the zeros are truncated', () => {
+  it('is still trusted after a power failure leaves preallocated zeros in its segment; recovery truncates the zeros', () => {
     const { directory, log } = partitionOfFour()
     const { size } = fs.statSync(log(4))
     new DamagedFile(log(4)).append(Buffer.alloc(5000))

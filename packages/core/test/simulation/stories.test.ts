@@ -139,7 +139,7 @@ describe('in scenarios that once exposed bugs, a log', () => {
     ])
   })
 
-  it('opens in strict mode if an append dies at any call and all full segments are then trimmed', () => {
+  it('opens in strict mode after a crash at any disk call of an append, followed by a trim of all full segments', () => {
     everyTime(24, (calls) => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },
       { type: 'open name', topic: 0, name: 0 },

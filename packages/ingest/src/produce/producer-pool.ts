@@ -35,7 +35,7 @@ const BYTES_PER_THREAD = 16 * 1024 * 1024
 /** An input up to this size can be parsed and sent in less time than it takes to start a thread. */
 const INLINE_BYTES_MAX = 1024 * 1024
 
-/** The number of threads to start for an input of this size, which is null if unknown. Returns 0 for a small input. */
+/** The number of threads to start. `bytes` is null if the input's size is unknown. Returns 0 for a small input. */
 export function threadsFor(bytes: number | null): number {
   const most = Math.max(2, Math.min(usableCores(), THREADS_MAX))
   if (bytes === null) return most

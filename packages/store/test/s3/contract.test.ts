@@ -91,7 +91,7 @@ describe.each(Object.keys(STORES))('%s', (name) => {
     await expect(store.get('a', { ...ANY, into: new Uint8Array(9) })).rejects.toMatchObject(damaged)
   })
 
-  test('keys with any characters are stored and listed, in pages', async () => {
+  test('keys with special characters can be stored and listed, with or without pagination', async () => {
     const store = await open()
     const keys = ['a b', 'a+b', '100%25', 'x&amp;<y>', `q?="'#`, '(*)!~', 'é/한글/🦭', 'x/1', 'x/2'].map(
       (key) => `k/${key}`,

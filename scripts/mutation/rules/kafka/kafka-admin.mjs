@@ -1,4 +1,4 @@
-// The rules of topic administration through the Kafka listener, and rules checked by simulated Kafka clients.
+// Mutation rules for topic administration through the Kafka listener, and rules checked by simulated Kafka clients.
 
 import { foundIn, rule } from '../world-rule.mjs'
 

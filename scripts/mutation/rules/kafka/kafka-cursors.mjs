@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's committed offsets.
+// Mutation rules for the Kafka listener's committed offsets.
 
 import { foundIn } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's group protocols.
+// Mutation rules for the Kafka listener's group protocols.
 
 import { foundIn } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of the Kafka listener on a cluster node.
+// Mutation rules for the Kafka listener on a cluster node.
 
 import { foundIn } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's idempotent producers and embedded log.
+// Mutation rules for the Kafka listener's idempotent producers and embedded log.
 
 import { foundIn } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's records.
+// Mutation rules for the Kafka listener's records.
 
 import { foundIn } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of the Kafka listener's connections and authentication.
+// Mutation rules for the Kafka listener's connections and authentication.
 
 import { foundIn } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of the S3 client.
+// Mutation rules for the S3 client.
 
 import { foundIn } from '../world-rule.mjs'
 

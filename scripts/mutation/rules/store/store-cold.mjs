@@ -1,4 +1,4 @@
-// The rules of stubs and cold reads.
+// Mutation rules for stubs and cold reads.
 
 import { foundIn } from '../world-rule.mjs'
 

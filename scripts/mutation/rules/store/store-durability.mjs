@@ -1,4 +1,4 @@
-// The rules of durability 'store'.
+// Mutation rules for durability 'store'.
 
 import { inTest, rule } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of mirroring a log to an object store.
+// Mutation rules for mirroring a log to an object store.
 
 import { foundIn } from '../world-rule.mjs'
 

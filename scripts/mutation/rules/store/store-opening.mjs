@@ -1,4 +1,4 @@
-// The rules of opening a log in a bucket.
+// Mutation rules for opening a log in a bucket.
 
 import { foundIn } from '../world-rule.mjs'
 

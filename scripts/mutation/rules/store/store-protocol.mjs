@@ -1,4 +1,4 @@
-// The rules of the object store's commit protocol.
+// Mutation rules for the object store's commit protocol.
 
 import { inTest, rule } from '../world-rule.mjs'
 

@@ -1,4 +1,4 @@
-// The rules of a cluster's object store.
+// Mutation rules for a cluster's object store.
 
 import { foundIn } from '../world-rule.mjs'
 

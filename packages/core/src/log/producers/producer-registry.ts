@@ -101,7 +101,7 @@ function register({ since, producers }: ProducerRegistry, { name, offsets }: Pro
   return producer
 }
 
-/** Records that the registered producers may write anywhere in the partitions that are about to be added. */
+/** Updates the registry so that its producers may write anywhere in the partitions that are about to be added. */
 export function extendRegistry(fs: FileSystem, directory: string, before: number, after: number): void {
   const known = loadRegistry(fs, directory)
   if (known === undefined) return

@@ -1,4 +1,4 @@
-// The rules of `topic.alter`, which is the only way to add partitions.
+// Mutation rules for `topic.alter`, which is the only way to add partitions.
 
 import path from 'node:path'
 import { WalrusError } from '../../errors.js'
