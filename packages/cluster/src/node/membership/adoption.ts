@@ -54,7 +54,7 @@ import { COPIES_WANTED, FORMER_CURSORS_TOPIC } from '../topics.js'
 // 1. `adopt` checks the log, and writes its topics' metadata to a file in its folder. The log is still usable on its own.
 // 2. One rename makes that folder the node's. A note file replaces the folder, so that no application opens an empty log there.
 // 3. The node founds its cluster with that metadata. The log's epochs become one lease of an earlier incarnation of the node.
-// The node recovers it as it would after a restart.
+//    The node recovers it as it would after a restart.
 // 4. `finishAdoption` removes the file.
 
 const ADOPTED_FILE = '.adopted'
