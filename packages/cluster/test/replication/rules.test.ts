@@ -328,6 +328,29 @@ describe('The replica set of a lease', () => {
 })
 
 describe('A failover', () => {
+  it('does not yield to a competing failover with the same records on a node with a higher id', () => {
+    const story = replicasOn(3)
+    story.fill(3)
+    story.until('all have the records', () => story.nodes.every(({ partition }) => partition!.log.synced === 3))
+    story.stop(story.nodes[0], false)
+    const competing = new Set<number>()
+    story.isLost = (from, _to, message) => {
+      if (message.type === 'feed') competing.add(from)
+      return true
+    }
+    story.until('both replicas run a failover', () => competing.has(2) && competing.has(3))
+    const sentByLower = new Set<string>()
+    story.isLost = (from, _to, message) => {
+      if (from === 2) sentByLower.add(message.type)
+      return from === 2
+    }
+    story.pass(500)
+    expect([...sentByLower]).toEqual(['feed'])
+    story.isLost = () => false
+    story.until('a record is acknowledged', story.put())
+    story.heal()
+  })
+
   it('keeps records that only another replica has, because they may be committed', () => {
     const story = replicasOn(3)
     story.isLost = (_from, to, message) => to === 2 && 'batches' in message
