@@ -141,7 +141,7 @@ export const WORLD_RULES = [
     ),
   ),
   inStory(
-    'a lease: restarted',
+    'scenario: restarted',
     rule('a failover syncs its own log before proposing', 'a failover syncs its own log before proposing'),
   ),
   inTest(
@@ -197,7 +197,7 @@ export const WORLD_RULES = [
   rule('a node is not removed while a topic needs it', ['node/api/cluster-admin', 'if («short.length === 0»)', 'true']),
   inTest(
     'world/operators',
-    'leader is not removed',
+    'asks the remaining replica',
     rule('a removal checks the remaining replicas', ['node/api/cluster-admin', '«lacking.push(copy)»', '0']),
   ),
   inTest(
@@ -502,7 +502,7 @@ export const WORLD_RULES = [
     ]),
   ),
   inStory(
-    'a lease: drained',
+    'scenario: drained',
     rule('a leader syncs its own log before succeeding itself', [
       'replication/handover',
       'return «complete».includes(node) ?',

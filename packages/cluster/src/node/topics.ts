@@ -49,7 +49,7 @@ export function requireReplicated(request: TopicRequest): void {
   if (request.durability === 'none' || request.durability === 'store')
     throw new WalrusError(
       'INVALID_ARGUMENT',
-      "durability must be 'disk' or 'os': a cluster acknowledges records once a majority has them",
+      `durability cannot be '${request.durability}' in a cluster, which acknowledges records once a majority has them; use 'disk' or 'os'`,
       {
         field: 'durability',
       },

@@ -1,5 +1,5 @@
 import { writeState } from '@walrus-log/core'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { exitCodeOfHealth, healthOf } from '../../../command/dist/cluster/cluster-health.js'
 import { quietCluster } from './quiet-cluster.js'
 import { RAFT_PORT } from './sockets.js'
@@ -109,6 +109,20 @@ test('nodes that have all changed addresses find each other, even if their join 
   for (const node of moved) world.start(node)
   await world.until('they serve', () => world.serving.length === 2)
   await requireNew()
+})
+
+test("a removal asks the remaining replica for its records, because the leader's view may be stale", async () => {
+  const { world, holderOf } = await quietCluster(2)
+  const leader = await holderOf('trips')
+  const other = world.nodes.find((node) => node !== leader)!
+  const remove = () => world.settled('the removal', world.at(leader).remove(leader.id))
+  const { methods } = other.node!.parts.reads
+  const { copyHere } = methods
+  const table = other.node!.parts.dispatcher.parts.methods
+  const spy = vi.spyOn(table, 'copyHere').mockImplementation(async (key) => ({ ...(await copyHere(key))!, end: -1 }))
+  await expect(remove()).rejects.toThrow('trips/0')
+  spy.mockRestore()
+  await remove()
 })
 
 test('a leader is not removed until the only other node, which lost its files, has replicated the topic again', async () => {

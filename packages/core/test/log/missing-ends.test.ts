@@ -96,3 +96,10 @@ describe('a log whose first segment is missing', () => {
     }
   })
 })
+
+it('the error for a last segment that has lost its records names the acknowledged offset', () => {
+  const { directory, file } = partitionOfFive()
+  fs.truncateSync(file(segmentFileName(4)), 64)
+  const { message } = refusal('SEGMENT_CORRUPT', () => openPartition(directory, ACKNOWLEDGED))
+  expect(message).toContain('ends before offset 4, but offsets below 5 had been acknowledged')
+})
