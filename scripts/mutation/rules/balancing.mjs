@@ -101,7 +101,7 @@ export const BALANCING_RULES = [
     'true',
   ]),
   leader('requested move expires', 'a move expires', ['replication/handover', '«move.hasLapsed»', 'false']),
-  leader('proposed lease', 'a proposed replica keeps its files', [
+  leader('move is canceled', 'a proposed replica keeps its files', [
     'replication/partition-leader',
     '«this.#proposed.add(replica)»',
     '0',

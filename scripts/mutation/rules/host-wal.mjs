@@ -58,12 +58,15 @@ export const HOST_WAL_RULES = [
     '«this.#shared.hasNotedFailedSync»',
     'false',
   ),
-  hostRule(
-    'a close after a failed sync replays the WAL',
+  // Both the final sync and the close itself check for a failed sync.
+  inTest(
+    '@actors/writer/shared-syncs',
     'close if a sync',
-    'write/partition-writer',
-    '«this.#files.abandonIfInDoubt()»',
-    'void 0',
+    rule(
+      'on one host, a close after a failed sync replays the WAL',
+      ['@actors/log/write/partition-wal', 'if («this.#shared.hasNotedFailedSync»)', 'false'],
+      ['@actors/log/write/partition-writer', '«this.#files.abandonIfInDoubt()»', 'void 0'],
+    ),
   ),
   hostRule(
     'a clean close removes the WAL',

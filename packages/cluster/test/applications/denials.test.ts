@@ -1,5 +1,5 @@
 import { defineActor, defineJournaledActor, type Topic, type Walrus } from '@walrus-log/actors'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { backupCluster } from '#cluster/backup/cluster-backup.js'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { entityRights } from '#cluster/security/rights.js'
@@ -426,10 +426,13 @@ test(
     const token = await scene.createToken('app', { consume: ['seen'], operate: true })
     const { machine } = world.program()
     const cluster = new ClusterDestination(machine, seedsOf(world), 30_000, undefined, undefined, { token })
+    const listTopics = vi.spyOn(cluster, 'topics')
     const backUp = () => backupCluster({ machine, cluster, target: '/backup', verify: true })
     expect(await world.settled('the request is refused', endOf(backUp()))).toMatchObject(
       forbidden("--operate --consume '*'"),
     )
+    // The refusal comes before the backup gets an incomplete list of topics.
+    expect(listTopics).not.toHaveBeenCalled()
     await scene.grant('app', { consume: ['*'] })
     expect(await world.settled('the backup ends', backUp())).toMatchObject({ topics: 2 })
   }),

@@ -46,8 +46,10 @@ test('a lagging node reports and preserves changes made through another node', a
     world.net.cut.delete(way)
     return done(next())
   }
-  const set = (client: KafkaClient, name: string) => () =>
-    client.send('IncrementalAlterConfigs', { resources: [{ ...resource, configs: [{ name, value: '5000' }] }] })
+  const set =
+    (client: KafkaClient, name: string, value = '5000') =>
+    () =>
+      client.send('IncrementalAlterConfigs', { resources: [{ ...resource, configs: [{ name, value }] }] })
   const describe = () =>
     other.send('DescribeConfigs', {
       resources: [{ ...resource, configurationKeys: ['retention.ms', 'retention.bytes', 'segment.bytes'] }],
@@ -63,6 +65,9 @@ test('a lagging node reports and preserves changes made through another node', a
   await inTurn(set(one, 'retention.ms'), set(other, 'retention.bytes'))
   const { results } = await inTurn(set(one, 'segment.bytes'), describe)
   expect(results[0].configs.map(({ value }) => value)).toEqual(['5000', '5000', '5000'])
+  // The lagging node still has the value 5000, so the second call would seem to change nothing.
+  await inTurn(set(one, 'retention.ms', '6000'), set(other, 'retention.ms'))
+  expect((await done(describe())).results[0].configs.map(({ value }) => value)).toEqual(['5000', '5000', '5000'])
 })
 
 test('a node without a quorum still serves metadata, but reports no change as successful', async () => {

@@ -17,7 +17,11 @@ function storyOf(isBalanced = true) {
     story.isLost = (_from, to, message) => to === node && 'batches' in message
   }
   const isFed = (node: number): boolean => leader.lags.some(([id]) => id === node)
-  return { story, move, starve, isFed }
+  const stopBalancing = (): void => {
+    isBalanced = false
+    leader.setNodes(leader.nodes)
+  }
+  return { story, move, starve, isFed, stopBalancing }
 }
 
 test.each([
@@ -82,6 +86,18 @@ test('a leader keeps replicating to a node in its proposed lease, even after tha
   story.start(story.nodes[3])
   story.pass(400)
   expect(isFed(4)).toBe(true)
+})
+
+test('a leader still lists a node in its proposed lease after the move is canceled', () => {
+  const { story, move, isFed, stopBalancing } = storyOf()
+  story.proposals = 'late'
+  move([1, 2, 4], 1)
+  story.pass(300)
+  stopBalancing()
+  story.pass(300)
+  expect(isFed(4)).toBe(true)
+  story.deliverProposals()
+  expect(story.chain[1].copies).toEqual([1, 2, 4])
 })
 
 test('a leader leaves the replacement of a draining replica to the balancer', () => {

@@ -211,7 +211,7 @@ test('an upload that finishes late replaces nothing, and its object is deleted',
 })
 
 test("a sweep invalidates a pending upload before it deletes the upload's object", async () => {
-  const { world, store, bucket, done } = begin()
+  const { world, store, bucket, lines, done } = begin()
   store.sweepMs = 5000
   store.limits.objectBytes = 1
   await world.grow(1)
@@ -229,6 +229,8 @@ test("a sweep invalidates a pending upload before it deletes the upload's object
   release('ok')
   await world.until('the disk has only the tail', () => firstOnDisk(world.nodes[0]) >= 40)
   expect(await done(client.readAll())).toBe(0)
+  // Had the upload committed, the leader would have found its object missing, and uploaded the records again.
+  expect(lines.filter((line) => line.includes('is missing'))).toEqual([])
 })
 
 test('trimming the only replica by hand loses no records that are in the bucket', async () => {

@@ -33,7 +33,7 @@ export const KAFKA_GROUPS_RULES = [
     '«sender.generation !== this.generation»',
     'false',
   ]),
-  inSimulation('one owner', 'a commit with an epoch from before a revocation is refused', [
+  inConsumer('moves only after', 'a commit with an epoch from before a revocation is refused', [
     CONSUMER,
     '«epoch >= member.firstEpoch»',
     'true',
