@@ -140,8 +140,9 @@ export const WORLD_RULES = [
       'committed records are never truncated as a stale tail',
     ),
   ),
-  inStory(
-    'scenario: restarted',
+  inTest(
+    'replication/rules',
+    'takes the lease only once all earlier',
     rule('a failover syncs its own log before proposing', 'a failover syncs its own log before proposing'),
   ),
   inTest(

@@ -168,6 +168,9 @@ test('nodes that join an adopted log replicate its records and producer names, a
   await world.settled('a partition is added', cluster.alterTopic('orders', { partitions: 2 }, config.createdMs))
   const added = await world.settled('it has a leader', cluster.openProducer('till', [{ ...place, partition: 1 }]))
   expect(added.lastSequences).toEqual([-1])
+  const { catalog } = others[0].node!.parts
+  await world.until('the node knows the lease', () => catalog.chains.has('orders/1'))
+  expect(catalog.chains.get('orders/1')![0].number).toBe(4)
   world.start(first)
   await world.until('the cluster is healthy', () =>
     world.settled('the status', isClusterHealthy(world, { copiesMin: 3 })),

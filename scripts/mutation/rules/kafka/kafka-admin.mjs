@@ -6,6 +6,7 @@ const PREFIX = 'Kafka admin: '
 const inCreation = foundIn('@kafka/admin/auto-creation', PREFIX)
 const inConfigs = foundIn('@kafka/admin/configs', PREFIX)
 const inTopics = foundIn('@kafka/admin/topics', PREFIX)
+const inSequences = foundIn('@core/log/kafka-producers', 'Kafka clients: ')
 const inCluster = foundIn('kafka/admin', PREFIX)
 
 /** @param {string} name @param {import('../world-rule.mjs').Place} place @returns {import('../world-rule.mjs').WorldRule} */
@@ -51,8 +52,12 @@ export const KAFKA_ADMIN_RULES = [
     'an overtaken first batch does not make the producer bump its epoch',
     ['@kafka/records/produce', '«errorCode === ErrorCode.UNKNOWN_PRODUCER_ID» &&', 'false'],
   ),
-  seeded('a retried batch is stored once', ['log/producers/idempotence', 'return «recent[at + 2]»;\n    }', 'ADMIT']),
-  seeded('a batch is not stored after a sequence gap', [
+  inSequences('gets the original offset', 'a retried batch is stored once', [
+    'log/producers/idempotence',
+    'return «recent[at + 2]»;\n    }',
+    'ADMIT',
+  ]),
+  inSequences('gets the original offset', 'a batch is not stored after a sequence gap', [
     'log/producers/idempotence',
     'if («entry.sequenceNext === sequenceFirst»)\n        return ADMIT;\n    const { recent }',
     'entry.sequenceNext <= sequenceFirst',
