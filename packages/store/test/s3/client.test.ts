@@ -62,6 +62,7 @@ test.each<[string, Reply]>([
   ['409', refusal(409, 'ConditionalRequestConflict')],
   ['429', reply(429)],
   ['500', refusal(500, 'InternalError')],
+  ['502 from a proxy', reply(502)],
   ['503', refusal(503, 'SlowDown')],
   ['an error with status 200', refusal(200, 'InternalError')],
   ['throttling with status 400', refusal(400, 'ThrottlingException')],

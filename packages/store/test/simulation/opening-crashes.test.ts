@@ -51,7 +51,7 @@ describe('a restore', () => {
     ['an empty directory', 'process'],
     ['an empty directory', 'power'],
     ['a former host', 'process'],
-  ])('survives a crash at any step (starting from %s, with a %s failure)', async (kind, loss) => {
+  ])('survives a crash at any step (starting from: %s, with a %s failure)', async (kind, loss) => {
     const first = new OpeningWorld()
     const former = (await filled(first)).append('t', ['unstored']).crash()
     await (await first.host().open()).close()

@@ -7,6 +7,7 @@ const inCreation = foundIn('@kafka/admin/auto-creation', PREFIX)
 const inConfigs = foundIn('@kafka/admin/configs', PREFIX)
 const inTopics = foundIn('@kafka/admin/topics', PREFIX)
 const inSequences = foundIn('@core/log/kafka-producers', 'Kafka clients: ')
+const inHandlers = foundIn('@kafka/records/handlers', 'Kafka clients: ')
 const inCluster = foundIn('kafka/admin', PREFIX)
 
 /** @param {string} name @param {import('../world-rule.mjs').Place} place @returns {import('../world-rule.mjs').WorldRule} */
@@ -62,7 +63,7 @@ export const KAFKA_ADMIN_RULES = [
     'if («entry.sequenceNext === sequenceFirst»)\n        return ADMIT;\n    const { recent }',
     'entry.sequenceNext <= sequenceFirst',
   ]),
-  seeded('a former leader returns an error code that consumers recover from', [
+  inHandlers('the error code is one that Java', 'a former leader returns an error code that consumers recover from', [
     '@kafka/records/fetch',
     'progress.errorCode = «codeOf(error)»',
     'ErrorCode.LEADER_NOT_AVAILABLE',

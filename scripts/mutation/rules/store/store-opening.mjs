@@ -64,12 +64,12 @@ export const STORE_OPENING_RULES = [
     '«tail?.wholeBytes ?? 0»',
     '0',
   ]),
-  inCrashes('an empty directory: power', 'a download is synced before it is renamed', [
-    DOWNLOADS,
-    '«file.sync()»',
-    'undefined',
-  ]),
-  inCrashes('an empty directory: power', 'torn stubs are written again', [
+  inCrashes(
+    'at any step (starting from: an empty directory, with a power',
+    'a download is synced before it is renamed',
+    [DOWNLOADS, '«file.sync()»', 'undefined'],
+  ),
+  inCrashes('at any step (starting from: an empty directory, with a power', 'torn stubs are written again', [
     '@store/opening/compare-segment',
     "if (own === undefined || stored === undefined)\n        return «'lost'»",
     "'same'",
