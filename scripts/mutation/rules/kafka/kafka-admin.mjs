@@ -63,7 +63,7 @@ export const KAFKA_ADMIN_RULES = [
     'if («entry.sequenceNext === sequenceFirst»)\n        return ADMIT;\n    const { recent }',
     'entry.sequenceNext <= sequenceFirst',
   ]),
-  inHandlers('the error code is one that Java', 'a former leader returns an error code that consumers recover from', [
+  inHandlers('still enforces byte limits', 'a failed fetch returns the code of its error', [
     '@kafka/records/fetch',
     'progress.errorCode = «codeOf(error)»',
     'ErrorCode.LEADER_NOT_AVAILABLE',
