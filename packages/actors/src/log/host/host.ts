@@ -7,20 +7,17 @@ import {
   isDeepEqual,
   isIncomplete,
   isWalrusError,
-  lockDirectory,
   NodeFileSystem,
   requireNoNodeFolder,
   SCHEDULE_TOPIC,
-  systemErrorCode,
   type TopicConfig,
   type TopicRequest,
-  WalrusError,
   WatermarkPlaces,
 } from '@walrus-log/core'
 import { notifyUser } from '../../runtime/async-context.js'
 import { HEADER_STATE_AT, STATE_CLOSED, STATE_CLOSING } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { performance, sleep } from '../../runtime/timers.js'
+import { performance } from '../../runtime/timers.js'
 import { publishPartitions } from '../client/added-partitions.js'
 import type {
   OpenedProducer,
@@ -35,26 +32,26 @@ import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST, requireNotReserved } from '../groups/coordinator/cursor-log.js'
 import { type GroupHost, GroupService } from '../groups/coordinator/group-service.js'
-import { openLanes } from '../lanes/lane-table.js'
 import { Maintenance } from '../maintenance/maintenance.js'
 import { keptRange, trimTopic } from '../maintenance/trimmable.js'
-import { ReaderPool, type StandIn } from '../pool/reader-pool.js'
+import { ReaderPool } from '../pool/reader-pool.js'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import { closedError, deletedTopicError, storeFencedError } from '../shared/errors.js'
 import type { CursorEvent } from '../shared/events.js'
-import type { OpenedFiles, OpeningCalls, TopicFiles } from '../shared/opening-calls.js'
+import type { OpenedFiles, TopicFiles } from '../shared/opening-calls.js'
 import type { FilledLogOptions } from '../shared/options.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { InspectedLog, WalrusStats } from '../shared/stats.js'
 import type { OpenStore } from '../shared/store.js'
 import { requireNoStoreSettings } from '../shared/store-options.js'
-import type { StateCalls } from '../write/messages.js'
 import type { SupervisedWriter } from '../write/supervised-writer.js'
 import type { StartWriter } from '../write/writer-threads.js'
 import { Changes } from './changes.js'
+import { firstWriterAsStandIn } from './first-writer.js'
 import { HostSchedule } from './host-schedule.js'
 import { HostStore, STORE_SEGMENT_BYTES } from './host-store.js'
+import { directoryError, waitForLock } from './log-directory.js'
 import type { LogHost } from './log-host.js'
 import { inspectLog } from './log-tree.js'
 import { OpenPartitions, startSupervisedWriter } from './open-partitions.js'
@@ -584,81 +581,5 @@ export class Host implements LogHost, GroupHost {
   change<Result>(topic: string, action: () => Promise<Result>): Promise<Result> {
     if (!this.memory.isOpen) return Promise.reject(closedError())
     return this.#changes.run(topic, action)
-  }
-}
-
-/** How often the lock is polled. Node cannot block on it without a separate thread. */
-const LOCK_POLL_MS = 25
-
-/** Throws `LOCKED` if the directory is still locked after `waitMs`. */
-async function waitForLock(directory: string, waitMs: number): Promise<DirectoryLock> {
-  const untilMs = performance.now() + waitMs
-  for (;;) {
-    try {
-      return lockDirectory(directory)
-    } catch (error) {
-      const leftMs = untilMs - performance.now()
-      if (leftMs <= 0 || !isWalrusError(error) || error.code !== 'LOCKED') throw error
-      await sleep(Math.min(leftMs, LOCK_POLL_MS))
-    }
-  }
-}
-
-/** The system errors for a path that is invalid or inaccessible. */
-const NO_DIRECTORY: ReadonlySet<string> = new Set([
-  // Reported for a path below /proc, where directories cannot be created.
-  'ENOENT',
-  'ENOTDIR',
-  'EEXIST',
-  'EACCES',
-  'EPERM',
-  'EROFS',
-  'ENAMETOOLONG',
-  'ELOOP',
-])
-
-/** The error to report for a directory that could not be created. */
-function directoryError(directory: string, cause: Error): Error {
-  if (!NO_DIRECTORY.has(systemErrorCode(cause))) return cause
-  return new WalrusError(
-    'INVALID_ARGUMENT',
-    `${directory} cannot be created or used as a directory (${systemErrorCode(cause)}); ${systemErrorCode(cause) === 'EEXIST' ? 'check whether the file at that path says that the log has moved to a cluster, or ' : ''}choose another path, or grant this process access`,
-    { field: 'directory', cause },
-  )
-}
-
-const OPENING_CALLS: Record<keyof OpeningCalls, true> = {
-  makeDirectory: true,
-  requireWhole: true,
-  prepare: true,
-  openTopic: true,
-  loadHistory: true,
-  saveHistory: true,
-  topic: true,
-  openProducers: true,
-}
-
-/**
- * Lets a log's first segment writer stand in for the reader pool, so that the first append need not wait for a pool thread to start. The
- * writer accepts a call only while it is idle: no producer has a lane to it, it is not opening a partition, and it is not running another
- * such call.
- */
-function firstWriterAsStandIn(writer: SupervisedWriter, memory: SharedMemory, directory: string): StandIn {
-  let isBusy = false
-  return {
-    takes: (name) =>
-      Object.hasOwn(OPENING_CALLS, name) &&
-      !isBusy &&
-      !writer.hasFailed &&
-      writer.load === writer.assignments.size &&
-      openLanes(memory, writer.writer).length === 0,
-    async run(name, args) {
-      isBusy = true
-      try {
-        return await writer.asking<StateCalls>().runOpeningCall(directory, name as keyof OpeningCalls, args)
-      } finally {
-        isBusy = false
-      }
-    },
   }
 }
