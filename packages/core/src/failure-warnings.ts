@@ -1,7 +1,7 @@
 // A background task has no caller to report to. If the application has no listener either, a failure becomes a process warning.
 
 import { isError } from './is-error.js'
-import { printableLines } from './shown.js'
+import { processWarning } from './process-warning.js'
 
 const WINDOW_MS = 60_000
 /** The maximum number of warnings of each kind per time window. A full disk makes every partition fail, but a few warnings are enough. */
@@ -48,7 +48,7 @@ export class FailureWarnings {
       window = { startMs: nowMs, emitted: new Set(), omitted: window?.omitted ?? 0 }
       this.#windows.set(kind, window)
     }
-    const words = printableLines(withCauses(what, cause))
+    const words = withCauses(what, cause)
     if (window.emitted.size === WARNINGS_MAX || window.emitted.has(words)) {
       window.omitted++
       return
@@ -61,7 +61,7 @@ export class FailureWarnings {
 }
 
 function emitHere({ words, code }: FailureWarning): void {
-  process.emitWarning(words, { code })
+  processWarning(words, code)
 }
 
 function withCauses(what: string, first: unknown): string {

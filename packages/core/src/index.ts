@@ -340,6 +340,7 @@ export { WatermarkSlot, WatermarkWriter, watermarkImageBytes } from './log/water
 export { forgetWatermark, loadWatermarks, openWatermarks, type WatermarkEntry } from './log/watermarks/watermarks.js'
 export { OpenRequests } from './open-requests.js'
 export { ownWords } from './own-words.js'
+export { processWarning } from './process-warning.js'
 export {
   isAbortSignal,
   isDate,

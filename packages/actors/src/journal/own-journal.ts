@@ -1,4 +1,4 @@
-import { checkName, isDenial, WalrusError } from '@walrus-log/core'
+import { checkName, isDenial, processWarning, WalrusError } from '@walrus-log/core'
 import { performance } from '../runtime/timers.js'
 import { toError } from '../system/kernel/errors.js'
 import type { AnyContext } from './command-context.js'
@@ -95,9 +95,7 @@ export class OwnJournal implements JournalStore {
     try {
       stored = log.storable(snapshot(state))
     } catch (error) {
-      process.emitWarning(`no snapshot of journal ${log.name} could be written: ${String(error)}`, {
-        code: 'WALRUS_SNAPSHOT',
-      })
+      processWarning(`no snapshot of journal ${log.name} could be written: ${String(error)}`, 'WALRUS_SNAPSHOT')
       return
     }
     const offset = log.offsetNext
@@ -125,7 +123,7 @@ export class OwnJournal implements JournalStore {
       if (!isDenial(error) && performance.now() - this.#trimsFailSinceMs < FAILED_TRIMS_MS) return
       this.#hasWarnedOfTrim = true
       const message = `journal ${log.name} keeps growing, because it cannot be trimmed: ${toError(error).message}`
-      process.emitWarning(message, { code: 'WALRUS_SNAPSHOT' })
+      processWarning(message, 'WALRUS_SNAPSHOT')
     }
   }
 

@@ -1,4 +1,4 @@
-import { removingSettings, type TopicOwner } from '@walrus-log/core'
+import { processWarning, removingSettings, type TopicOwner } from '@walrus-log/core'
 import type { TopicOptions } from './shared/options.js'
 import type { Topic } from './topic.js'
 
@@ -23,9 +23,9 @@ export async function openOwnedTopic(
   if (fields.length === 0) return topic
   const safe = await walrus.topic<unknown>(name, Object.fromEntries(fields.map((field) => [field, HARMLESS[field]])))
   const settings = fields.map((field) => `${field} ${JSON.stringify(topic.config[field])}`).join(' and ')
-  process.emitWarning(
+  processWarning(
     `topic ${name} holds the state of actors, so its ${settings} was removed; records that it has already deleted can only come from a backup. To limit the topic's size, set keepEvents in the actor's definition`,
-    { code: 'WALRUS_OWNED_TOPIC' },
+    'WALRUS_OWNED_TOPIC',
   )
   return safe
 }

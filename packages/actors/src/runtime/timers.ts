@@ -1,6 +1,6 @@
 import { performance as clock } from 'node:perf_hooks'
 import * as timers from 'node:timers'
-import { mainRealm, type Timer } from '@walrus-log/core'
+import { mainRealm, processWarning, type Timer } from '@walrus-log/core'
 
 // The thread's timers, captured at import. Applications' tests install fake timers, under which the log would never answer. Dates are not
 // captured: records are stamped with the application's `Date.now()`.
@@ -46,5 +46,5 @@ export function replaceTimers(next: Timers): Timers {
 if ('clock' in setImmediate || setImmediate.name.startsWith('bound #')) {
   const words =
     'walrus-log was imported under fake timers, so its calls may never settle; import it before you fake them'
-  process.emitWarning(words, { code: 'WALRUS_FAKE_TIMERS' })
+  processWarning(words, 'WALRUS_FAKE_TIMERS')
 }

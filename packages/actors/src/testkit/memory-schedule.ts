@@ -1,4 +1,4 @@
-import { firstHistory, SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST } from '@walrus-log/core'
+import { firstHistory, processWarning, SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST } from '@walrus-log/core'
 import type { ScheduleLog, SchedulerPort } from '../log/shared/schedule.js'
 import { thisClock } from '../runtime/due-alarm.js'
 import type { MemoryLog } from './memory-log.js'
@@ -27,7 +27,7 @@ export function memorySchedulerPort(log: MemoryLog): SchedulerPort {
       }
     },
     onFailed(what, error) {
-      process.emitWarning(`${what} has failed: ${error.message}`, { code: 'WALRUS_SCHEDULE_FAILED' })
+      processWarning(`${what} has failed: ${error.message}`, 'WALRUS_SCHEDULE_FAILED')
     },
   }
 }

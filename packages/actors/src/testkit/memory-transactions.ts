@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { STAGING_TOPIC, STAGING_TOPIC_REQUEST } from '@walrus-log/core'
+import { processWarning, STAGING_TOPIC, STAGING_TOPIC_REQUEST } from '@walrus-log/core'
 import { thisMachine } from '../log/shared/machine.js'
 import type { PartitionWriter, TransactionPort } from '../log/shared/transactions.js'
 import { closedBatches, producerNameOf } from '../log/transaction/closed-batches.js'
@@ -25,7 +25,7 @@ export function memoryTransactionPort(log: MemoryLog): TransactionPort {
     openWriter: async (target) => writerOf(log.partition(target), target.partition),
     configOf: async ({ topic, createdMs }) => log.find(topic, createdMs)?.config,
     onFailed(what, error) {
-      process.emitWarning(`${what} has failed: ${error.message}`, { code: 'WALRUS_TRANSACTIONS_FAILED' })
+      processWarning(`${what} has failed: ${error.message}`, 'WALRUS_TRANSACTIONS_FAILED')
     },
   }
 }

@@ -1,4 +1,5 @@
 import type { MakeDestination } from '@walrus-log/actors'
+import { processWarning } from '@walrus-log/core'
 import { thisMachine } from '../machine.js'
 import { nameOf } from '../net/addresses.js'
 import { ClusterIdentity } from '../net/cluster-identity.js'
@@ -13,7 +14,7 @@ const makeDestination: MakeDestination = (data) => {
   const { seeds, timeoutMs, identity: memory, credentials: given, plainAllowed } = data as DestinationData
   const identity = new ClusterIdentity(memory)
   // Emit a warning, because consumers and readers with `follow` wait out any outage and would never see an error.
-  identity.onOtherCluster = (reason) => process.emitWarning(reason, { code: 'WALRUS_OTHER_CLUSTER' })
+  identity.onOtherCluster = (reason) => processWarning(reason, 'WALRUS_OTHER_CLUSTER')
   const credentials = {
     ...given,
     get allowPlain() {
@@ -29,7 +30,7 @@ function warnOfPort(node: number, address: Address): void {
   if (hasWarnedOfPort) return
   hasWarnedOfPort = true
   const message = `a data thread of node ${node} is not reachable at ${nameOf(address)}, so this client uses the node's client port, which is slower; open the ports that --client-thread-port sets`
-  process.emitWarning(message, { code: 'WALRUS_THREAD_PORT' })
+  processWarning(message, 'WALRUS_THREAD_PORT')
 }
 
 export default makeDestination

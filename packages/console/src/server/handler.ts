@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Walrus } from '@walrus-log/actors'
+import { processWarning } from '@walrus-log/core'
 import { performOn } from '../operations/table.js'
 import { isKnownHost, Responder, refuse, UNKNOWN_HOST } from './respond.js'
 
@@ -49,7 +50,7 @@ export function handlerOf<Request extends object, Response extends object>(
       verdict = isWelcome && (await authorize(given as Request, givenResponse as Response))
     } catch (error) {
       // Emit the error as a warning instead of sending it, because its message must not reach an unauthenticated visitor.
-      process.emitWarning(`the console's authorize function threw: ${String(error)}`, { code: 'WALRUS_CONSOLE' })
+      processWarning(`the console's authorize function threw: ${String(error)}`, 'WALRUS_CONSOLE')
     }
     if (response.headersSent) return
     reply.hijack?.()

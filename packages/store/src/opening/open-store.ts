@@ -2,7 +2,7 @@
 
 import { randomUUID } from 'node:crypto'
 import type { OpenStore, StoreRequest } from '@walrus-log/actors'
-import { assert } from '@walrus-log/core'
+import { assert, processWarning } from '@walrus-log/core'
 import { ColdReads } from '../cold/index.js'
 import { innerFileSystem } from '../cold/inner-file-system.js'
 import { requestCounts } from '../request-counts.js'
@@ -41,9 +41,9 @@ async function openLocal(request: StoreRequest): Promise<OpenStore | undefined> 
   const note = readStoreNote(fs, directory)
   if (note !== undefined && newLink !== undefined) {
     requireNoStoreNeeded(fs, directory, note)
-    process.emitWarning(
+    processWarning(
       `${directory} is opened without its store, so nothing is mirrored to ${logUrl(note)}; open it with the option store: '${note.url}'. If a power failure has lost stored records, or another host takes over, opening it with the store moves the directory aside, including everything appended until then`,
-      { code: 'WALRUS_NOT_MIRRORED' },
+      'WALRUS_NOT_MIRRORED',
     )
   } else if (note !== undefined) requireRestored(directory, note)
   const option = store ?? (note && optionOf(note))

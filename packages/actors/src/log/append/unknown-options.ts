@@ -1,3 +1,4 @@
+import { processWarning } from '@walrus-log/core'
 import type { CallOptions, RecordOptions } from '../shared/options.js'
 
 // Unknown record options cause a warning instead of an error, because an application may pass a whole record as the options.
@@ -29,9 +30,9 @@ export function warnOfUnknownOptions(
   if (names.length > 0) {
     warnedTopics.add(topic)
     const shown = names.slice(0, NAMES_SHOWN_MAX).map((name) => JSON.stringify(name))
-    process.emitWarning(
+    processWarning(
       `a record for topic ${topic} has options that are ignored: ${shown.join(', ')}; the options of a record are ${Object.keys(known).join(', ')}`,
-      { code: 'WALRUS_OPTIONS' },
+      'WALRUS_OPTIONS',
     )
   }
   return checks < CHECKS_FIRST ? 0 : CHECK_INTERVAL

@@ -3,6 +3,7 @@
 import {
   type History,
   isInternalTopic,
+  processWarning,
   type ReadPosition,
   systemErrorCode,
   type TopicConfig,
@@ -43,7 +44,7 @@ export function warner(code: string): (what: string, error: Error) => void {
     const warning = `${what} has failed: ${error.message}`
     if (EXPECTED.test(systemErrorCode(error)) || warnings.get(what) === warning) return
     warnings.set(what, warning)
-    process.emitWarning(warning, { code })
+    processWarning(warning, code)
   }
 }
 

@@ -1,5 +1,5 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { isWalrusError, STAGING_TOPIC, type TopicConfig, WalrusError } from '@walrus-log/core'
+import { isWalrusError, processWarning, STAGING_TOPIC, type TopicConfig, WalrusError } from '@walrus-log/core'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import {
   HEADER_SCRATCH_AT,
@@ -162,11 +162,9 @@ export class HostStore {
     if (changes === this.#changesAtExit) return
     this.#changesAtExit = changes
     this.stored(false).catch((error: Error) => {
-      process.emitWarning(
+      processWarning(
         `the process is exiting with changes that may not be in ${this.store.url}: ${error.message}`,
-        {
-          code: 'WALRUS_NOT_STORED',
-        },
+        'WALRUS_NOT_STORED',
       )
     })
   }

@@ -11,6 +11,7 @@ import {
   isInternalTopic,
   isWalrusError,
   NodeFileSystem,
+  processWarning,
   requireNoNodeFolder,
   STAGING_TOPIC,
   type TopicConfig,
@@ -194,9 +195,9 @@ export class Host implements LogHost, GroupHost {
       requireNoNodeFolder(fs, directory)
       await pool.store.requireWhole(hasStore(location))
       if (isIncomplete(fs, directory)) {
-        process.emitWarning(
+        processWarning(
           `${directory} is a backup that was interrupted or created with --partial, so it may have effects without their causes; use a complete backup, or remove the file .incomplete to accept this one`,
-          { code: 'WALRUS_INCOMPLETE_BACKUP' },
+          'WALRUS_INCOMPLETE_BACKUP',
         )
       }
       if (hasStore(location)) store = await HostStore.open(location, memory, Math.max(untilMs - performance.now(), 0))

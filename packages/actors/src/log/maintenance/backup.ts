@@ -1,7 +1,15 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { MessageChannel } from 'node:worker_threads'
-import { type BackupProgress, type BackupReport, checkOptions, shown, WalrusError, whenAborted } from '@walrus-log/core'
+import {
+  type BackupProgress,
+  type BackupReport,
+  checkOptions,
+  processWarning,
+  shown,
+  WalrusError,
+  whenAborted,
+} from '@walrus-log/core'
 import * as z from '../../runtime/schema.js'
 import type { BackupTask } from '../pool/backup-task.js'
 import { ReaderPool } from '../pool/reader-pool.js'
@@ -82,7 +90,7 @@ export async function runBackup(
       stop: stop.buffer as SharedArrayBuffer,
     })
     if (report === 'stopped') throw signal?.reason
-    if (report.warning !== undefined) process.emitWarning(report.warning, { code: 'WALRUS_INCOMPLETE_BACKUP' })
+    if (report.warning !== undefined) processWarning(report.warning, 'WALRUS_INCOMPLETE_BACKUP')
     return report
   } finally {
     removeAbortListener?.()

@@ -1,5 +1,5 @@
 import { types } from 'node:util'
-import { isError } from '@walrus-log/core'
+import { isError, processWarning } from '@walrus-log/core'
 import { described } from '../../runtime/messages/naming.js'
 import { findMember, isOpaque } from './opaque.js'
 
@@ -21,9 +21,9 @@ export function warnOfLoss(value: unknown, json: string, topic: string): void {
   const loss = findLoss(value)
   searchesLeft.set(topic, loss === undefined ? left - 1 : 0)
   if (loss === undefined) return
-  process.emitWarning(
+  processWarning(
     `topic ${topic} has codec 'json', which drops the content of ${loss}; store it as plain data, or use a topic with codec 'msgpack'`,
-    { code: 'WALRUS_JSON' },
+    'WALRUS_JSON',
   )
 }
 

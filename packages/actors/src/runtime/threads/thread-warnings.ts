@@ -1,6 +1,7 @@
 // A worker's warnings do not reach the main thread's listeners, and are lost if the worker exits first. The system's threads therefore
 // relay them to their parent.
 
+import { processWarning } from '@walrus-log/core'
 import { type StartedThread, threadPort } from './start-thread.js'
 
 export interface Warning {
@@ -24,7 +25,7 @@ export function relayWarnings(): void {
 
 export function emitWarning(warning: Warning): void {
   if (isRelayed) post({ kind: 'walrus-warning', warning })
-  else process.emitWarning(warning.words, { code: warning.code })
+  else processWarning(warning.words, warning.code)
 }
 
 /** Sets a warning that is emitted together with the error if this thread fails. Pass undefined to clear it. */

@@ -5,6 +5,7 @@ import {
   type DeliveryOrder,
   invalidOption,
   OPEN_RECORDS_MAX,
+  processWarning,
   shown,
   WalrusError,
 } from '@walrus-log/core'
@@ -199,7 +200,7 @@ export function warningOfResults<Value>(handle: Transform<Value>): Transform<Val
     hasWarned = true
     const message =
       "transform() ignores its handler's result; take the transaction as the second argument, and append to it"
-    process.emitWarning(message, { code: 'WALRUS_OPTIONS' })
+    processWarning(message, 'WALRUS_OPTIONS')
   }
 }
 
