@@ -1,6 +1,6 @@
 import { dirname, isAbsolute, join } from 'node:path'
 import { type Topic, Walrus } from '@walrus-log/actors'
-import { type Codec, isWalrusError, usableCores, WalrusError } from '@walrus-log/core'
+import { type Codec, isWalrusError, maxOf, minOf, usableCores, WalrusError } from '@walrus-log/core'
 import { contentWithout } from './checksum.js'
 import { detectLayout } from './detect/detect.js'
 import { checkLetters } from './detect/encoding.js'
@@ -452,6 +452,6 @@ function trimmedText({ partition, first }: { partition: number; first: number })
 function secondsOf(flushed: readonly FlushReply[]): number {
   const times = flushed.flatMap(({ time }) => (time ? [time] : []))
   if (times.length === 0) return 0
-  const firstSentMs = Math.min(...times.map((time) => time.firstSentMs))
-  return (Math.max(...times.map((time) => time.acknowledgedMs)) - firstSentMs) / 1000
+  const firstSentMs = minOf(times.map((time) => time.firstSentMs))
+  return (maxOf(times.map((time) => time.acknowledgedMs)) - firstSentMs) / 1000
 }

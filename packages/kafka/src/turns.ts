@@ -1,6 +1,7 @@
 // Yields to the event loop during large requests. A request may list 200,000 items, and the thread also handles other connections and Raft.
 
 import type { Clock } from '@walrus-log/core'
+import { pushAll } from '@walrus-log/core'
 
 /** Processing this many items takes a few milliseconds. */
 const ITEMS_PER_TURN = 256
@@ -30,7 +31,7 @@ export class Turns {
       }
       const some = items.slice(at, at + atOnce)
       this.#items += some.length
-      results.push(...(await Promise.all(some.map(map))))
+      pushAll(results, await Promise.all(some.map(map)))
     }
     return results
   }

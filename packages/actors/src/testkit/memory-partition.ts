@@ -8,6 +8,7 @@ import {
   batchSequenceFirst,
   encodeBatch,
   FENCED,
+  maxOf,
   noteBatch,
   OUT_OF_SEQUENCE,
   type PartitionSize,
@@ -123,7 +124,7 @@ export class MemoryPartition {
 export function fenceProducer(name: string, partitions: readonly MemoryPartition[], resumed?: number): NamedProducer {
   const id = producerIdOf(name)
   const tables = partitions.map(({ producers }) => producers)
-  const newest = Math.max(...tables.map((table) => table.epochOf(id)))
+  const newest = maxOf(tables.map((table) => table.epochOf(id)))
   const epoch = resumed ?? newest + 1
   if (epoch < newest) throw fenced()
   for (const table of tables) table.fence(id, epoch)

@@ -1,3 +1,5 @@
+import { minOf } from '@walrus-log/core'
+
 // Balances items (replicas or leases) across nodes: first the totals, then each topic.
 
 /** A replica or a lease. */
@@ -133,7 +135,7 @@ export class Spread {
     // Nodes that a search from a fuller node has already visited need not be searched again.
     const seen = new Set<number>()
     for (const start of this.#indexes.toSorted((one, other) => totals[other] - totals[one])) {
-      if (seen.has(start) || totals[start] - Math.min(...totals) < 2) continue
+      if (seen.has(start) || totals[start] - minOf(totals) < 2) continue
       seen.add(start)
       const paths = [[start]]
       for (const path of paths) {

@@ -30,6 +30,7 @@ import {
   type History,
   isDeepEqual,
   isDenial,
+  maxOf,
   type PartitionSize,
   producerIdOf,
   type Remote,
@@ -239,7 +240,7 @@ export class ClusterDestination implements Destination {
       this.#callLeader(partition, (leader, key) => leader.openProducer(key, id, epochMin))
     let opened = await Promise.all(partitions.map((partition) => open(partition, 1)))
     for (;;) {
-      const epoch = Math.max(...opened.map((one) => one.epoch))
+      const epoch = maxOf(opened.map((one) => one.epoch))
       if (opened.every((one) => one.epoch === epoch))
         return { id, epoch, lastSequences: opened.map(({ lastSequence }) => lastSequence) }
       opened = await Promise.all(

@@ -4,6 +4,7 @@
 import {
   checkName,
   type GroupChange,
+  maxOf,
   requireNotOfEntities,
   requirePausable,
   shown,
@@ -33,7 +34,7 @@ export function checkGroupChange(catalog: Catalog, change: GroupChange, owner: T
       `there is no topic ${shown(change.topic)} any more; check the list of topics`,
     )
   const named = new Set(change.cursors.map(({ partition }) => partition))
-  if (named.size < change.cursors.length || Math.max(...named) >= topic.partitions) {
+  if (named.size < change.cursors.length || maxOf(named) >= topic.partitions) {
     const message = `topic ${change.topic} has partitions 0 to ${topic.partitions - 1}; name each of them at most once`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'partition' })
   }

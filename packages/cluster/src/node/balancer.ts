@@ -1,5 +1,6 @@
 // Balancing: the planner sends the current moves to the partition leaders, and each node deletes the replicas that have moved away.
 
+import { minOf } from '@walrus-log/core'
 import { NodeWatch } from '../balancing/node-watch.js'
 import { hasSameReplicas } from '../balancing/placement.js'
 import { Schedule } from '../balancing/schedule.js'
@@ -47,7 +48,7 @@ export class Balancer implements Part {
     const able = [...catalog.nodes].filter(
       ([id, { canBalance, isLeaving }]) => canBalance && !isLeaving && peers.isAlive(id),
     )
-    return able.length === 0 ? undefined : Math.min(...able.map(([id]) => id))
+    return able.length === 0 ? undefined : minOf(able.map(([id]) => id))
   }
 
   /** This node counts as dead while it hangs, because the other nodes see it that way. */

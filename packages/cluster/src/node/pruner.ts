@@ -1,5 +1,6 @@
 // Removes the registers that the cluster no longer needs. Every node checks its own copy; of two identical changes, only one takes effect.
 
+import { maxOf, minOf, pushAll } from '@walrus-log/core'
 import { type DeletedEntry, nodeKey, PRUNED_KEY, type PrunedEntry } from '../metadata/catalog.js'
 import { deletedRegisters, guardsOf, markOf, nameTraces, pruneChain, tokenTraces } from '../metadata/pruning.js'
 import type { Needs, Part, Phase } from './part.js'
@@ -50,12 +51,12 @@ export class Pruner implements Part {
       this.#versions = { recent: metadata.registers.version, settled: this.#versions.recent }
     if (!(await this.#drop(deletedRegisters(metadata.registers, catalog), new Map(), false))) return this.#wake()
 
-    const upgradedMs = Math.max(...[...catalog.nodes.values()].map(({ canPruneSinceMs = 0 }) => canPruneSinceMs))
+    const upgradedMs = maxOf([...catalog.nodes.values()].map(({ canPruneSinceMs = 0 }) => canPruneSinceMs))
     if (!catalog.isPruned && upgradedMs > 0 && machine.dateMs() < upgradedMs + ROLLBACK_MS) return
     const { registers } = metadata
     const { settled } = this.#versions
     // Each member writes its register once a minute, which shows that it has seen the earlier deletions.
-    const seen = Math.min(settled, ...[...catalog.nodes.keys()].map((id) => registers.versionOf(nodeKey(id))))
+    const seen = Math.min(settled, minOf([...catalog.nodes.keys()].map((id) => registers.versionOf(nodeKey(id)))))
     const names = nameTraces(registers, catalog, seen)
     const keys = [...(names.length >= NAME_TRACES_MIN ? names : []), ...tokenTraces(registers, settled)]
     const marks = new Map<string, [string, unknown]>()
@@ -102,7 +103,7 @@ export class Pruner implements Part {
       ]
       const read = [...set.map(([key]) => key), ...[...catalog.nodes.keys()].map(nodeKey)]
       const expected = read.map((key): [string, number] => [key, registers.versionOf(key)])
-      expected.push(...guards.slice(at, at + KEYS_MAX).flat())
+      pushAll(expected, guards.slice(at, at + KEYS_MAX).flat())
       if (!(await metadata.change({ expected, set, drop }))) return false
     }
     return true

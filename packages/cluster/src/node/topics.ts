@@ -7,6 +7,7 @@ import {
   checkTopicRequest,
   isDeepEqual,
   newTopicConfig,
+  pushAll,
   type TopicConfig,
   type TopicOwner,
   type TopicRequest,
@@ -269,7 +270,7 @@ export class Topics {
       }
     }
     const isCompacted = entry.settings?.cleanup === 'compact'
-    if (isCompacted) set.push(...this.#unstored(topic, entry))
+    if (isCompacted) pushAll(set, this.#unstored(topic, entry))
     const { registers } = this.#metadata
     const expected = set.map(([key]): [string, number] => [key, registers.versionOf(key)])
     if (isCompacted) expected.push([STORE_KEY, registers.versionOf(STORE_KEY)])

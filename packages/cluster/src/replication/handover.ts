@@ -1,5 +1,6 @@
 // Planned leader changes and replica placement: decides which node gets the next lease, and which nodes have replicas under it.
 
+import { minOf } from '@walrus-log/core'
 import { zoneMates } from '../metadata/zones.js'
 import { type Lease, majorityOf } from './lease.js'
 import { MissingPrefix, pastReplicas } from './missing-prefix.js'
@@ -131,7 +132,7 @@ export class Handover {
   /** The offset that all `needed` nodes, and a majority of `copies`, have synced. */
   #syncedFor(copies: readonly number[], needed: readonly number[]): number {
     const ends = copies.map((replica) => this.#syncedBy(replica)).sort((one, other) => other - one)
-    return Math.min(ends[majorityOf(copies) - 1], ...needed.map((id) => this.#syncedBy(id)))
+    return Math.min(ends[majorityOf(copies) - 1], minOf(needed.map((id) => this.#syncedBy(id))))
   }
 
   /** Replicas whose nodes are neither draining nor removed. Unresponsive nodes are included, because they may return. */

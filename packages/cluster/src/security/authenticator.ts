@@ -1,6 +1,6 @@
 // Turns what a client presents into a `Caller`, and reports when a caller is no longer valid. Each thread with a listener has one.
 
-import { type Timer, WalrusError } from '@walrus-log/core'
+import { maxOf, type Timer, WalrusError } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import { type AccessState, ANONYMOUS, type Caller, PLAIN_CALLER, type TokenHash } from './access.js'
 import { NO_RIGHTS } from './rights.js'
@@ -141,7 +141,7 @@ export class Authenticator {
       return { reason, mayBeNew: true }
     }
     // A client certificate is accepted until the last token with the same name expires.
-    const expiresMs = tokens.length === 0 ? NEVER : Math.max(...tokens.map((token) => token.expiresMs ?? NEVER))
+    const expiresMs = tokens.length === 0 ? NEVER : maxOf(tokens.map((token) => token.expiresMs ?? NEVER))
     if (expiresMs <= this.#options.machine.dateMs()) {
       const advice = renew(`${name} --again --expires LIFETIME`)
       return { reason: `token ${name} expired at ${new Date(expiresMs).toISOString()}; ${advice}` }

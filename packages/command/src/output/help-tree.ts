@@ -1,6 +1,6 @@
 // Lays out `walrus --help`: all commands and their subcommands as one tree, in sections.
 
-import { assert } from '@walrus-log/core'
+import { assert, maxOf } from '@walrus-log/core'
 import type { Command, Help } from 'commander'
 
 /** These lines are not indented, so that scripts do not mistake them for commands. */
@@ -33,7 +33,7 @@ export function formatHelpTree(program: Command, help: Help): string {
     title,
     rows: names.flatMap((name) => program.commands.filter((command) => command.name() === name).flatMap(rowsOf)),
   }))
-  const width = Math.max(...[...options, ...sections.flatMap(({ rows }) => rows)].map(({ term }) => term.length))
+  const width = maxOf([...options, ...sections.flatMap(({ rows }) => rows)].map(({ term }) => term.length))
   const block = (title: string, rows: Row[]): string =>
     [title, ...rows.map(({ term, description }) => help.formatItem(term, width, description, help))].join('\n')
   // Scripts parse commander's default layout, so keep it: the commands come last, under one heading, indented by two spaces.

@@ -1,6 +1,7 @@
 // Renders tables that fit the terminal's width.
 
 import { createRequire } from 'node:module'
+import { maxOf, pushAll } from '@walrus-log/core'
 import type { Output } from './output.js'
 
 /** The extra width of a cell: a space on each side, and a border. */
@@ -31,7 +32,10 @@ export function renderTable(
       // Disable the library's own colours, which it would use even without a terminal.
       style: { head: [], border: [], compact: true },
     })
-    table.push(...rows.map((row) => shown.map((column) => wrapped(row[column], widths[column]))))
+    pushAll(
+      table,
+      rows.map((row) => shown.map((column) => wrapped(row[column], widths[column]))),
+    )
     return table.toString()
   })
   return tables.join('\n')
@@ -45,7 +49,7 @@ function narrowed(lengths: number[], keys: number, widthMax: number): number[] {
   const others = lengths.slice(keys)
   const keysMax = Math.max(Math.floor(widthMax / 2), widthMax - widthOf(others) + 1)
   for (let excess = widthOf(widths) - keysMax; excess > 0; excess--) {
-    const widest = Math.max(...widths)
+    const widest = maxOf(widths)
     if (widest > 1) widths[widths.indexOf(widest)]--
   }
   const left = Math.max(widthMax - widthOf(widths) - AROUND_CELL, 1)

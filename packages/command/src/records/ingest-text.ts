@@ -1,5 +1,6 @@
 // Formats the plan, summary and outcome of `walrus ingest`.
 
+import { pushAll } from '@walrus-log/core'
 import type { IngestPlan } from '@walrus-log/ingest/internal/report/progress.js'
 import type { IngestSummary, WriterSummary } from '@walrus-log/ingest/internal/report/summary.js'
 import { count, counted, decimal, durabilityText, seconds } from '../output/numbers.js'
@@ -14,7 +15,11 @@ export function planLines(plan: IngestPlan): string[] {
   if (inputs.length > named.length) named.push(`${inputs.length - named.length} more`)
   const into = `topic ${topic} in ${dir}: ${counted(partitions, 'partition')}, durability ${durabilityText(durability)}`
   const lines = [`${named.join(', ')} -> ${into}, ${counted(producers, 'producer')}`]
-  for (const { name, layout } of inputs) lines.push(...layout.notes.map((note) => `${name}: ${note}`))
+  for (const { name, layout } of inputs)
+    pushAll(
+      lines,
+      layout.notes.map((note) => `${name}: ${note}`),
+    )
   if (plan.resumed !== undefined) {
     lines.push(`resuming: ${counted(plan.resumed, 'record')} already in the topic from an earlier run`)
   } else if (appendedTo > 0) lines.push(`topic ${topic} holds ${counted(appendedTo, 'record')} already; appending`)

@@ -2,6 +2,7 @@
 
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
+import { maxOf } from '../arrays.js'
 import { WATERMARKS_FILE } from '../format/watermarks-file.js'
 import { isErrorOf } from '../realms.js'
 import type { FileSystem } from '../storage/file-system.js'
@@ -78,8 +79,8 @@ export function historyOf(
 
 /** Builds a topic's history for a cluster's backup. */
 export function topicHistoryOf(partitions: History[]): TopicHistory {
-  const epochId = Math.max(...partitions.map((history) => history.at(-1)!.id))
-  const leaderEpoch = Math.max(...partitions.map((history) => history.findLast(isDivergence)?.leaderEpoch ?? 0))
+  const epochId = maxOf(partitions.map((history) => history.at(-1)!.id))
+  const leaderEpoch = maxOf(partitions.map((history) => history.findLast(isDivergence)?.leaderEpoch ?? 0))
   return { epochId, leaderEpoch, clusterEpochId: epochId, partitions }
 }
 

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { pushAll } from '../arrays.js'
 import type { Compression } from '../compression/codec.js'
 import { isWalrusError } from '../errors.js'
 import {
@@ -119,7 +120,7 @@ function* dumpBatches(file: OpenFile, { segmentId, offset, gaps }: ScanStart): G
       skip: true,
       onBatch(region, batchAt, position) {
         if (left-- === 0) return false
-        items.push(...batchItems(region, batchAt, position))
+        pushAll(items, batchItems(region, batchAt, position))
         batches++
         records += batchKeptCount(region, batchAt)
       },

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { minOf } from '../arrays.js'
 import { isWalrusError } from '../errors.js'
 import { discardProducerState } from '../log/producers/producer-since.js'
 import { Aside } from '../log/recovery/aside.js'
@@ -67,7 +68,7 @@ export function repairPartition(
   const losses = findings.filter((finding) => ['batches', 'tail', 'header', 'missing', 'gaps'].includes(finding.kind))
   // Truncation invalidates the producers' state. Discard it first, because a later repair could not detect the truncation.
   const ends = mode === 'cut' ? losses : losses.filter(({ kind }) => kind === 'tail')
-  if (ends.length > 0) discardProducerState(fs, directory, Math.min(...ends.map(baseOf)))
+  if (ends.length > 0) discardProducerState(fs, directory, minOf(ends.map(baseOf)))
   if (mode === 'cut') cutAfterLoss(fs, directory, losses, aside)
   const recovered = recoverPartition({
     fs,
@@ -103,7 +104,7 @@ const isReplaceable = ({ kind }: Finding): boolean => kind === 'producers' || ki
 /** Moves aside all segments after the first loss, newest first, so that the log is always a prefix of the original. */
 function cutAfterLoss(fs: FileSystem, directory: string, losses: readonly Finding[], aside: Aside): void {
   if (losses.length === 0) return
-  const first = Math.min(...losses.map(baseOf))
+  const first = minOf(losses.map(baseOf))
   aside.copy(segmentFileName(first))
   const later = segmentBases(fs.list(directory)).filter((base) => base > first)
   for (const base of later.reverse()) {

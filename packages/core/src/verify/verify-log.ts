@@ -1,5 +1,6 @@
 import path from 'node:path'
 import { types } from 'node:util'
+import { pushAll } from '../arrays.js'
 import { invalidOption } from '../check-options.js'
 import { isWalrusError, systemErrorCode, WalrusError, withCode } from '../errors.js'
 import { watermarkKey } from '../format/watermarks-file.js'
@@ -104,7 +105,7 @@ function verifyTopic(
   const { fs, directory, repair, nowMs } = options
   const report: TopicReport = { topic, findings: [], partitions: [], kept: [], remaining: [] }
   const settings = checkTopic(fs, directory, topic)
-  report.findings.push(...settings)
+  pushAll(report.findings, settings)
   const places = partitionsOf(fs, directory, topic)
   // Without intact settings, the topic's watermarks cannot be identified.
   const isKnown = !settings.some(({ kind }) => kind === 'settings' || kind === 'version')
@@ -117,18 +118,19 @@ function verifyTopic(
     report.partitions.push(options.beside ? verifyBeside(fs, directory, place) : verifyAtRest(fs, place, walCheck))
   }
   if (repair === undefined) return report
-  if (settings.some(({ kind }) => kind === 'settings')) report.kept.push(...acceptSettings(fs, directory, topic, nowMs))
-  report.remaining.push(...checkTopic(fs, directory, topic))
+  if (settings.some(({ kind }) => kind === 'settings'))
+    pushAll(report.kept, acceptSettings(fs, directory, topic, nowMs))
+  pushAll(report.remaining, checkTopic(fs, directory, topic))
   for (const [at, place] of places.entries()) {
     const partition = report.partitions[at]
     if (partition.findings.length === 0) continue
     if (repair === 'cut' && partition.findings.some(isDamage)) noteLoss(fs, path.join(directory, topic), 'damage')
-    report.kept.push(...repairPartition(fs, place, partition, repair, nowMs))
+    pushAll(report.kept, repairPartition(fs, place, partition, repair, nowMs))
     // The stored watermark no longer applies, unless the repair failed.
     const found = verifyAtRest(fs, { ...place, acknowledged: undefined }, walCheck).findings
     const isRepaired = partition.findings.some(isDamage) && !found.some(isDamage)
     if (isRepaired && known[at] !== undefined) forgetWatermark(fs, directory, known[at])
-    report.remaining.push(...found)
+    pushAll(report.remaining, found)
   }
   return report
 }

@@ -1,5 +1,5 @@
 import type { Topic, WalrusHandle } from '@walrus-log/actors'
-import { usableCores } from '@walrus-log/core'
+import { pushAll, usableCores } from '@walrus-log/core'
 import { addContent } from '../checksum.js'
 import type { Cut } from '../feed/chunk-cutter.js'
 import { CHUNK_BYTES, type FileCut, type Sink } from '../feed/sink.js'
@@ -257,7 +257,7 @@ export class ProducerPool implements Sink {
         addContent(reply.content, content)
         addContent(reply.there, there)
         reply.rejectsCount += rejectsCount
-        reply.rejects.push(...rejects)
+        pushAll(reply.rejects, rejects)
         if (this.#options.isStrict && rejectsCount > 0) this.#isStopped = true
       }
       reply.rejects.sort((left, right) => left.line - right.line)

@@ -1,4 +1,4 @@
-import { isWalrusError } from '@walrus-log/core'
+import { isWalrusError, maxOf } from '@walrus-log/core'
 import type { OpenInput } from '../feed/feeder.js'
 import { CHUNK_BYTES } from '../feed/sink.js'
 import type { Format } from '../format.js'
@@ -136,7 +136,7 @@ export class Resumption {
 
   /** The number of streams to open, including all that earlier runs used. */
   streamsOf(partitions: number): number {
-    return Math.max(partitions, ...this.#ingested.files.map(({ streams }) => streams))
+    return Math.max(partitions, maxOf(this.#ingested.files.map(({ streams }) => streams)))
   }
 
   /**

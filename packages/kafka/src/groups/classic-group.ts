@@ -8,7 +8,7 @@
 //   member.joining  =>  state == 'PreparingRebalance';   member.syncing  =>  state == 'CompletingRebalance'
 //   some protocol is offered by every member, and no two members have the same instance id
 
-import { assert } from '@walrus-log/core'
+import { assert, maxOf, minOf } from '@walrus-log/core'
 import type { KafkaMember } from '../group-store.js'
 import { ErrorCode } from '../wire/index.js'
 import {
@@ -107,11 +107,15 @@ export class ClassicGroup implements Group {
   }
 
   get sessionMs(): number {
-    return Math.max(0, ...[...this.#members.values()].map(({ profile }) => profile.sessionMs))
+    return Math.max(0, maxOf([...this.#members.values()].map(({ profile }) => profile.sessionMs)))
   }
 
   get deadlineMs(): number {
-    return Math.min(this.#phaseEndsMs, ...this.#pendingIds.values(), ...[...this.#members.values()].map(expiryOf))
+    return Math.min(
+      this.#phaseEndsMs,
+      minOf(this.#pendingIds.values()),
+      minOf([...this.#members.values()].map(expiryOf)),
+    )
   }
 
   /** The error code for this join, or 0. */
@@ -306,7 +310,7 @@ export class ClassicGroup implements Group {
   #enter(state: ClassicState, nowMs: number): void {
     this.state = state
     const timeouts = [...this.#members.values()].map(({ profile }) => profile.rebalanceMs)
-    this.#phaseEndsMs = state === 'Stable' || state === 'Empty' ? Infinity : nowMs + Math.max(1, ...timeouts)
+    this.#phaseEndsMs = state === 'Stable' || state === 'Empty' ? Infinity : nowMs + Math.max(1, maxOf(timeouts))
   }
 
   #rebalance(nowMs: number): void {
@@ -320,7 +324,7 @@ export class ClassicGroup implements Group {
     const joined = members.filter(({ joining }) => joining)
     if (joined.length === 0 && members.length > 0) {
       // Only static members that have not rejoined are left, so there is no leader. Wait until one of them joins or all expire.
-      this.#phaseEndsMs = Math.max(nowMs + 1, ...members.map(expiryOf))
+      this.#phaseEndsMs = Math.max(nowMs + 1, maxOf(members.map(expiryOf)))
       return
     }
     this.generation++

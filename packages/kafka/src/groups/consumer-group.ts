@@ -11,7 +11,7 @@
 //   member.revoking.size > 0  =>  member.epoch < generation
 //   a stored group is not `#isOutdated`
 
-import { assert } from '@walrus-log/core'
+import { assert, minOf } from '@walrus-log/core'
 import type { KafkaMember } from '../group-store.js'
 import { ErrorCode } from '../wire/index.js'
 import { ASSIGNORS, DEFAULT_ASSIGNOR } from './assignors.js'
@@ -127,7 +127,7 @@ export class ConsumerGroup implements Group {
   }
 
   get deadlineMs(): number {
-    return Math.min(...this.members.map(deadlineOf))
+    return minOf(this.members.map(deadlineOf))
   }
 
   /** Returns the sender's full settings after this heartbeat. A heartbeat contains only the fields that changed. */

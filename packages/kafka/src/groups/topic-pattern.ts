@@ -1,3 +1,5 @@
+import { pushAll } from '@walrus-log/core'
+
 // Matches topic names against subscription patterns in RE2 syntax. Clients supply the patterns, so JavaScript's backtracking engine is
 // unsafe. A Thompson automaton is used instead, whose time is bounded by the pattern's size times the name's length.
 
@@ -175,7 +177,7 @@ export class TopicPattern {
         state.seen = step
         if (state.test !== undefined) {
           if (at < name.length && state.test.test(name[at])) following.push(state.next[0])
-        } else if (state.holds?.(name, at) ?? true) reached.push(...state.next)
+        } else if (state.holds?.(name, at) ?? true) pushAll(reached, state.next)
       }
       if (at === name.length) return this.#accept.seen === step
       reached = following

@@ -2,7 +2,7 @@
 // reused if its checksums match.
 
 import path from 'node:path'
-import { type FileSystem, fileBytes, type OpenFile } from '@walrus-log/core'
+import { type FileSystem, fileBytes, type OpenFile, pushAll } from '@walrus-log/core'
 import { checksumOf } from '../mirror/stored-files.js'
 import type { ObjectStore } from '../object-store.js'
 import { download, extentsOf, type Manifest, type StoredFile, type Wanted } from '../protocol/index.js'
@@ -55,7 +55,7 @@ export async function downloadAll(
   const tailsByPath = new Map(tails.map((tail) => [localPath(directory, tail.file), tail]))
   let isSameHistory = true
   const wanted: Wanted[] = [...tails]
-  for (const file of files) wanted.push(...(await missingRanges(transfer, file, temporary(file))))
+  for (const file of files) pushAll(wanted, await missingRanges(transfer, file, temporary(file)))
   await downloadMoving(transfer, wanted, (file, position, bytes) => {
     const name = localPath(directory, file)
     const tail = tailsByPath.get(name)

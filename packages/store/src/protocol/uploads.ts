@@ -7,6 +7,7 @@
 // earlier writer with different ids, so they are matched by origin and checksum.
 
 import { crc32 } from 'node:zlib'
+import { pushAll } from '@walrus-log/core'
 import { inParallel } from './bucket.js'
 import { bytesOf, placeOf, type Splice, type Staged } from './formats.js'
 import { encodeFrame } from './frame.js'
@@ -160,7 +161,7 @@ export class Uploads {
       for (const location of splitLocations(splice.locations)) {
         const place = placeOf(splice, from)
         if (!this.extents.has(place) || this.#checks.has(place)) break
-        locations.push(...location)
+        pushAll(locations, location)
         from += location[LENGTH]
       }
       if (locations.length > 0) leftovers.set(pathOf(splice), { ...splice, locations })
@@ -249,7 +250,7 @@ export class Uploads {
       if (staged?.[LENGTH] !== to - from) this.#packs.settled.push(piece)
       else
         this.#reuse(piece, staged, (isSame) =>
-          isSame ? splice.locations.push(...staged) : this.#packs.settled.push(piece),
+          isSame ? pushAll(splice.locations, staged) : this.#packs.settled.push(piece),
         )
     }
   }
@@ -265,7 +266,8 @@ export class Uploads {
       const staged = this.#stagedAt(part, IN_DATA)
       const rest = to - from - (staged?.[LENGTH] ?? 0)
       if (staged === undefined || (rest !== 0 && rest < dataBytes)) break
-      const at = splice.locations.push(...staged) - LOCATION_NUMBERS
+      const at = splice.locations.length
+      pushAll(splice.locations, staged)
       from += staged[LENGTH]
       part.to = from
       this.#reuse(part, staged, (isSame) => isSame || this.#toObject(part, at))
@@ -281,7 +283,7 @@ export class Uploads {
     const { epoch } = this.#session
     const serial = this.#session.nextSerial()
     const location: Location = [IN_DATA, epoch, serial, 0, to - from, 0]
-    splice.locations.splice(at, LOCATION_NUMBERS, ...location)
+    for (const [index, number] of location.entries()) splice.locations[at + index] = number
     this.#tasks.push(() =>
       this.#withBuffer(to - from, async (bytes) => {
         await read(from, bytes)

@@ -1,6 +1,6 @@
 // A partition's index: a tree of immutable pages, whose root is in the cluster's metadata. It grows at the end and shrinks at the start.
 
-import { isDeepEqual } from '@walrus-log/core'
+import { isDeepEqual, maxOf } from '@walrus-log/core'
 import type { ObjectName } from './names.js'
 import type { Block } from './object-format.js'
 import type { IndexEntry, RetentionRequest } from './types.js'
@@ -26,7 +26,7 @@ type Written = Pick<IndexEntry, 'name' | 'headBytes'>
 
 export function pageEntry(page: Written, children: readonly IndexEntry[]): IndexEntry {
   const sum = (field: 'objects' | 'bytes' | 'storedBytes'): number => children.reduce((all, one) => all + one[field], 0)
-  const max = (field: 'next' | 'timestampMax' | 'latestMs'): number => Math.max(...children.map((one) => one[field]))
+  const max = (field: 'next' | 'timestampMax' | 'latestMs'): number => maxOf(children.map((one) => one[field]))
   return {
     ...page,
     level: children[0].level + 1,
@@ -49,7 +49,7 @@ export function objectEntry(object: Written, first: number, blocks: readonly Blo
     objects: 1,
     bytes: blocks.reduce((sum, { bytes }) => sum + bytes, 0),
     storedBytes: blocks.reduce((sum, { storedBytes }) => sum + storedBytes, 0),
-    timestampMax: Math.max(...blocks.map(({ timestampMax }) => timestampMax)),
+    timestampMax: maxOf(blocks.map(({ timestampMax }) => timestampMax)),
     latestMs,
   }
 }
@@ -79,13 +79,13 @@ export async function survivorsOf(
     return found
   }
   const survivors = async (run: readonly IndexEntry[]): Promise<IndexEntry[]> => {
-    const kept: IndexEntry[] = []
+    let kept: IndexEntry[] = []
     for (const entry of run.toReversed()) {
       const exists = names.has(entry.name)
       let below = exists ? [entry] : []
       if (entry.level > 0) below = await survivors(await (exists ? children(entry) : childrenOfMissing(entry)))
       const isIntact = exists && (entry.level === 0 || isDeepEqual(below, await children(entry)))
-      kept.unshift(...(isIntact ? [entry] : below))
+      kept = [...(isIntact ? [entry] : below), ...kept]
       if (below[0]?.first !== entry.first) break
     }
     return kept
@@ -148,7 +148,7 @@ export async function planExpiry(
   { retention: { ms, bytes, records }, committed, tailBytes, nowMs }: RetentionRequest,
   children: Children,
 ): Promise<{ before: number; dueMs: number | undefined }> {
-  const entries = [...root]
+  let entries = [...root]
   let bytesLeft = entries.reduce((sum, { storedBytes }) => sum + storedBytes, tailBytes)
   let before = 0
   for (let entry = entries.shift(); entry !== undefined; entry = entries.shift()) {
@@ -159,7 +159,7 @@ export async function planExpiry(
     if (isSurplus || (dueMs !== undefined && dueMs <= nowMs)) {
       bytesLeft -= entry.storedBytes
       before = entry.next
-    } else if (entry.level > 0) entries.unshift(...(await children(entry)))
+    } else if (entry.level > 0) entries = [...(await children(entry)), ...entries]
     else return { before, dueMs }
   }
   return { before, dueMs: undefined }

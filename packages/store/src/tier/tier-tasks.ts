@@ -10,6 +10,7 @@ import {
   isBatchOfNamed,
   noteBatch,
   ProducerTable,
+  pushAll,
   Region,
   type Retention,
   recordOffsets,
@@ -137,7 +138,7 @@ export class TierTasks {
     let from: string | undefined
     do {
       const { objects, next } = await this.#options.store.list(prefix, { from })
-      found.push(...objects)
+      pushAll(found, objects)
       from = next
     } while (from !== undefined)
     return found
@@ -213,14 +214,14 @@ export class TierTasks {
     to: number,
   ): Promise<{ next: number; missing?: IndexEntry & { key: string } }> {
     const isNeeded = ({ first, next }: IndexEntry): boolean => next > from && first < to
-    const entries = root.filter(isNeeded)
+    let entries = root.filter(isNeeded)
     for (let count = 0, entry = entries.shift(); entry !== undefined; entry = entries.shift()) {
       const next = Math.max(entry.first, from)
       if (count === CHECKED_MAX) return { next }
       if (!(await this.#exists(partition, entry)))
         return { next, missing: { ...entry, key: keyOf(partition, entry.name) } }
       if (entry.level === 0) count++
-      else entries.unshift(...(await this.#cache.children(partition, entry)).filter(isNeeded))
+      else entries = [...(await this.#cache.children(partition, entry)).filter(isNeeded), ...entries]
     }
     return { next: to }
   }

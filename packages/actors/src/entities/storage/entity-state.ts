@@ -1,5 +1,6 @@
 // The durable part of one entity: its state, and the messages and records that it has handled. Tracking these makes redelivery safe.
 
+import { maxOf, pushAll } from '@walrus-log/core'
 import type { AnyOptions } from '../../journal/journaled-options.js'
 import { migrated, type VersionHeaders } from '../../journal/versions.js'
 import { CODECS } from '../../log/values/codec.js'
@@ -132,7 +133,7 @@ export class EntityState {
       return { value: encodeInPool(snapshot(this.state), keyBytes) }
     const stored: StoredDone = { answers: this.#answers?.store() ?? [], begun: [], sources: [] }
     for (const [source, marks] of this.#sources ?? [])
-      stored.sources.push([source, Math.max(...marks.map(([offset]) => offset)), marks])
+      stored.sources.push([source, maxOf(marks.map(([offset]) => offset)), marks])
     let bytesLeft = PAST_BYTES_MAX
     for (const [id, { timeMs, past }] of this.#begun ?? []) {
       const isOld = nowMs - timeMs > BEGUN_MS
@@ -214,7 +215,7 @@ export class EntityState {
     if (begun === undefined) {
       const past = of === undefined ? undefined : { before, events: events.slice(), of }
       this.#begun.set(id, { timeMs: timeMs ?? Date.now(), past })
-    } else if (begun.past !== undefined && begun.past.events.length < begun.past.of) begun.past.events.push(...events)
+    } else if (begun.past !== undefined && begun.past.events.length < begun.past.of) pushAll(begun.past.events, events)
     else begun.past = undefined
   }
 

@@ -1,3 +1,4 @@
+import { pushAll } from '@walrus-log/core'
 import { requireKnownVersion, type Versioned } from '../../journal/versions.js'
 import { type KeyVisitor, REDRIVEN_HEADER } from '../../log/read/batch.js'
 import { thisClock } from '../../runtime/due-alarm.js'
@@ -160,7 +161,7 @@ export async function recordsOf(
   const found: StoredRecord[] = []
   for await (const batch of partition.read(from)) {
     const records = [...batch]
-    if (records.some(isOwn)) found.push(...[...batch.copy()].filter(isOwn))
+    if (records.some(isOwn)) pushAll(found, [...batch.copy()].filter(isOwn))
     if (records.some(({ offset }) => offset >= to)) break
   }
   return found

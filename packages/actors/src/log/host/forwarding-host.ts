@@ -2,6 +2,7 @@ import {
   checkName,
   type History,
   inOrder,
+  maxOf,
   type Remote,
   type TopicConfig,
   type TopicRequest,
@@ -235,7 +236,7 @@ export class ForwardingHost implements LogHost {
   async ends(topic: string): Promise<number[]> {
     const place = this.#topics.get(topic)
     const ends = await this.#calls.refresh(place?.partitions.map(({ slot }) => slot) ?? [])
-    const count = Math.max(0, ...ends.map(({ partitions = 0 }) => partitions))
+    const count = Math.max(0, maxOf(ends.map(({ partitions = 0 }) => partitions)))
     if (place === undefined || count <= ends.length) return ends.map(({ next }) => next)
     await this.#grow(topic, place.config.createdMs, count)
     return this.ends(topic)

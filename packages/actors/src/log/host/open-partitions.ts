@@ -1,5 +1,6 @@
 import path from 'node:path'
 import type { Durability, ProducerRegistry, TopicConfig, WatermarkPlaces } from '@walrus-log/core'
+import { pushAll } from '@walrus-log/core'
 import { SYNC_THREADS_MAX } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
@@ -121,7 +122,7 @@ export class OpenPartitions {
   async stop(): Promise<PromiseSettledResult<void>[]> {
     const ends = await Promise.allSettled(this.#writers.map((writer) => writer.stop()))
     if (this.#store !== undefined) {
-      ends.push(...(await Promise.allSettled([this.#store.close()])))
+      pushAll(ends, await Promise.allSettled([this.#store.close()]))
       for (const { writer, assignments } of this.#writers)
         acknowledgeLastCommit(this.#memory, writer, assignments.values())
     }

@@ -142,6 +142,7 @@ class FileLookup implements RecordLookup {
     }
     let first = this.#indexAfter(learned[0].offset)
     if (first > 0 && this.#stretches[first - 1].offsetEnd > learned[0].offset) first--
+    // biome-ignore lint/plugin: one read holds few stretches, and the list is too long to copy at each lookup
     this.#stretches.splice(first, this.#indexAfter(next.offset - 1) - first, ...learned)
   }
 

@@ -1,6 +1,6 @@
 // Answers an operator's calls about the cluster, such as status, drain and remove. Any node can answer them.
 
-import { systemErrorCode, WalrusError } from '@walrus-log/core'
+import { maxOf, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { pause } from '../../machine.js'
 import { type Catalog, type LeaseEntry, type NodeEntry, nodeKey, partitionOf } from '../../metadata/catalog.js'
 import { nameOf } from '../../net/addresses.js'
@@ -99,7 +99,7 @@ export class ClusterAdminApi {
     const { topics, nodes } = this.#options.catalog
     const staying = [...nodes.values()].filter(({ isDraining }) => !isDraining)
     const wanted = [...topics.values()].map(({ copies }) => copies)
-    return Math.max(0, Math.max(0, ...wanted) - staying.length)
+    return Math.max(0, Math.max(0, maxOf(wanted)) - staying.length)
   }
 
   async #undoDrain(node: number): Promise<null> {

@@ -72,7 +72,7 @@ export class Gets {
   #answer(values: Taken): void {
     const gets = this.#asking.splice(0).filter(isAwaited)
     for (const [index, { resolve }] of gets.splice(0, values?.length ?? gets.length).entries()) resolve(values?.[index])
-    this.#waiting.unshift(...gets)
+    this.#waiting = [...gets, ...this.#waiting]
   }
 
   close(reason?: Error): void {

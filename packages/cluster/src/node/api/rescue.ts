@@ -1,7 +1,7 @@
 // Rescue forces a partition to continue from one replica, when too few are reachable to commit or to establish what was committed. Like
 // Kafka's unclean leader election, it may lose records.
 
-import { CURSOR_TOPIC, type Remote, WalrusError } from '@walrus-log/core'
+import { CURSOR_TOPIC, maxOf, type Remote, WalrusError } from '@walrus-log/core'
 import {
   CURSORS_LOST_KEY,
   historyKey,
@@ -76,7 +76,7 @@ export async function rescue(
   const plan: Rescue = {
     node,
     end,
-    acknowledged: Math.max(...[...statuses.values()].map(({ acknowledged }) => acknowledged)),
+    acknowledged: maxOf([...statuses.values()].map(({ acknowledged }) => acknowledged)),
     // Unreachable replicas do not matter if the chosen one is the leader, because the leader has every committed record.
     silent: isHolding ? [] : lease.copies.filter((copy) => !statuses.has(copy)),
     damaged: lease.copies.filter((copy) => statuses.get(copy)?.end === null),

@@ -6,6 +6,7 @@ import {
   type History,
   isDeepEqual,
   knownSettings,
+  minOf,
   type OpenPlace,
   ownedTopicError,
   type PartitionSize,
@@ -150,7 +151,7 @@ export class TopicAdminApi implements Part {
     const newest = this.#options.catalog.chains.get(partition)?.at(-1)
     if (status.lease !== lease || newest?.number !== lease) throw refusal(partition, 'not-holder')
     const lags = new Map([...status.lags, [newest.holder, status.next - status.synced]])
-    return Math.min(...newest.copies.map((node) => status.next - (lags.get(node) ?? status.next)))
+    return minOf(newest.copies.map((node) => status.next - (lags.get(node) ?? status.next)))
   }
 
   /** `by` is undefined for a client of an earlier version, which does not send its role. */

@@ -14,6 +14,7 @@ import {
   leaderEpochAfterLoss,
   loadHistory,
   markComplete,
+  maxOf,
   maybeNoteRestore,
   openSegmentFile,
   openWatermarks,
@@ -188,7 +189,7 @@ function registersOf(
   nowMs: number,
 ): Register[] {
   const { name, partitions, createdMs, ...settings } = config
-  const epochLast = Math.max(1, known.leaderEpoch, ...ends.map((end) => end.epochLast))
+  const epochLast = Math.max(1, known.leaderEpoch, maxOf(ends.map((end) => end.epochLast)))
   const leaseFirst = known.loss === undefined ? epochLast : leaderEpochAfterLoss(epochLast, nowMs)
   const opening = { createdMs, ends: ends.map(({ offsetNext }) => offsetNext), leaderEpoch: leaseFirst, nowMs }
   const histories = withOpening(known, opening).partitions

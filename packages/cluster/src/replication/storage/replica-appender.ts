@@ -103,7 +103,7 @@ export class ReplicaAppender {
     const isSyncedByItself = !this.#options.isNameless && log.wal?.hasTicket !== true
     if (isSyncedByItself && this.#smallWrites >= SMALL_WRITES_MIN) log.fillAhead()
     log.writeStaged(views)
-    this.#together?.push(...pieces)
+    for (const piece of pieces) this.#together?.push(piece)
     if (this.#points.length === POINTS_MAX) this.#points.pop()
     const end = writtenEnd(log)
     this.#points.push(end)

@@ -1,3 +1,4 @@
+import { pushAll } from '../../arrays.js'
 import { isDiskFull } from '../../errors.js'
 import { inflateSegment } from '../../segment/compress-segment.js'
 import { type AfterDamage, classifyDamage, decideRecovery } from '../../segment/recovery.js'
@@ -41,7 +42,7 @@ function preserveIfAcknowledged(segment: RecoveringSegment, kind: AfterDamage): 
   } catch (error) {
     if (!isDiskFull(error)) throw error
   }
-  result.kept.push(...aside.files)
+  pushAll(result.kept, aside.files)
 }
 
 /** Replaces a compressed file or a stub with the raw segment, so that it can be truncated or appended to. */

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { maxOf } from '../../arrays.js'
 import { isWalrusError } from '../../errors.js'
 import { batchEpoch } from '../../format/batch.js'
 import { COMPACTION_STATE_FILE } from '../../format/compaction-state.js'
@@ -214,7 +215,7 @@ function endOfOrphans({ fs, directory }: RecoveryOptions, orphans: number[]): nu
     const index = unlessDamaged(true, () => loadIndex(fs, directory, base))
     return index?.baseOffset === base ? base + index.recordCount : base
   })
-  return Math.max(0, ...ends)
+  return Math.max(0, maxOf(ends))
 }
 
 /** Validates a sealed segment against its index. Returns false if it must be rescanned and the mode allows that. */

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { pushAll } from '../../arrays.js'
 import { WalrusError } from '../../errors.js'
 import type { SegmentGap } from '../../format/gaps-file.js'
 import type { Region } from '../../format/region.js'
@@ -160,7 +161,7 @@ export function dropFrom({ options, result, mustPreserve }: RecoveringSegment, o
       removeIfExists(fs, path.join(directory, fileName))
     fs.syncDirectory(directory)
   }
-  result.kept.push(...aside.files)
+  pushAll(result.kept, aside.files)
 }
 
 export function corrupt(file: string, position: number, offset: number, what: string): WalrusError {

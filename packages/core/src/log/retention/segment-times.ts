@@ -1,3 +1,4 @@
+import { maxOf } from '../../arrays.js'
 import { systemErrorCode } from '../../errors.js'
 import type { SegmentIndex } from '../../format/index-file.js'
 import { loadSegmentHeader } from '../../segment/seal.js'
@@ -40,7 +41,7 @@ export class SegmentTimes {
     this.#bases = bases
     this.#nowMs = nowMs
     // A time in the future cannot serve as a lower bound.
-    this.#possibleFromMs = Math.max(0, ...[FORMAT_SINCE_MS, topicCreatedMs].filter((ms) => ms <= nowMs))
+    this.#possibleFromMs = Math.max(0, maxOf([FORMAT_SINCE_MS, topicCreatedMs].filter((ms) => ms <= nowMs)))
     this.#openSinceMs = Math.min(openSinceMs, nowMs)
   }
 

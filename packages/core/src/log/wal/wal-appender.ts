@@ -1,5 +1,6 @@
 import { randomInt } from 'node:crypto'
 import path from 'node:path'
+import { pushAll } from '../../arrays.js'
 import { FrameBuilder } from '../../format/wal-file.js'
 import type { FileSystem, OpenFile } from '../../storage/file-system.js'
 import { removeIfExists } from '../../storage/publish-file.js'
@@ -98,7 +99,7 @@ export class WalAppender {
 
   unpin(owner: object): void {
     if (!this.#pins.delete(owner)) return
-    this.#retired.push(...this.#kept)
+    pushAll(this.#retired, this.#kept)
     this.#kept.clear()
   }
 

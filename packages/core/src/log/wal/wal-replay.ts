@@ -2,6 +2,7 @@
 // The order is always: write, sync, clear the ticket, and only then remove the WAL files.
 
 import path from 'node:path'
+import { pushAll } from '../../arrays.js'
 import { isWalrusError, systemErrorCode, WalrusError } from '../../errors.js'
 import { FORMAT_VERSION, SEGMENT_HEADER_BYTES } from '../../format/layout.js'
 import { Region } from '../../format/region.js'
@@ -68,7 +69,7 @@ function replayWriter(fs: FileSystem, namespace: string, writer: number, nowMs: 
   const aside = new Aside(fs, folder, nowMs)
   for (const file of damaged) aside.move(path.basename(file))
   fs.syncDirectory(folder)
-  replay.kept.push(...aside.files)
+  pushAll(replay.kept, aside.files)
 }
 
 /** Yields every partition's directory. The WAL matches partitions by ticket, not by path, so a topic's folder may have been renamed. */
