@@ -37,6 +37,11 @@ groups:
         for: 15m
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full, or will be in three days."
+      - alert: WalrusPoolFills
+        expr: walrus_pool_used_ratio >= 0.8
+        for: 5m
+        annotations:
+          summary: "The pool {{ $labels.pool }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} full. A warning in its log names the largest user."
       - alert: WalrusSlow
         expr: rate(walrus_log_ack_wait_seconds_total[5m]) / rate(walrus_log_acks_total[5m]) > 0.5
         for: 10m

@@ -341,6 +341,7 @@ export { forgetWatermark, loadWatermarks, openWatermarks, type WatermarkEntry } 
 export { OpenRequests } from './open-requests.js'
 export { ownWords } from './own-words.js'
 export { processWarning } from './process-warning.js'
+export { type Pool, type PoolGauge, PoolGauges, type PoolUsage } from './pool-gauges.js'
 export {
   isAbortSignal,
   isDate,

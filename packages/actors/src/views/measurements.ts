@@ -50,6 +50,7 @@ export const METRICS: readonly Metric[] = [
     isCounter: false,
     isSummary: true,
   },
+  { name: 'walrus_pool_used_ratio', help: 'Share of a bounded resource that is in use, by pool', isCounter: false },
   {
     name: 'walrus_store_lag_seconds',
     help: 'Age of the oldest change that is not in the object store',
@@ -122,6 +123,7 @@ export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measu
     for (const [quantile, ms] of Object.entries({ 0.5: p50, 0.99: p99, 0.999: p999 }))
       add('walrus_log_ack_latency_seconds', ms / 1000, { writer, quantile })
   }
+  for (const { pool, used, max } of snapshot.log?.pools ?? []) add('walrus_pool_used_ratio', used / max, { pool })
   const store = snapshot.log?.store
   if (store !== undefined) {
     add('walrus_store_lag_seconds', store.lagSeconds, {})

@@ -2,6 +2,7 @@
 // retries a module that failed to load for lack of file descriptors.
 
 import type { LogHost } from '../log/host/log-host.js'
+import { poolsOf } from '../log/shared/pools.js'
 import type { OpenStore } from '../log/shared/store.js'
 import { SystemHost } from '../system/system-host.js'
 import type { FilledOpenOptions } from './open-options.js'
@@ -13,6 +14,7 @@ export function hostActors(options: FilledOpenOptions, log: LogHost, store?: Ope
   const host = new SystemHost({ ...options.actors, onEvent: options.onEvent })
   host.inspectLog = async () => {
     const inspected = await log.inspect()
+    inspected.log.pools = poolsOf(log.memory).usage()
     if (store !== undefined) inspected.log.store = store.stats()
     return inspected
   }

@@ -31,7 +31,7 @@ export interface Metric {
   values: Value[]
 }
 
-export interface Measured extends Needs<'replicas' | 'isAlive'> {
+export interface Measured extends Needs<'replicas' | 'isAlive' | 'pools'> {
   system: Actors
   threads: DataThreads
   waits: AckLatency
@@ -58,6 +58,7 @@ export async function measureNode(measured: Measured): Promise<Metric[]> {
     ofRaft,
     ofMembers,
     ofDisk,
+    ofPools,
     ofStore,
     ofActors,
   ]
@@ -230,6 +231,11 @@ async function ofStore({ tier }: Measured): Promise<Metric[]> {
     metric('walrus_store_lag_bytes', 'Bytes of sealed segments that this node has yet to upload', lagBytes),
     metric('walrus_store_requests_total', 'Requests to the object store, including retries', counts),
   ]
+}
+
+async function ofPools({ pools }: Measured): Promise<Metric[]> {
+  const ratios = pools.usage().map(({ pool, used, max }) => ({ labels: { pool }, value: used / max }))
+  return [metric('walrus_pool_used_ratio', 'Share of a bounded resource that is in use, by pool', ratios)]
 }
 
 async function ofDisk({ directory }: Measured): Promise<Metric[]> {

@@ -6,6 +6,7 @@ import {
   isWalrusError,
   openKnownPartitions,
   openWatermarks,
+  PoolGauges,
   requireKnownPartitions,
   type Timer,
   WalrusError,
@@ -34,7 +35,7 @@ import { StoreBinding } from './tier/store-binding.js'
 
 /** A node already listens while it joins its cluster. Until `dispatcher` is set, messages are dropped and callers are told to retry. */
 export class NodeBase {
-  readonly services: Needs<'membership' | 'security' | 'links' | 'tasks' | 'majority' | 'watermarks' | 'raft'>
+  readonly services: Needs<'membership' | 'security' | 'links' | 'tasks' | 'pools' | 'majority' | 'watermarks' | 'raft'>
   readonly mode: SecurityMode
   readonly connections: ClientConnections
   /** Unresponsive threads, blocked by a hanging disk or by application code. */
@@ -64,6 +65,7 @@ export class NodeBase {
       const opened = { opening, pid: process.pid, openedMs: machine.dateMs() }
       openKnownPartitions(fs, directory, opening)
       const watermarks = new WatermarkPlaces(directory, opening, openWatermarks(fs, directory, opened))
+      const pools = new PoolGauges((message, pool) => settings.onEvent?.({ type: 'pool-filling', pool, message }))
       this.mode = new SecurityMode(membership, security)
       this.connections = new ClientConnections({
         machine,
@@ -78,7 +80,7 @@ export class NodeBase {
       const majority = new Quorum((isThere, votes) => settings.onEvent?.({ type: 'majority', isThere, votes }))
       const raft = new LocalPeer(machine, settings, membership)
       const own = { machine, settings, node, generation: membership.identity.generation, directory }
-      this.services = { ...own, membership, security, links, tasks, majority, watermarks, raft }
+      this.services = { ...own, membership, security, links, tasks, pools, majority, watermarks, raft }
       security.onChange = () => links.recheck()
     } catch (error) {
       this.#lock.release()

@@ -43,6 +43,7 @@ export function levelOf(event: NodeEvent): Level {
     case 'joining':
     case 'refused':
     case 'contradicted':
+    case 'pool-filling':
       return 'warn'
     default:
       return 'info'
@@ -50,7 +51,7 @@ export function levelOf(event: NodeEvent): Level {
 }
 
 export function textOf(event: NodeEvent): string {
-  if (event.type === 'security' || event.type === 'kafka') return event.message
+  if (event.type === 'security' || event.type === 'kafka' || event.type === 'pool-filling') return event.message
   if (event.type === 'lease-taken') return `${event.partition}: lease ${event.lease} taken`
   if (event.type === 'lease-lost') return `${event.partition}: lease ${event.lease} ended`
   if (event.type === 'replica-moved') return `${event.partition}: moved to thread ${event.thread}`

@@ -117,6 +117,8 @@ export type NodeEvent =
   | { type: 'contradicted'; reason: string }
   /** The limit on client connections was reached, or there is room again. */
   | { type: 'connections'; areAllTaken: boolean }
+  /** A bounded resource of the node is 80 % full. The message names its largest user. */
+  | { type: 'pool-filling'; pool: string; message: string }
   | { type: 'replica-moved'; partition: string; thread: number }
   /** A data thread has exited or failed to start. Its replicas continue on thread 0. */
   | { type: 'thread-failed'; thread: number; message: string }

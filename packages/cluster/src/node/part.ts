@@ -1,6 +1,6 @@
 // The lifecycle of a node's parts, and the services that they can depend on. Used only by the node's main thread.
 
-import { assert, type WatermarkPlaces } from '@walrus-log/core'
+import { assert, type PoolGauges, type WatermarkPlaces } from '@walrus-log/core'
 import type { Metadata } from '../controller/metadata.js'
 import type { NodeMachine } from '../machine.js'
 import type { Catalog } from '../metadata/catalog.js'
@@ -32,6 +32,7 @@ interface Services {
   security: NodeSecurity
   links: Links
   tasks: BackgroundTasks
+  pools: PoolGauges
   majority: Quorum
   watermarks: WatermarkPlaces
   raft: LocalPeer

@@ -1,5 +1,7 @@
 // Statistics about a log's threads, groups and store.
 
+import type { PoolUsage } from '@walrus-log/core'
+
 /** The log's path in the actor tree. It cannot clash with an actor's path, because actor names may not contain `$`. */
 export const LOG_PATH = '/$log'
 
@@ -62,6 +64,8 @@ export interface LogSnapshot {
   readerPool: ReaderPoolSnapshot
   /** Consumer groups of the topics that are open. */
   groups: GroupLag[]
+  /** How full the log's bounded resources are. Each gives a warning at 80 %. */
+  pools?: PoolUsage[] | undefined
   /** Set if the log has an object store. */
   store?: StoreStats | undefined
 }
