@@ -35,9 +35,16 @@ export interface TopicHistory {
   /** Set if records may have been lost and the consumer groups have not been rewound yet. */
   loss?: LossReason | undefined
   partitions: History[]
+  /** Per partition, the offset below which compaction may have removed tombstones. It is saved before they are removed. */
+  purged?: number[] | undefined
 }
 
 const UNRECORDED: TopicHistory = { epochId: 0, leaderEpoch: 0, partitions: [] }
+
+/** While the clock is behind, an opening skips fewer epoch ids than this. Ids count milliseconds, so the clock soon catches up. */
+const SKIPPED_IDS = 2 ** 16
+/** After a known loss it skips this many more, to stay above the ids and leader epochs of at least 64 lost openings. */
+const SKIPPED_IDS_AFTER_LOSS = 64 * SKIPPED_IDS
 
 /** Loads the history from the topic's directory. A damaged file is treated as data loss, because it may have recorded a loss. */
 export function loadHistory(fs: FileSystem, directory: string): TopicHistory {
@@ -78,24 +85,28 @@ export function historyOf(
 }
 
 /** Builds a topic's history for a cluster's backup. */
-export function topicHistoryOf(partitions: History[]): TopicHistory {
+export function topicHistoryOf(partitions: History[], purged?: number[]): TopicHistory {
   const epochId = maxOf(partitions.map((history) => history.at(-1)!.id))
   const leaderEpoch = maxOf(partitions.map((history) => history.findLast(isDivergence)?.leaderEpoch ?? 0))
-  return { epochId, leaderEpoch, clusterEpochId: epochId, partitions }
+  return { epochId, leaderEpoch, clusterEpochId: epochId, partitions, ...(purged?.some(Boolean) && { purged }) }
 }
 
 /** The lowest lease epoch that the next open of the topic may use. */
 export const nextLeaderEpoch = ({ epochId, leaderEpoch, loss }: TopicHistory, nowMs: number): number =>
   loss === undefined ? leaderEpoch : leaderEpochAfterLoss(Math.max(leaderEpoch, leaderEpochOfOpening(epochId)), nowMs)
 
-/** Starts a new epoch when the topic is opened. `ends` holds the partitions' end offsets. Leaves `loss` set. */
+/**
+ * Starts a new epoch when the topic is opened. `ends` holds the partitions' end offsets, and `random` is a random non-negative integer.
+ * Leaves `loss` set.
+ */
 export function withOpening(
   known: TopicHistory,
-  opening: { createdMs: number; ends: readonly number[]; leaderEpoch: number; nowMs: number },
+  opening: { createdMs: number; ends: readonly number[]; leaderEpoch: number; nowMs: number; random?: number },
 ): TopicHistory {
-  const { createdMs, ends, leaderEpoch, nowMs } = opening
+  const { createdMs, ends, leaderEpoch, nowMs, random = 0 } = opening
   const before = ends.map((_, partition) => historyOf(known, createdMs, partition))
-  const id = before.reduce((ms, history) => nextEpochId(history, ms), nowMs)
+  const skipped = (random % SKIPPED_IDS) + (known.loss === undefined ? 0 : SKIPPED_IDS_AFTER_LOSS)
+  const id = before.reduce((highest, history) => Math.max(highest, nextEpochId(history, nowMs, skipped)), 0)
   // A damaged history file may have listed any epoch up to now, whereas a missing file means that there were no epochs.
   const isUnknown = known.epochId === 0 && known.loss === 'damage'
   const partitions = before.map((history, partition) =>
@@ -106,5 +117,14 @@ export function withOpening(
     }),
   )
   const { clusterEpochId, loss } = known
-  return { epochId: id, ...(id > nowMs && { openedMs: nowMs }), leaderEpoch, clusterEpochId, loss, partitions }
+  const purged = known.purged?.map((offset, partition) => Math.min(offset, ends[partition] ?? 0))
+  return {
+    epochId: id,
+    ...(id > nowMs && { openedMs: nowMs }),
+    leaderEpoch,
+    clusterEpochId,
+    loss,
+    partitions,
+    ...(purged && { purged }),
+  }
 }

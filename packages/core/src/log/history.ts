@@ -2,7 +2,8 @@
 //
 // A takeover, a restore, a rescue or a power failure can shorten a log, and new records then reuse offsets. So every open and every
 // failover starts an epoch, whether or not a loss is known. An offset and its epoch identify one record permanently. An epoch's id is
-// its start time, because a restored log cannot know which ids were used after its backup.
+// its start time, because a restored log cannot know which ids were used after its backup. While the clock is behind the last id, ids
+// rise by unpredictable steps instead.
 //
 // Invariants: a history is not empty; it begins at offset 0; ids and offsets increase.
 
@@ -10,7 +11,7 @@ import { assert } from '../errors.js'
 
 /** The property names are part of the disk and wire formats. */
 export interface Epoch {
-  /** The start time, in Unix milliseconds. */
+  /** The start time, in Unix milliseconds, unless the clock was behind: see `nextEpochId`. */
   readonly id: number
   /** The offset of the epoch's first record. The epoch ends where the next one begins. */
   readonly offset: number
@@ -63,9 +64,13 @@ export function asDivergences(history: History, createdMs: number, clusterEpochI
 /** A leader epoch higher than `last` and than any epoch of the lost records. Kafka clients ignore a leader whose epoch has decreased. */
 export const leaderEpochAfterLoss = (last: number, nowMs: number): number => Math.max(last + 1, leaderEpochAt(nowMs))
 
-export function nextEpochId(history: History, nowMs: number): number {
+/**
+ * The current time, if that is after the last id. Otherwise `skipped` ids are left out: a lost branch of the log may have continued from
+ * the same history, and must not have chosen the same id. By default, the clock's milliseconds serve as a random number.
+ */
+export function nextEpochId(history: History, nowMs: number, skipped = Math.abs(Math.floor(nowMs)) % 1000): number {
   const { id, idLast = id } = history.at(-1)!
-  return Math.max(Math.floor(nowMs), idLast + 1)
+  return Math.floor(nowMs) > idLast ? Math.floor(nowMs) : idLast + 1 + skipped
 }
 
 /** Appends an epoch that begins at the partition's end, and drops epochs that have no records left. */

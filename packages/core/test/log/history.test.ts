@@ -103,9 +103,29 @@ test('an epoch without records passes its divergence to the next epoch', () => {
 })
 
 test('epoch ids and leader epochs increase even if the clock goes backwards', () => {
-  expect(nextEpochId(firstHistory(5000), 10)).toBe(5001)
+  expect(nextEpochId(firstHistory(5000), 10)).toBeGreaterThan(5000)
   expect(leaderEpochAfterLoss(9, 0)).toBe(10)
   expect(leaderEpochAfterLoss(9, Date.UTC(2090, 0))).toBeLessThan(2 ** 31)
+})
+
+test('while the clock is behind, two branches of one history choose different epoch ids', () => {
+  const aheadMs = Date.UTC(2027, 0)
+  const backup = topicHistoryOf([firstHistory(aheadMs)])
+  const open = (known: typeof backup, end: number, random: number) =>
+    withOpening(known, { createdMs: aheadMs, ends: [end], leaderEpoch: 0, nowMs: aheadMs - 86_400_000, random })
+  const seen = (known: typeof backup, offset: number) => seenAt(known.partitions[0], offset)
+
+  const snapshot = open(backup, 10, 2)
+  expect(commonEnd(snapshot.partitions[0], seen(open(backup, 10, 1), 20), 20)).toBe(10)
+  expect(nextEpochId(backup.partitions[0], 7)).not.toBe(nextEpochId(backup.partitions[0], 8))
+
+  // After a known loss, even the same random number gives an id above those of the lost openings.
+  const random = 2 ** 32 - 1
+  const restored = open({ ...backup, loss: 'restore' }, 10, random)
+  let lost = backup
+  for (let opening = 1; opening <= 64; opening++) lost = open(lost, opening * 10, random)
+  expect(restored.epochId).toBeGreaterThan(lost.epochId)
+  expect(commonEnd(restored.partitions[0], seen(open(backup, 10, random), 20), 20)).toBe(10)
 })
 
 test('any corruption of the history file counts as a loss, and leaves earlier records valid', () => {

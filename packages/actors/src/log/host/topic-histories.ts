@@ -1,5 +1,6 @@
 // Starts an epoch when a topic is opened, and detects whether the topic may have lost records. See `core/log/history.ts`.
 
+import { randomInt } from 'node:crypto'
 import { uptime } from 'node:os'
 import {
   asDivergences,
@@ -55,7 +56,8 @@ export class TopicHistories {
     const place = await steps.open(leaderEpoch)
     try {
       const ends = steps.endsOf(place)
-      const history = known && withOpening({ ...known, loss }, { createdMs, ends, leaderEpoch, nowMs: Date.now() })
+      const opening = { createdMs, ends, leaderEpoch, nowMs: Date.now(), random: randomInt(2 ** 32) }
+      const history = known && withOpening({ ...known, loss }, opening)
       if (history !== undefined) await this.#set(place, history)
       await steps.announce(place)
       if ((loss === undefined && !(await steps.hasLost(place))) || history === undefined) return place

@@ -192,7 +192,7 @@ function registersOf(
   const epochLast = Math.max(1, known.leaderEpoch, maxOf(ends.map((end) => end.epochLast)))
   const leaseFirst = known.loss === undefined ? epochLast : leaderEpochAfterLoss(epochLast, nowMs)
   const opening = { createdMs, ends: ends.map(({ offsetNext }) => offsetNext), leaderEpoch: leaseFirst, nowMs }
-  const histories = withOpening(known, opening).partitions
+  const histories = withOpening(known, { ...opening, random: Math.floor(nowMs) }).partitions
   if (settings.durability === 'none') settings.durability = 'os'
   if (settings.durability === 'store') settings.durability = 'disk'
   const entry: TopicEntry = { partitions, copies: settings.copies ?? COPIES_WANTED, createdMs, settings, leaseFirst }
