@@ -155,6 +155,8 @@ export interface Destination {
   offsetOfTime(partition: DistantPartition, timestampMs: number): Promise<number>
   /** The history of each of the topic's partitions, as of the call. */
   histories(topic: Pick<TopicConfig, 'name' | 'createdMs' | 'partitions'>): Promise<History[]>
+  /** The offset below which compaction may have removed tombstones. Omitted if the destination does not compact. */
+  purged?(partition: DistantPartition): Promise<number>
   /** The nodes and replicas, if the destination is a cluster. */
   clusterState?(): Promise<SentClusterState>
   /** The size of one replica's files. */

@@ -61,7 +61,7 @@ function requireOnTopic(
     return
   }
   // Only backups may read these topics. No token may write to them.
-  if ((topic === SCHEDULE_TOPIC || topic === STAGING_TOPIC) && /^(whereIs|ends|read|histories)$/.test(name)) {
+  if ((topic === SCHEDULE_TOPIC || topic === STAGING_TOPIC) && /^(whereIs|ends|read|purged|histories)$/.test(name)) {
     requireClusterRight(caller, 'backup')
     return
   }

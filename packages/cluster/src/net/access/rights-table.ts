@@ -94,6 +94,7 @@ export const RIGHTS_TABLE: Table = {
 
   read: { needs: 'consume', topic: partition, onCursors: 'backup' },
   follow: { needs: 'consume', topic: partition, onCursors: 'backup' },
+  purged: { needs: 'consume', topic: partition, onCursors: 'backup' },
   offsetOfTime: { needs: 'consume', topic: partition },
   scheduledRecords: { needs: 'consume', topic: ([query]) => query.topic },
   FETCH: { needs: 'consume', topic },
@@ -126,7 +127,6 @@ export const RIGHTS_TABLE: Table = {
 
   holdWrites: { needs: 'backup' },
   producersAt: { needs: 'backup' },
-  purged: { needs: 'backup' },
 
   createToken: { needs: 'secret' },
   listTokens: { needs: 'secret' },
