@@ -281,6 +281,7 @@ export {
   type LocalRetention,
   SEGMENT_MS_MAX,
 } from './log/topics/cleanup-config.js'
+export * from './log/topics/features.js'
 export { openKnownPartitions, requireKnownPartitions } from './log/topics/known-partitions.js'
 export {
   checkName,

@@ -1,10 +1,13 @@
 import {
+  type Feature,
   firstHistory,
   type History,
   isInternalTopic,
   isNodeFileName,
   newTopicConfig,
   nextEpochId,
+  SCHEDULE_TOPIC,
+  STAGING_TOPIC,
   type TopicConfig,
   type TopicRequest,
   withEpoch,
@@ -28,19 +31,14 @@ export interface NodeEntry {
   zone?: string
   /** The node can plan and carry out moves. Earlier versions omit this, including after a rollback. */
   canBalance?: boolean
-  /** The node's group coordinator understands the tombstones of deleted groups. Earlier versions omit this. */
+  /** The features that the node's release supports. Releases before 0.6.0 omit this, and read only the flags below: see `features.ts`. */
+  features?: readonly string[]
   canDeleteGroups?: boolean
-  /** The node's group coordinator supports pauses, and cursors with any number of open dead letters. */
   canPauseGroups?: boolean
-  /** The node supports adding partitions to a topic. */
   canAddPartitions?: boolean
-  /** The node runs the scheduler when it leads the topic of scheduled records. Earlier versions omit this. */
   canSchedule?: boolean
-  /** The node's scheduler knows ids that applications choose, and recurring records. Earlier versions omit this. */
   canScheduleJobs?: boolean
-  /** The node's group coordinator also coordinates transactions. Earlier versions omit this. */
   canTransact?: boolean
-  /** The node understands Kafka's producers and cursors, whether or not it has a Kafka port. */
   canServeKafka?: boolean
   /** The node raises Kafka's leader epochs after a full cluster restart. See `cluster-starts.ts`. */
   canRaiseEpochs?: boolean
@@ -128,6 +126,15 @@ export function topicConfigOf(name: string, { partitions, createdMs, settings }:
   return newTopicConfig(name, { ...request, partitions }, { durability: 'disk', createdMs })
 }
 
+/** The features that a topic's entry shows to be in use. Releases before 0.6.0 recorded none, so the topic itself counts too. */
+export function featuresOfTopic(name: string, { partitions, settings }: TopicEntry): string[] {
+  const shown: Feature[] = []
+  if (name === SCHEDULE_TOPIC) shown.push('scheduling')
+  if (name === STAGING_TOPIC) shown.push('transactions')
+  if (partitions > (settings?.initialPartitions ?? partitions)) shown.push('added-partitions')
+  return [...shown, ...(settings?.features ?? [])]
+}
+
 /** A lease without its number, which is part of the register's key. */
 export interface LeaseEntry {
   /** The partition leader. The lease is valid only for the incarnation in `generation`. */
@@ -189,6 +196,7 @@ export class Catalog {
   /** Counts the calls of `update`. */
   version = 0
   readonly #registers: Registers
+  #features: ReadonlySet<string> | undefined
 
   constructor(registers: Registers) {
     this.#registers = registers
@@ -215,6 +223,15 @@ export class Catalog {
   /** See `PrunedEntry.isFinal`. */
   get isPruned(): boolean {
     return this.pruned.isFinal
+  }
+
+  /** The features that the cluster uses, which may include those of a later release. */
+  get features(): ReadonlySet<string> {
+    this.#features ??= new Set([
+      ...[...this.topics].flatMap(([name, entry]) => featuresOfTopic(name, entry)),
+      ...(this.isPruned ? ['pruning' satisfies Feature] : []),
+    ])
+    return this.#features
   }
 
   /** Whether the node was once a member, and has been removed. */
@@ -301,6 +318,7 @@ export class Catalog {
         )
       }
       hasDeletion ||= kind === 'deleted'
+      if (kind === 'topic' || key === PRUNED_KEY) this.#features = undefined
     }
     for (const partition of hasDeletion ? this.chains.keys() : [])
       if (this.isDeleted(partition)) this.chains.delete(partition)

@@ -24,6 +24,7 @@ import { NodeTransactionPort } from './api/transactions.js'
 import { Balancer } from './balancer.js'
 import { clientPortOf, kafkaPortOf } from './client-ports.js'
 import { dispatcherOf } from './dispatch.js'
+import { withFeatures } from './features.js'
 import { Leases } from './leases.js'
 import { MaintenanceQueue } from './maintenance-queue.js'
 import { DiskStamp } from './membership/disk-stamp.js'
@@ -90,7 +91,7 @@ export function assemble(base: NodeBase, joined: Surroundings, setup: ReplicaSet
   const admin = new ClusterAdminApi({ ...api, groupsAt, status: () => raft.ask.status() }).methods
   const adminCalls: Part['methods'] = {
     ...admin,
-    status: () => securing.addTo(threads.addTo(admin.status())),
+    status: () => securing.addTo(threads.addTo(admin.status())).then((status) => withFeatures(status, core)),
     // If a node removes itself, being refused by the other nodes shows that the removal has succeeded.
     remove: (id) =>
       id === node ? Promise.race([admin.remove(id), membership.excluded.catch(() => null)]) : admin.remove(id),

@@ -4,7 +4,6 @@ import { Metadata } from '#cluster/controller/metadata.js'
 import { leaseKey, type NodeEntry, nodeKey } from '#cluster/metadata/catalog.js'
 import { LEASES_KEPT } from '#cluster/metadata/pruning.js'
 import type { Change } from '#cluster/metadata/registers.js'
-import { refusalOf } from '#cluster/node/membership/node-admission.js'
 import { replayWals } from '#cluster/replication/storage/replica-storage.js'
 import { NO_RIGHTS } from '#cluster/security/rights.js'
 import { isClusterHealthy } from '../world/checks.js'
@@ -96,9 +95,8 @@ test('trimmed leases are pruned no sooner than a week after an upgrade, and an e
   expect(await ask('GET trips')).toBe('OK 28')
   expect(await ask('FETCH trips 5 0')).toMatch(/^ERR .*are trimmed/)
   for (const node of world.nodes) expect(JSON.parse(identityOf(node)).excluded).toMatch(/run the newer release/)
-  const earlier = { version: 5, node: 4, generation: 1, disk: 'a', cluster: '' }
-  const catalog = { isPruned: true, isRemoved: () => false } as never
-  expect(refusalOf(earlier, JSON.parse(identityOf(first)), catalog)?.reason).toMatch(/upgrade it/)
+  const earlier = { version: 5, node: 4, generation: 1, disk: 'a', cluster: '', wantsRoutes: true }
+  expect(first.node!.parts.membership.check(earlier)?.reason).toMatch(/\(pruning\); upgrade it/)
 })
 
 test("deleted topics' names are pruned, and stale requests do not reach a new topic with the same name", async () => {

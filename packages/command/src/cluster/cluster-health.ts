@@ -51,11 +51,15 @@ function stoppedWithout({ nodes, topics }: ClusterStatus, answering: readonly nu
   return hasMajority ? partitions : ['the metadata', ...partitions]
 }
 
+export const refusalText = (node: number, missingFeatures: readonly string[]): string =>
+  `node ${node} is refused until it is upgraded, because its release lacks features in use (${missingFeatures.join(', ')})`
+
 function nodeProblems({ nodes, topics }: ClusterStatus): string[] {
   // A node that has just started does not know the membership yet.
   if (nodes.length === 0) return ['no node is known yet']
   const partitions = topics.flatMap(({ partitions }) => partitions)
-  return nodes.flatMap(({ id, state }) => {
+  return nodes.flatMap(({ id, state, missingFeatures }) => {
+    if (missingFeatures !== undefined) return [refusalText(id, missingFeatures)]
     if (state === 'up') return []
     if (state !== 'draining') return [`node ${id} is ${state}`]
     const kept = partitions.filter(({ copies }) => copies.includes(id)).length

@@ -11,7 +11,7 @@ import { count } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { renderTable } from '../output/table.js'
 import { ALIVE_S, type ClusterOptions, clusterOption, isFinal, nodeAt, PATIENCE_MS } from '../text-protocol/ask.js'
-import { type ClusterHealth, exitCodeOfHealth, healthOf } from './cluster-health.js'
+import { type ClusterHealth, exitCodeOfHealth, healthOf, refusalText } from './cluster-health.js'
 import { securityLines } from './security-text.js'
 
 type Width = Pick<Output, 'colours' | 'columns'>
@@ -114,7 +114,7 @@ function someOf(texts: readonly string[]): string {
 }
 
 function textOf(health: ClusterHealth, output: Width): string {
-  const { hasMajority, nodes, topics } = health
+  const { hasMajority, nodes, topics, features = [] } = health
   const hasZones = nodes.some(({ zone }) => zone !== undefined)
   const nodeRows = nodes.map(({ id, address, state, isLeader, neededFor, zone = '' }) => {
     const mayStop = neededFor.length === 0 ? 'yes' : `no: ${someOf(neededFor)} would stop accepting writes`
@@ -144,7 +144,9 @@ function textOf(health: ClusterHealth, output: Width): string {
     tables.push(renderTable(head, partitionRows, output, 2))
   }
   if (!hasMajority) tables.unshift('no majority: nothing can be stored or changed until more nodes answer\n')
-  return [...tables, ...securityLines(health, Date.now(), output)].join('\n')
+  if (features.length > 0) tables.push(`features in use: ${features.join(', ')}`)
+  const refusals = nodes.flatMap(({ id, missingFeatures }) => (missingFeatures ? refusalText(id, missingFeatures) : []))
+  return [...tables, ...refusals, ...securityLines(health, Date.now(), output)].join('\n')
 }
 
 /** The lag of each follower, including nodes that are about to become replicas. */

@@ -10,7 +10,7 @@ const security = foundIn('kafka/security', 'Kafka on a node: ')
 export const KAFKA_NODE_RULES = [
   listener('of an earlier version', 'nothing is served until all nodes are upgraded', [
     'node/kafka/listener',
-    '.every(({ canServeKafka }) => «canServeKafka»)',
+    'this.#isServing = «older === undefined»',
     'true',
   ]),
   partitions('checks Kafka sequences and epochs', "a batch is refused if the producer's first batch is missing", [

@@ -16,6 +16,7 @@ import { Producer } from '../append/producer.js'
 import type { Scheduler } from '../schedule/scheduler.js'
 import { closedError } from '../shared/errors.js'
 import {
+  hasJobs,
   type PendingQuery,
   type PendingReply,
   SCHEDULE_REMEDY,
@@ -39,6 +40,7 @@ export class HostSchedule {
   #scheduler: Promise<Scheduler> | undefined
   #isDelivering = true
   #isClosed = false
+  #hasRecordedJobs = false
   readonly #warn = warner('WALRUS_SCHEDULE_FAILED')
 
   constructor(options: HostServices) {
@@ -48,7 +50,12 @@ export class HostSchedule {
   }
 
   async handle(request: ScheduleRequest): Promise<ScheduleReply> {
-    const reply = await (await this.#start()).handle(request)
+    const scheduler = await this.#start()
+    if (!this.#hasRecordedJobs && hasJobs(request)) {
+      await this.#options.open(SCHEDULE_TOPIC, { ...SCHEDULE_TOPIC_REQUEST, features: ['jobs'] })
+      this.#hasRecordedJobs = true
+    }
+    const reply = await scheduler.handle(request)
     try {
       if ((await targetConfig(this.#options, request))?.durability === 'store')
         await this.#options.client.control.stored!(false, SCHEDULE_TOPIC)

@@ -69,6 +69,7 @@ export function openingCalls(fs: FileSystem, directory: string): OpeningCalls {
       requireKnownPartitions(fs, directory, hasStore)
     },
     prepare(opened) {
+      topics.requireKnownFeatures()
       dropStage(fs, directory)
       topics.finishDeletions()
       // If a partition's replay fails, it keeps its WAL ticket, and the replay is retried when the partition is opened.

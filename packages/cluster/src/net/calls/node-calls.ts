@@ -258,6 +258,8 @@ export interface ClusterStatus {
   hasMajority: boolean
   /** Omitted by earlier versions. */
   security?: ClusterMode
+  /** The features in use, which every node must support. Omitted by earlier versions. */
+  features?: string[]
   nodes: {
     id: number
     address: string
@@ -265,6 +267,8 @@ export interface ClusterStatus {
     isLeader: boolean
     isVoter: boolean
     zone?: string
+    /** Set if the node is refused, to the features in use that its last release lacked. */
+    missingFeatures?: string[]
     /** Omitted if the node does not answer, or runs an earlier version. */
     threads?: ThreadStatus[]
     /** Omitted in the same cases as `threads`. */

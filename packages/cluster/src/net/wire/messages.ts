@@ -39,7 +39,9 @@ export interface Hello extends Versions {
   start?: string
   /** The stamp on the node's disk when it started. See `node/membership/disk-stamp.ts`. */
   stamp?: number
-  /** The sender can read pruned metadata. */
+  /** The features that the sending node's release supports. Releases before 0.6.0 omit this. */
+  features?: readonly string[]
+  /** The sender can read pruned metadata. 0.5.0 reads this instead of `features`. */
   canPrune?: boolean
   /** The member that the sender expects at the address that it has dialled. */
   callee?: number

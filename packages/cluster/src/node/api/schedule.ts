@@ -17,7 +17,6 @@ import {
   producerIdOf,
   type Remote,
   SCHEDULE_TOPIC,
-  SCHEDULE_TOPIC_REQUEST,
   systemErrorCode,
   type TopicConfig,
   type WalrusError,
@@ -30,6 +29,7 @@ import type { NodeCalls } from '../../net/calls/node-calls.js'
 import { namelessProducer } from '../../replication/producer-ids.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import { batchOf } from '../../replication/values.js'
+import { useFeature } from '../features.js'
 import type { Needs, Part } from '../part.js'
 import { topicDeleted } from '../topics.js'
 import { refusal } from './appends.js'
@@ -79,16 +79,9 @@ export class ScheduleApi implements Part {
   }
 
   async #schedule(request: ScheduleRequest): Promise<ScheduleReply> {
-    const { catalog, topics, majority } = this.#options
     if (isOwnTopic(request.topic) || (await this.#configOf(request)) === undefined)
       throw topicDeleted(partitionKey(request.topic, 0))
-    const isNew = !catalog.topics.has(SCHEDULE_TOPIC)
-    // If an older node became the partition's leader, it would not deliver the records.
-    if (isNew) await topics.refresh(majority.signal)
-    if (hasJobs(request)) await topics.requireUpgraded('canScheduleJobs', 'ids and recurring records', majority.signal)
-    else if (isNew || request.items.length > 0)
-      await topics.requireUpgraded('canSchedule', 'scheduled records', majority.signal)
-    if (isNew) await topics.open(SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST, majority.signal)
+    await useFeature(this.#options, hasJobs(request) ? 'jobs' : 'scheduling')
     return this.#leaderOf(PARTITION)[hasJobs(request) ? 'scheduleJobsHere' : 'scheduleHere'](request)
   }
 

@@ -6,9 +6,11 @@ import { type StartedHandlers, startHandlers } from '@walrus-log/kafka/internal/
 import { KafkaServer } from '@walrus-log/kafka/internal/server/server.js'
 import type { Handlers } from '@walrus-log/kafka/internal/wire/index.js'
 import type { NodeEntry } from '../../metadata/catalog.js'
+import { featureRefusal } from '../../metadata/features.js'
 import { Admission, type AdmissionReport, type Incoming } from '../../net/access/admission.js'
 import { type OpenPort, openPort } from '../../net/open-port.js'
 import type { Address } from '../../net/wire/messages.js'
+import { useFeature } from '../features.js'
 import type { NodeEvent } from '../options.js'
 import { CURSORS_PARTITION } from '../topics.js'
 import { securityOf } from './access.js'
@@ -130,10 +132,11 @@ export class KafkaListener {
     const { id, generation, catalog } = this.#node
     const { nodes } = catalog
     if (!keys.some((key) => key.startsWith('node/')) || nodes.get(id)?.generation !== generation) return
-    this.#isServing = [...nodes.values()].every(({ canServeKafka }) => canServeKafka)
+    const older = featureRefusal(catalog, 'kafka')
+    this.#isServing = older === undefined
     if (!this.#isServing) for (const socket of this.#sockets) socket.destroy()
     this.#releaseEarly((tcp) => this.#accept(tcp))
-    const warning = warningAbout(nodes)
+    const warning = older ?? portWarning(nodes)
     if (warning === this.#warning) return
     this.#warning = warning
     const message = warning ?? "all nodes serve Kafka's clients"
@@ -169,12 +172,13 @@ export class KafkaListener {
 }
 
 /** Kafka's group coordinator runs with the native one, on the cursor partition's leader. A term is the lifetime of one `GroupCoordinator`. */
-function groupStoreOf({ id, catalog, topics, groups, links }: KafkaNode): GroupStore {
+function groupStoreOf(node: KafkaNode): GroupStore {
+  const { id, catalog, groups, links } = node
   const leader = (): number | undefined => catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder
   // Without a quorum there is no coordinator, and the client retries.
   const none = (): undefined => undefined
   return {
-    locate: () => topics.ensureCursors().then(leader, none),
+    locate: () => useFeature(node, 'kafka').then(leader, none),
     term: async () => (leader() === id ? groups.kafkaGroups().catch(none) : undefined),
     stage: (...args) => {
       const coordinator = leader() ?? id
@@ -184,12 +188,8 @@ function groupStoreOf({ id, catalog, topics, groups, links }: KafkaNode): GroupS
   }
 }
 
-function warningAbout(nodes: ReadonlyMap<number, NodeEntry>): string | undefined {
-  const idsWithout = (field: keyof NodeEntry): string =>
-    [...nodes].flatMap(([id, entry]) => (entry[field] ? [] : id)).join(' and ')
-  const [older, portless] = [idsWithout('canServeKafka'), idsWithout('kafka')]
-  if (older !== '')
-    return `Kafka's clients are refused while older versions of walrus are in the cluster; upgrade or remove node ${older}`
+function portWarning(nodes: ReadonlyMap<number, NodeEntry>): string | undefined {
+  const portless = [...nodes].flatMap(([id, { kafka }]) => (kafka ? [] : id)).join(' and ')
   if (portless === '') return undefined
   return `Kafka's clients cannot use the partitions and groups that a node without a Kafka port leads; restart node ${portless} with --kafka-port`
 }

@@ -1,5 +1,14 @@
 import path from 'node:path'
-import { type FileSystem, publishFile, readWholeFile, TopicStore, WalrusError } from '@walrus-log/core'
+import {
+  FEATURES_OF_0_4,
+  FEATURES_OF_0_5,
+  type FileSystem,
+  missingFeatures,
+  publishFile,
+  readWholeFile,
+  TopicStore,
+  WalrusError,
+} from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
 import type { SecurityNote } from '../../metadata/catalog.js'
 import type { Places } from '../../net/wire/messages.js'
@@ -28,8 +37,8 @@ export interface Identity {
   store?: StoreNote | undefined
   /** See `disk-stamp.ts`. Omitted if the node has never registered, or last ran an earlier release. */
   stamp?: number
-  /** See `PrunedEntry.isFinal`. */
-  isPruned?: boolean
+  /** The features that the cluster was last known to use. */
+  features?: readonly string[]
   /** The node founded a cluster, but a node of another cluster then addressed it as a member. Its real disk may not be mounted. */
   isContested?: boolean
 }
@@ -46,9 +55,25 @@ export interface StoreNote {
 /** Stored as `excluded` while a store is active. An earlier release prints it and exits, instead of treating the store's records as lost. */
 const NO_ROLLBACK =
   "this node's cluster keeps records in an object store, which this release cannot read; run the newer release again"
-/** Like `NO_ROLLBACK`, for `isPruned`. */
-const NO_ROLLBACK_PRUNED =
+/** Like `NO_ROLLBACK`, for all features of 0.5.0. This exact text is the only one that stops 0.4.0 and does not stop 0.5.0. */
+const NO_ROLLBACK_TO_0_4 =
   "this node's cluster has pruned its metadata, which this release cannot read; run the newer release again"
+/** Like `NO_ROLLBACK`, for later features. Releases from 0.6.0 on ignore this text, and check `features`. */
+const NO_ROLLBACK_TO_0_5 = "this node's cluster uses features that this release lacks; run the newer release again"
+
+function rollbackNote({ features = [], store }: Identity): string {
+  if (missingFeatures(features, FEATURES_OF_0_5).length > 0) return NO_ROLLBACK_TO_0_5
+  if (missingFeatures(features, FEATURES_OF_0_4).length > 0) return NO_ROLLBACK_TO_0_4
+  return store?.isActive ? NO_ROLLBACK : ''
+}
+
+/** Returns a fatal error if this release lacks any of the features that the node's cluster uses. */
+export function featureError(used: Iterable<string>): WalrusError | undefined {
+  const missing = missingFeatures(used)
+  if (missing.length === 0) return undefined
+  const message = `this node's cluster uses features that this release lacks (${missing.join(', ')}); run the newer release again`
+  return new WalrusError('FORMAT_VERSION', message)
+}
 
 /** Reads the node's identity and durably increments its generation, so that messages from earlier incarnations are recognized as stale. */
 export function beginIncarnation(machine: Machine, directory: string, node: number, hasSecret: boolean): Identity {
@@ -59,6 +84,8 @@ export function beginIncarnation(machine: Machine, directory: string, node: numb
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'nodeId' })
   }
   if (identity.excluded !== '') throw new WalrusError('INVALID_ARGUMENT', identity.excluded, { field: 'dataDir' })
+  const error = featureError(identity.features ?? [])
+  if (error !== undefined) throw error
   if (!hasSecret) refuseIfSecure(identity, directory)
   const next = { ...identity, generation: identity.generation + 1 }
   writeIdentity(fs, directory, next)
@@ -86,8 +113,7 @@ function newIdentity({ fs, randomBytes }: Machine, directory: string, node: numb
 }
 
 export function writeIdentity(fs: FileSystem, directory: string, identity: Identity): void {
-  const excluded =
-    identity.excluded || (identity.isPruned ? NO_ROLLBACK_PRUNED : identity.store?.isActive ? NO_ROLLBACK : '')
+  const excluded = identity.excluded || rollbackNote(identity)
   publishFile(fs, directory, IDENTITY_FILE, Buffer.from(`${JSON.stringify({ ...identity, excluded })}\n`))
 }
 
@@ -107,9 +133,11 @@ export function readIdentity(fs: FileSystem, directory: string): Identity | unde
       security,
       store,
       stamp,
+      // 0.5.0 records only this feature.
       isPruned,
+      features = isPruned === true ? ['pruning'] : undefined,
       isContested,
-    } = JSON.parse(text) as Identity
+    } = JSON.parse(text) as Identity & { isPruned?: boolean }
     if (Number.isSafeInteger(node) && Number.isSafeInteger(generation) && typeof disk === 'string') {
       const identity = {
         node,
@@ -118,10 +146,10 @@ export function readIdentity(fs: FileSystem, directory: string): Identity | unde
         isFounder: isFounder === true,
         generation,
         places,
-        excluded: [NO_ROLLBACK, NO_ROLLBACK_PRUNED].includes(excluded) ? '' : excluded,
+        excluded: [NO_ROLLBACK, NO_ROLLBACK_TO_0_4, NO_ROLLBACK_TO_0_5].includes(excluded) ? '' : excluded,
         ...(store && { store }),
         ...(Number.isSafeInteger(stamp) && { stamp: stamp! }),
-        ...(isPruned === true && { isPruned }),
+        ...(Array.isArray(features) && { features }),
         ...(isContested === true && { isContested }),
       }
       if (security === undefined) return identity

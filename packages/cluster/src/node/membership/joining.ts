@@ -2,6 +2,7 @@ import { isError, isWalrusError, WalrusError } from '@walrus-log/core'
 import { type Machine, pause } from '../../machine.js'
 import { type NodeEntry, nodeKey, STORE_KEY } from '../../metadata/catalog.js'
 import { STARTS_KEY } from '../../metadata/cluster-starts.js'
+import { OWN_FEATURES } from '../../metadata/features.js'
 import { isLoopback, isWildcard, nameOf } from '../../net/addresses.js'
 import type { Joined } from '../../net/calls/node-calls.js'
 import { type Links, reasonOf } from '../../net/links.js'
@@ -210,20 +211,14 @@ export async function register(node: RegisterOptions, listener: Address, kafka: 
   const reachable = { host: isWildcard(listener.host) ? own.host : listener.host, port: listener.port }
   const { host: clientHost, port: clientPort } = options.clientAdvertise ?? reachable
   const entry: NodeEntry = { ...own, clientHost, clientPort, disk, generation, isLeaving: false, isDraining: false }
+  Object.assign(entry, OWN_FEATURES)
   entry.canBalance = true
-  entry.canSchedule = true
-  entry.canAddPartitions = true
   if (options.zone !== undefined) entry.zone = options.zone
   if (store !== undefined) entry.store = store.id
-  entry.canDeleteGroups = true
-  entry.canServeKafka = true
   entry.canRaiseEpochs = true
-  entry.canPauseGroups = true
-  entry.canTransact = true
-  entry.canScheduleJobs = true
   if (kafka !== undefined) entry.kafka = options.kafkaAdvertise ?? { host: clientHost, port: kafka.port }
   await security.refresh()
-  if (membership.storeError !== undefined) throw membership.storeError
+  if (membership.mismatch !== undefined) throw membership.mismatch
   if (membership.isExcluded()) return membership.excluded
   replicas.open()
   const raised = stamp.raiseOnDisk()
@@ -231,7 +226,7 @@ export async function register(node: RegisterOptions, listener: Address, kafka: 
   entry.start = membership.hello().start!
   for (let isDone = false; !isDone; ) {
     await metadata.refresh()
-    if (membership.storeError !== undefined) throw membership.storeError
+    if (membership.mismatch !== undefined) throw membership.mismatch
     // Two nodes may have joined with the same id at the same time.
     if (membership.isExcluded()) return
     const before = catalog.nodes.get(options.nodeId)

@@ -10,6 +10,7 @@ type Options = Needs<'membership' | 'links' | 'tasks' | 'raft' | 'metadata' | 'c
 /** `isWell` returns whether the node's threads are responsive. */
 export function members(options: Options, isWell: () => boolean): Part {
   const { membership, links, tasks, raft, catalog, voters, peers } = options
+  let featuresChecked = ''
   return {
     methods: {
       join: (joining) => admitNode(joining, options),
@@ -19,8 +20,10 @@ export function members(options: Options, isWell: () => boolean): Part {
       },
     },
     changed(keys) {
-      if (!keys.includes(STORE_KEY)) return
-      const error = membership.storeError
+      const features = [...catalog.features].join()
+      if (!keys.includes(STORE_KEY) && features === featuresChecked) return
+      featuresChecked = features
+      const error = membership.mismatch
       if (error !== undefined) membership.end(error)
       else links.recheck()
     },
@@ -37,7 +40,7 @@ export function members(options: Options, isWell: () => boolean): Part {
       // A node that cannot follow the metadata would miss lease changes, so other nodes must take over its leases.
       peers.isWell = isWell() && raft.obstacle === undefined
       peers.beat()
-      if (phase === 'serving' && peers.isWell) tasks.run('writing node.json', () => membership.notePruned())
+      if (phase === 'serving' && peers.isWell) tasks.run('writing node.json', () => membership.noteFeatures())
     },
   }
 }

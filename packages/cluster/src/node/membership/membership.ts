@@ -1,12 +1,13 @@
 // This node's identity, which peers it accepts, and whether it is still a member of its cluster.
 
-import { WalrusError } from '@walrus-log/core'
+import { isDeepEqual, KNOWN_FEATURES, missingFeatures, WalrusError } from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
 import type { Catalog } from '../../metadata/catalog.js'
+import { featuresOfGreeting } from '../../metadata/features.js'
 import { nameOf } from '../../net/addresses.js'
 import { type Address, type Hello, type Refusal, VERSIONS } from '../../net/wire/messages.js'
 import { type FilledNodeOptions, hasSecret } from '../options.js'
-import { beginIncarnation, type Identity, writeIdentity } from './identity.js'
+import { beginIncarnation, featureError, type Identity, writeIdentity } from './identity.js'
 import { OLDER_COPY, OTHER_CLUSTER, refusalOf, storeMismatch, storeNeeded } from './node-admission.js'
 
 /** The part of the failure detector that is needed to handle a second process with a member's id. */
@@ -31,7 +32,9 @@ export class NodeMembership {
   readonly #admitted = new Map<number, Pick<Hello, 'generation' | 'start'>>()
   /** True if the directory is an older copy. It may be part of a backup, so nothing more is written to `node.json`. */
   #isOlderCopy = false
-  #isPrunedOnDisk = false
+  #featuresOnDisk: readonly string[]
+  /** The nodes whose last greeting was refused, with the features in use that they lack. */
+  readonly outdated = new Map<number, string[]>()
   /** True if the directory is empty, but an existing cluster already has a node with this id. */
   isKnownElsewhere = false
   /** The last refusal from another node. Nodes keep redialling, so repeats are not reported. */
@@ -48,6 +51,7 @@ export class NodeMembership {
     this.directory = directory
     this.#options = options
     this.#identity = beginIncarnation(machine, directory, options.nodeId, hasSecret(options))
+    this.#featuresOnDisk = this.#identity.features ?? []
     this.excluded.catch(() => {})
     const { store, stamp } = this.#identity
     this.#began = { start: machine.randomBytes(8).toString('hex'), ...(stamp !== undefined && { stamp }) }
@@ -76,10 +80,12 @@ export class NodeMembership {
     this.#identity = { ...this.#identity, ...change }
   }
 
-  /** A fatal error if the metadata names a store that this node was not started with. */
-  get storeError(): WalrusError | undefined {
-    const mismatch = this.catalog && storeMismatch(this.hello(), this.#identity, this.catalog)
-    return mismatch === undefined ? undefined : new WalrusError('INVALID_ARGUMENT', mismatch, { field: 'store' })
+  /** A fatal error if the metadata names a store that this node was not started with, or a feature that its release lacks. */
+  get mismatch(): WalrusError | undefined {
+    if (this.catalog === undefined) return undefined
+    const ofStore = storeMismatch(this.hello(), this.#identity, this.catalog)
+    if (ofStore === undefined) return featureError(this.catalog.features)
+    return new WalrusError('INVALID_ARGUMENT', ofStore, { field: 'store' })
   }
 
   hello(): Hello {
@@ -90,6 +96,7 @@ export class NodeMembership {
       generation,
       disk,
       cluster,
+      features: KNOWN_FEATURES,
       canPrune: true,
       ...this.#began,
       ...(this.at && { at: this.at }),
@@ -110,11 +117,26 @@ export class NodeMembership {
     // Do not contest while plain links are allowed, because a forged greeting could then stop this node.
     const isMistaken = hello.callee === node && cluster !== '' && hello.cluster !== cluster && !this.#options.allowPlain
     if (isMistaken && hello.at !== undefined) this.contest(hello.at)
-    const refusal = refusalOf(hello, this.#identity, this.catalog) ?? this.#besideOriginal(hello)
+    const refusal =
+      refusalOf(hello, this.#identity, this.catalog) ?? this.#checkFeatures(hello) ?? this.#besideOriginal(hello)
     const { generation, start } = hello
     if (refusal === undefined && generation > (this.#admitted.get(hello.node)?.generation ?? 0))
       this.#admitted.set(hello.node, { generation, ...(start !== undefined && { start }) })
     return refusal
+  }
+
+  /** Refuses a node whose release lacks a feature in use. `node.json` names those features until the metadata has been replayed. */
+  #checkFeatures(hello: Hello): Refusal | undefined {
+    const { node } = hello
+    // CLI commands identify themselves as node 0.
+    if (node === 0) return undefined
+    const used = new Set([...(this.#identity.features ?? []), ...(this.catalog?.features ?? [])])
+    const missing = missingFeatures(used, featuresOfGreeting(hello)).sort()
+    this.outdated.delete(node)
+    if (missing.length === 0) return undefined
+    if (this.catalog?.nodes.has(node)) this.outdated.set(node, missing)
+    const reason = `this cluster uses features that the release of node ${node} lacks (${missing.join(', ')}); upgrade it`
+    return { reason, isFinal: false }
   }
 
   /** Whether another node has greeted this one as its currently registered incarnation. */
@@ -151,11 +173,12 @@ export class NodeMembership {
     }
   }
 
-  /** Records that an earlier release must not start in this directory. Call with each heartbeat. */
-  notePruned(): void {
-    if (this.#isPrunedOnDisk || this.catalog?.isPruned !== true) return
-    this.remember({ isPruned: true })
-    this.#isPrunedOnDisk = true
+  /** Records the features in use, so that a release without them does not start in this directory. The catalog must have caught up. */
+  noteFeatures(): void {
+    const features = [...this.catalog!.features].sort()
+    if (isDeepEqual(features, this.#featuresOnDisk)) return
+    this.remember({ features })
+    this.#featuresOnDisk = features
   }
 
   /** Handles a refusal from another node, or one that this node has derived from the metadata. */

@@ -21,8 +21,6 @@ export function refusalOf(hello: Hello, own: Identity, catalog: Catalog | undefi
   // Skip this check for a joining node, which learns of a mismatch from the answer to `join`.
   const mismatch = cluster === '' ? undefined : storeMismatch(hello, own, catalog)
   if (mismatch !== undefined) return forNow(mismatch)
-  if (catalog.isPruned && hello.canPrune !== true)
-    return forNow(`this cluster has pruned its metadata, which the release of node ${node} cannot read; upgrade it`)
   const known = catalog.nodes.get(node)
   if (known === undefined) return undefined
   if (known.disk !== disk) return forEver(otherDisk(node))

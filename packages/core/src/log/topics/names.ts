@@ -25,7 +25,7 @@ const SIBLING_FILES = ['LOCK', 'watermarks', 'stats.json', 'log.id', 'node.json'
 ])
 /** `raft` is the folder of a node's metadata. */
 const RESERVED = new Set([...SIBLING_FILES, 'raft'].map((name) => name.toLowerCase()))
-const INTERNAL_TOPICS = ['__cursors', '__walrus_scheduled', '__walrus_staged']
+export const INTERNAL_TOPICS = ['__cursors', '__walrus_scheduled', '__walrus_staged']
 
 /** Whether the log keeps its own state in this topic. Such topics are hidden from applications. */
 export const isInternalTopic = (name: string): boolean => INTERNAL_TOPICS.includes(name)

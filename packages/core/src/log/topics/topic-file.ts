@@ -2,6 +2,7 @@ import { checksumSmall } from '../../format/crc32.js'
 import { hex } from '../../format/index-file.js'
 import { FORMAT_VERSION } from '../../format/layout.js'
 import { Region } from '../../format/region.js'
+import { FEATURES_OF_0_5, missingFeatures } from './features.js'
 
 export const CONFIG_FILE = 'topic.json'
 
@@ -11,9 +12,14 @@ export const SETTINGS_BYTES_MAX = 64 * 1024
 /** `unchecked` means that the file was written by a version without checksums. */
 export type SettingsCheck = 'sound' | 'unchecked' | 'damaged'
 
-/** The settings file's version. `durability: 'store'` raises it, so that older releases report an unknown version rather than corruption. */
-export const settingsVersion = (config: object): number =>
-  'durability' in config && config.durability === 'store' ? FORMAT_VERSION + 1 : FORMAT_VERSION
+/**
+ * The settings file's version. `durability: 'store'` raises it, so that older releases report an unknown version rather than corruption.
+ * So does a feature that 0.5.0 lacks, because that release ignores `features`.
+ */
+export function settingsVersion({ durability, features }: { durability?: unknown; features?: unknown }): number {
+  if (Array.isArray(features) && missingFeatures(features, FEATURES_OF_0_5).length > 0) return FORMAT_VERSION + 2
+  return durability === 'store' ? FORMAT_VERSION + 1 : FORMAT_VERSION
+}
 
 /** Encodes a topic's settings as human-readable JSON with an embedded checksum. */
 export function encodeSettings(config: object): Uint8Array {

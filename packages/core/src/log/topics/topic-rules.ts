@@ -9,7 +9,8 @@ import { changedTopicConfig, type TopicConfig, type TopicOwner, type TopicReques
 // Validates topic requests, on a single host and in a cluster. `TopicStore` does not apply these rules, because it also stores settings
 // that a cluster has already committed, possibly under an earlier version.
 
-const SETTINGS: Record<keyof TopicRequest, true> = {
+/** Only the log itself records features. */
+const SETTINGS: Record<Exclude<keyof TopicRequest, 'features'>, true> = {
   partitions: true,
   codec: true,
   durability: true,

@@ -1,5 +1,5 @@
 import path from 'node:path'
-import { isDiskFull, WalrusError } from '../../errors.js'
+import { isDiskFull, systemErrorCode, WalrusError } from '../../errors.js'
 import { FORMAT_VERSION } from '../../format/layout.js'
 import {
   COPIES_MAX,
@@ -14,8 +14,9 @@ import { shown } from '../../shown.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { publishFile, readWholeFile } from '../../storage/publish-file.js'
 import { type CleanupConfig, invalidCleanupField } from './cleanup-config.js'
+import { missingFeatures } from './features.js'
 import { forgetPartitions } from './known-partitions.js'
-import { checkName, isName, isNodeFileName, topicNameError } from './names.js'
+import { checkName, INTERNAL_TOPICS, isName, isNodeFileName, topicNameError } from './names.js'
 import { deletionMark, STORE_NOTE } from './store-note.js'
 import {
   CONFIG_FILE,
@@ -68,6 +69,12 @@ export interface TopicConfig extends CleanupConfig {
   owner?: TopicOwner | null
   /** The topic configs set by Kafka clients, under Kafka's names. If a config has a native equivalent, the native setting takes precedence. */
   kafka?: Record<string, string>
+  /**
+   * The features in use whose data an internal topic holds. A request adds to them.
+   *
+   * @internal
+   */
+  features?: readonly string[]
   /** When the topic was created, in milliseconds since 1970. */
   createdMs: number
 }
@@ -112,6 +119,17 @@ export class TopicStore {
   /** Throws `UNKNOWN_TOPIC` if the topic does not exist. */
   get(name: string): TopicConfig {
     return this.#read(name, false)
+  }
+
+  /** Throws `FORMAT_VERSION` if the log uses a feature that this release lacks. Other errors are left to the code that opens the topic. */
+  requireKnownFeatures(): void {
+    for (const name of INTERNAL_TOPICS) {
+      try {
+        if (this.has(name)) this.get(name)
+      } catch (error) {
+        if (systemErrorCode(error) === 'FORMAT_VERSION') throw error
+      }
+    }
   }
 
   /**
@@ -272,7 +290,10 @@ function parseConfig(file: string, bytes: Uint8Array, isAccepted: boolean): Topi
     )
   }
   if (invalidField(config) !== undefined || (!isAccepted && checkSettings(bytes) === 'damaged')) throw corrupt()
-  return config as TopicConfig
+  const missing = missingFeatures(config.features ?? [])
+  if (missing.length === 0) return config as TopicConfig
+  const message = `the log in ${path.dirname(path.dirname(file))} uses features that this release lacks (${missing.join(', ')}); open it with the release that wrote it`
+  throw new WalrusError('FORMAT_VERSION', message, { file })
 }
 
 const CODECS: readonly unknown[] = ['bytes', 'utf8', 'json', 'msgpack'] satisfies Codec[]
@@ -288,6 +309,8 @@ function invalidField(config: Partial<TopicConfig>): keyof TopicConfig | undefin
   if (!isWithin(segmentEntries, 1, Number.MAX_SAFE_INTEGER)) return 'segmentEntries'
   if (config.copies !== undefined && !isWithin(config.copies, 1, COPIES_MAX)) return 'copies'
   if (config.kafka !== undefined && !isKafkaSettings(config.kafka)) return 'kafka'
+  const { features = [] } = config
+  if (!Array.isArray(features) || !features.every(isName)) return 'features'
   return invalidCleanupField(config)
 }
 
@@ -362,6 +385,7 @@ function mergedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicC
     )
   }
   const config = { ...existing, ...given }
+  if (given.features !== undefined) config.features = [...new Set([...(existing.features ?? []), ...given.features])]
   checkConfig(config)
   return config
 }
