@@ -33,12 +33,12 @@ export const DENIAL_RULES = [
   ]),
   denial('a forbidden append', 'a denied batch is not resent', [
     'log/forward/forwarded-lane',
-    '«isDenial(error) && batch === this.#sent[0]»',
+    '«isFinalRefusal(error) && batch === this.#sent[0]»',
     'false',
   ]),
   denial('append has an unknown', 'a batch that was already sent has an unknown outcome', [
     'client/append-batching',
-    '«isInDoubt && isDenial(other)»',
+    "«isInDoubt && systemErrorCode(other) !== 'UNKNOWN_TOPIC'»",
     'false',
   ]),
   denial('sent before', 'a trim that was already sent has an unknown outcome', [

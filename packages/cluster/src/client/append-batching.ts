@@ -6,7 +6,6 @@ import {
   CURSOR_TOPIC,
   decodeError,
   freeOwnBytes,
-  isDenial,
   systemErrorCode,
   type Timer,
 } from '@walrus-log/core'
@@ -223,11 +222,11 @@ export class AppendBatcher {
   /** Refreshes the leader before it rejects, because the rejection triggers a resend. Rejects with `UNKNOWN_TOPIC` if the topic was deleted. */
   async #rejectAfterLookup(partition: PartitionRef, error: unknown): Promise<never> {
     if (!isTransient(error)) throw error
-    // If this attempt may have stored the batch, leave any denial to the next attempt. A denial now would imply that nothing was stored.
+    // If this attempt may have stored the batch, leave any refusal to the next attempt. A refusal now would imply that nothing was stored.
     const isInDoubt = systemErrorCode(error) !== 'NOT_CONNECTED'
     throw await this.#leaders.refresh(partition).then(
       () => error,
-      (other) => (isTransient(other) || (isInDoubt && isDenial(other)) ? error : other),
+      (other) => (isTransient(other) || (isInDoubt && systemErrorCode(other) !== 'UNKNOWN_TOPIC') ? error : other),
     )
   }
 

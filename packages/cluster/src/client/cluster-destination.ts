@@ -414,8 +414,10 @@ export class ClusterDestination implements Destination {
         return await coordinator.transact(request)
       } catch (cause) {
         const code = systemErrorCode(cause)
-        if (isInDoubt && (code === 'RESOURCE_EXHAUSTED' || code === 'UNKNOWN_MESSAGE'))
-          throw refusedInDoubt(what, cause)
+        // An earlier release refuses packed batches without checking whether the transaction has committed.
+        const isTooOld =
+          code === 'UNKNOWN_MESSAGE' || (code === 'INVALID_ARGUMENT' && /\(0\.batches:/.test((cause as Error).message))
+        if (isInDoubt && (code === 'RESOURCE_EXHAUSTED' || isTooOld)) throw refusedInDoubt(what, cause)
         isInDoubt ||= code !== 'NOT_CONNECTED'
         throw cause
       }

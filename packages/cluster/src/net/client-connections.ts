@@ -18,6 +18,7 @@ import { GREETING_BYTES_MAX, type Incoming } from './access/admission.js'
 import { authenticateClient, mayKnowPartition, nameOfCaller } from './access/client-authentication.js'
 import { type AppendManyArguments, checkAppendMany, runAppendMany } from './calls/append-many.js'
 import type { Followed } from './calls/node-calls.js'
+import { unpackArguments } from './calls/packed-batches.js'
 import { errorForClient } from './client-errors.js'
 import { otherVersion, WRONG_KEY } from './links.js'
 import { isSameKey, RouteAnnouncer, type RouteOf } from './routes.js'
@@ -254,13 +255,19 @@ class BinaryConnection {
   }
 
   #call(id: number, name: string, args: readonly unknown[], frameBytes: number, unpackedBytes: number): void {
-    const waitingBytes = Math.max(unpackedBytes, name === 'read' ? READ_BYTES : CALL_BYTES)
+    let waitingBytes = Math.max(unpackedBytes, name === 'read' ? READ_BYTES : CALL_BYTES)
     const isAppend = name === 'appendAll' || name === 'append'
     if (isAppend) this.#appends?.set(id, [args[0]])
     if ((isAppend || name === 'read') && typeof args[0] === 'string') this.#announce(args[0])
     this.#count(waitingBytes)
-    const methods = { run: () => (name === 'probe' ? null : this.#options.answer(name, args, this.#caller)) }
-    answerCall(methods, ['call', id, 'run', []], (answer) => {
+    const run = (): unknown => {
+      const unpacked = unpackArguments(name, args, (bytes) => {
+        waitingBytes += bytes
+        this.#count(bytes)
+      })
+      return name === 'probe' ? null : this.#options.answer(name, unpacked, this.#caller)
+    }
+    answerCall({ run }, ['call', id, 'run', []], (answer) => {
       const batches = name === 'read' && answer[0] === 'answer' ? (answer[2] as Batches | null) : null
       this.#appends?.delete(id)
       if (batches !== null) requireFitting(batches)

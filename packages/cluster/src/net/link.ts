@@ -192,10 +192,13 @@ export class Link {
     this.#socket.end(encodeMessage({ refused: reason, isFinal, ...(code && { code }) } satisfies RefusalMessage))
   }
 
-  /** Returns whether the message was queued. It may still be lost. */
+  /** Returns whether the message was queued. It may still be lost. Throws as `writeMessage` does. */
   send(message: NodeMessage): boolean {
     if (!this.isReady || this.#socket.writableLength > this.#waitingBytesMax) return false
-    const bytes = (this.#version >= SHORT_VERSION ? writeCompact : writeMessage)(this.#socket, message)
+    const bytes =
+      this.#version >= SHORT_VERSION
+        ? writeCompact(this.#socket, message)
+        : writeMessage(this.#socket, message, undefined, true)
     this.sentBytes += bytes
     if (message.to === 'copy' || message.to === 'route') this.#writes.gather()
     else this.#writes.flush()

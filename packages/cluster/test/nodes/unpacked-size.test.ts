@@ -1,8 +1,10 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
+import { isDeepStrictEqual } from 'node:util'
 import { crc32 } from 'node:zlib'
-import { PARTITIONS_MAX } from '@walrus-log/core'
+import { NAME_LENGTH_MAX, PARTITIONS_MAX } from '@walrus-log/core'
 import { expect, test, vi } from 'vitest'
+import { LISTED_BATCHES_MAX, packArguments } from '#cluster/net/calls/packed-batches.js'
 import { ClientConnections } from '#cluster/net/client-connections.js'
 import { encodeMessage, MessageReader } from '#cluster/net/wire/binary-protocol.js'
 import { PROTOCOL_VERSION } from '#cluster/net/wire/messages.js'
@@ -95,4 +97,44 @@ test('pending calls are counted by their unpacked size', () => {
 
 test('the port for other nodes enforces the same unpacked size limit', () => {
   expect(() => new MessageReader().add(callWithRows(MIB))).toThrow(String(UNPACKED_BYTES_MAX))
+})
+
+const batchesOf = (count: number, name: string) =>
+  Array.from({ length: count }, (_, index) => ({
+    topic: name + (index % 3),
+    createdMs: 2 ** 40 + (index % 2),
+    partition: index % PARTITIONS_MAX,
+    records: Buffer.alloc(16, index),
+    recordCount: 1,
+    timestampFirst: index * 2 ** 32,
+    timestampMax: 8.64e15,
+  }))
+
+test('the longest list of batches that is not packed fits in a message', () => {
+  const batches = batchesOf(LISTED_BATCHES_MAX, 'x'.repeat(NAME_LENGTH_MAX - 1))
+  const args = packArguments('transact', [{ batches, cursors: Array(PARTITIONS_MAX).fill(Buffer.of(1)) }])
+  expect((args[0] as { batches: unknown }).batches).toBe(batches)
+  expect(sizeOf(args)).toBeLessThan(UNPACKED_BYTES_MAX - MIB)
+})
+
+test.each([
+  ['transact', (batches: unknown) => [{ name: 'n', batches }]],
+  ['kafkaStage', (batches: unknown) => [{ name: 'n' }, 0, batches, true]],
+])('more batches of %s are packed, and reach the handler unchanged', (name, argumentsOf) => {
+  const args = argumentsOf(batchesOf(LISTED_BATCHES_MAX + 1, 'topic'))
+  const { connections, answer, send } = connect()
+  send(encodeMessage({ to: 'answerer', call: ['call', 1, name, packArguments(name, args)] }))
+  expect(isDeepStrictEqual((answer.mock.lastCall as unknown[])[1], args)).toBe(true)
+  expect(connections.bytes).toBeGreaterThan(5 * MIB)
+})
+
+test.each([
+  ['a truncated header', [['t', 1]], Buffer.alloc(31)],
+  ['truncated records', [['t', 1]], Buffer.alloc(32).fill(1, 8, 9)],
+  ['an unknown topic', [], Buffer.alloc(32)],
+])('packed batches with %s are refused', (_what, topics, packed) => {
+  const { answer, received, send } = connect()
+  send(encodeMessage({ to: 'answerer', call: ['call', 1, 'transact', [{ batches: { topics, packed } }]] }))
+  expect(received[1]).toMatchObject({ answer: ['failure', 1, { code: 'INVALID_ARGUMENT' }] })
+  expect(answer).not.toHaveBeenCalled()
 })

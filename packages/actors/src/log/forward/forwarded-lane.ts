@@ -3,7 +3,6 @@ import {
   backoffMs,
   batchLength,
   batchRecordCount,
-  isDenial,
   type Region,
   stampBatch,
   systemErrorCode,
@@ -19,7 +18,7 @@ import { OWN_MEMORY, RECORD_FRAMING } from '../lanes/record-lane.js'
 import { lanePlace, type WriterLane } from '../lanes/writer-lane.js'
 import type { Destination, DistantPartition } from '../shared/destination.js'
 import type { Machine } from '../shared/machine.js'
-import type { SharedDenials } from '../shared/shared-denials.js'
+import { isFinalRefusal, type SharedDenials } from '../shared/shared-denials.js'
 
 /** The limit on bytes in flight per lane. Any more would only queue up at the node. */
 const BYTES_MAX = 4 * 1024 * 1024
@@ -58,7 +57,7 @@ export interface ForwardedLaneOptions {
 /**
  * One producer's lane to a remote partition. Batches are pipelined in order, and stay in the lane until they are acknowledged. After a
  * failure, all batches from the head of the lane are resent. All batches fail if none makes progress for the destination's `timeoutMs`, or
- * if the first one is denied.
+ * if the first one is denied or refused for good.
  *
  * Invariant: `#sent` holds the batches between the lane's head and `#ahead`; between calls, the first of them has no outcome. `#doubts[n]`
  * counts the attempts that may have stored the lane's nth batch.
@@ -133,7 +132,7 @@ export class ForwardedLane {
         if (sent === this.#sent) this.#settle(batch, offset)
       },
       (error) => {
-        if (systemErrorCode(error) === 'NOT_CONNECTED' || isDenial(error)) doubt.attempts--
+        if (systemErrorCode(error) === 'NOT_CONNECTED' || isFinalRefusal(error)) doubt.attempts--
         if (sent === this.#sent) this.#refused(batch, error)
       },
     )
@@ -147,7 +146,7 @@ export class ForwardedLane {
     else if (code === 'UNKNOWN_TOPIC') this.#settle(batch, encodeRefusal('deleted'))
     // All earlier batches are acknowledged, so the missing sequences were never sent.
     else if (code === 'OUT_OF_SEQUENCE' && batch.isFirst) this.#settle(batch, encodeRefusal('sequence'))
-    else if (isDenial(error) && batch === this.#sent[0]) this.#denied(error)
+    else if (isFinalRefusal(error) && batch === this.#sent[0]) this.#denied(error)
     else this.#sendAgain()
   }
 

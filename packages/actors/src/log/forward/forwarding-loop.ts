@@ -29,7 +29,14 @@ import type { LargeBatches } from '../lanes/large-batches.js'
 import { encodeRefusal } from '../lanes/outcome.js'
 import { finishMove, WriterLane } from '../lanes/writer-lane.js'
 import type { FillReply } from '../pool/tasks.js'
-import type { Attendance, Destination, DistantMember, FollowedEnds, PartitionEnds } from '../shared/destination.js'
+import type {
+  Attendance,
+  Destination,
+  DistantMember,
+  DistantPartition,
+  FollowedEnds,
+  PartitionEnds,
+} from '../shared/destination.js'
 import { deletedTopicError } from '../shared/errors.js'
 import type { TaskFailed } from '../shared/events.js'
 import type { Machine } from '../shared/machine.js'
@@ -145,8 +152,15 @@ export class ForwardingLoop {
     attend: (member) => this.#heartbeat(member),
     leave: (id) => this.#options.destination.leave(id),
     groups: (topic) => this.#options.destination.groups(topic),
-    schedule: (request) => this.#options.destination.schedule(request),
-    transact: (request) => this.#options.destination.transact(request),
+    schedule: (request) => {
+      // A node maps the keys of scheduled records, but this process checks their `partition`.
+      this.#checkGrowth({ topic: request.topic, createdMs: request.createdMs, partition: 0 })
+      return this.#options.destination.schedule(request)
+    },
+    transact: (request) => {
+      for (const batch of request.batches) this.#checkGrowth(batch)
+      return this.#options.destination.transact(request)
+    },
     scheduledCount: (topic, createdMs) => this.#options.destination.scheduledCount(topic, createdMs),
     scheduledRecords: (query) => this.#options.destination.scheduledRecords(query),
     histories: (topic) => this.#options.destination.histories(topic),
@@ -199,6 +213,7 @@ export class ForwardingLoop {
   #close(slot: number): void {
     const partition = this.#partitions.get(slot)
     if (partition !== undefined) this.#dropBatches(partition)
+    if (partition?.place.partition === 0) this.#growth.closed(partition.topic)
     this.#partitions.delete(slot)
     for (const lane of this.#lanes.values())
       if (lane.lane.slot === slot && lane.lane.isAlive) lane.refuseAll(encodeRefusal('deleted'))
@@ -232,6 +247,16 @@ export class ForwardingLoop {
     })
     this.#lanes.set(id, forwarded)
     this.#send(forwarded)
+  }
+
+  /** For writes that use no lane. Asks a partition that is being written, at most once a second for each topic. */
+  #checkGrowth({ topic, createdMs, partition }: DistantPartition): void {
+    const watched = this.#growth.find(topic, createdMs)
+    if (watched === undefined || !this.#growth.claimCheck(watched)) return
+    this.#options.destination.ends({ topic, createdMs, partition }).then(
+      ({ partitions }) => this.#growth.observe(watched, partitions),
+      () => {},
+    )
   }
 
   #send(lane: ForwardedLane): void {

@@ -34,6 +34,17 @@ export class GrowthWatch {
     return watched
   }
 
+  /** Undefined unless the topic is open. */
+  find(topic: string, createdMs: number): WatchedTopic | undefined {
+    const watched = this.#topics.get(topic)
+    return watched?.createdMs === createdMs ? watched : undefined
+  }
+
+  /** Call when the topic's partitions are closed. */
+  closed(topic: WatchedTopic): void {
+    if (this.#topics.get(topic.topic) === topic) this.#topics.delete(topic.topic)
+  }
+
   observe(topic: WatchedTopic, partitions = 0): void {
     topic.heardMs = this.#machine.nowMs()
     if (partitions <= topic.partitions) return

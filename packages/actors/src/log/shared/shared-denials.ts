@@ -2,12 +2,19 @@
 // The node's message explains which right is missing and how to grant it, so the message is stored in the arena, and the number points to
 // it.
 
-import { DENIAL_CODES, type Region, WalrusError } from '@walrus-log/core'
+import { align8, DENIAL_CODES, type Region, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { ARENA_CHUNK_BYTES } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 
-/** A message is stored as a length word followed by UTF-8. A denial's number is the position of the UTF-8 (or 0) plus the index of its code. */
-const WORD_BYTES = 4
+/** A node's refusal of a batch for its content is passed on like a denial. */
+const CODES = [...DENIAL_CODES, 'RECORD_TOO_LARGE', 'INVALID_ARGUMENT'] as const
+
+/** Whether an append stored nothing, and would be refused again. */
+export const isFinalRefusal = (error: unknown): error is WalrusError =>
+  (CODES as readonly string[]).includes(systemErrorCode(error))
+
+/** A message is stored as its length followed by UTF-8. A denial's number is the position of the UTF-8 (or 0) plus the index of its code. */
+const LENGTH_BYTES = 8
 const TEXT_BYTES_MAX = 2048
 
 /** Owned by the forwarding thread. It allocates one chunk at the first denial, and never modifies a stored message. */
@@ -26,17 +33,17 @@ export class SharedDenials {
     const known = this.#known.get(message)
     if (known !== undefined) return known
     const { arena, chunks } = this.#memory
-    const index = (DENIAL_CODES as readonly string[]).indexOf(code)
+    const index = (CODES as readonly string[]).indexOf(code)
     if (this.#at < 0) {
       this.#at = chunks.take(ARENA_CHUNK_BYTES)
       this.#end = this.#at + ARENA_CHUNK_BYTES
     }
     const text = Buffer.from(message.slice(code.length + 2)).subarray(0, TEXT_BYTES_MAX)
-    const textAt = this.#at + WORD_BYTES
+    const textAt = this.#at + LENGTH_BYTES
     if (this.#at < 0 || textAt + text.length > this.#end) return index
-    arena.u32[this.#at / WORD_BYTES] = text.length
+    arena.u32[this.#at >>> 2] = text.length
     arena.put(textAt, text)
-    this.#at = textAt + Math.ceil(text.length / WORD_BYTES) * WORD_BYTES
+    this.#at = textAt + align8(text.length)
     this.#known.set(message, textAt + index)
     return textAt + index
   }
@@ -44,11 +51,15 @@ export class SharedDenials {
 
 /** May be called in any thread. */
 export function readDenial(arena: Region | undefined, denial: number): WalrusError {
-  const index = denial % WORD_BYTES
+  const index = denial % LENGTH_BYTES
   const textAt = denial - index
+  const fallback =
+    index < DENIAL_CODES.length
+      ? "access was refused; check this client's token, and its rights with 'walrus token list'"
+      : 'the cluster has refused the batch; run the same version of walrus everywhere'
   const text =
     textAt === 0 || arena === undefined
-      ? "access was refused; check this client's token, and its rights with 'walrus token list'"
-      : Buffer.from(arena.view(textAt, arena.u32[textAt / WORD_BYTES - 1])).toString()
-  return new WalrusError(DENIAL_CODES[index], text)
+      ? fallback
+      : Buffer.from(arena.view(textAt, arena.u32[(textAt - LENGTH_BYTES) >>> 2])).toString()
+  return new WalrusError(CODES[index], text)
 }

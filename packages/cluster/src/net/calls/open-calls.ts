@@ -4,6 +4,7 @@ import type { Link } from '../link.js'
 import { REPORT_MS } from '../wire/inflow.js'
 import type { Receipt } from '../wire/messages.js'
 import type { NodeCalls } from './node-calls.js'
+import { packArguments } from './packed-batches.js'
 import { RunningLimit } from './running-limit.js'
 
 /** A call younger than this is not considered slow, however busy the connection is. */
@@ -54,7 +55,7 @@ export class OpenCalls {
     this.#link = link
   }
 
-  /** Rejects with the other side's error, or with `ASK_TIMEOUT`. */
+  /** Rejects with the other side's error, with `ASK_TIMEOUT`, or at once with `RECORD_TOO_LARGE` if a node could not receive the call. */
   async ask(
     name: keyof NodeCalls,
     args: never,
@@ -67,7 +68,11 @@ export class OpenCalls {
     })
     const open: OpenCall = { id: 0, askedMs, endBytes: 0, busyMs: askedMs, limit, onProgress, onParts }
     try {
-      const answer = await this.#calls.ask(open, name, ...(args as Parameters<NodeCalls[typeof name]>))
+      const answer = await this.#calls.ask(
+        open,
+        name,
+        ...(packArguments(name, args) as Parameters<NodeCalls[typeof name]>),
+      )
       this.#answeredAskedMs = Math.max(this.#answeredAskedMs, askedMs)
       return answer
     } finally {

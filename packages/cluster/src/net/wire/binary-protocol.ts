@@ -3,12 +3,12 @@
 
 import type { Writable } from 'node:stream'
 import { crc32 } from 'node:zlib'
-import { assert, CLUSTER_BATCH_BYTES_MAX, freeOwnBytes, holdBytes, isUint8Array } from '@walrus-log/core'
+import { assert, CLUSTER_BATCH_BYTES_MAX, freeOwnBytes, holdBytes, isUint8Array, WalrusError } from '@walrus-log/core'
 import { Packr } from '../../packr.js'
 import { FrameReader } from './frame-reader.js'
 import type { NodeMessage } from './messages.js'
 import { fromShort, SHORT, shortHeadEnd, shortHeadOf } from './short-messages.js'
-import { notAMessage, TOO_LARGE_TO_UNPACK, UNPACKED_BYTES_MAX, unpackedBytes } from './unpacked-size.js'
+import { canUnpack, notAMessage, TOO_LARGE_TO_UNPACK, UNPACKED_BYTES_MAX, unpackedBytes } from './unpacked-size.js'
 
 /** The maximum frame size. It fits the largest batch plus the message around it. */
 export const FRAME_BYTES_MAX = 80 * 1024 * 1024
@@ -28,7 +28,10 @@ const NO_BYTES = { value: new Uint8Array(0), packedBytes: 2 }
 const MANY_BYTES = { tag: 0xc6, headBytes: 5 }
 
 export function encodeMessage(message: unknown): Buffer {
-  const body = packr.pack(message)
+  return frameOf(packr.pack(message), message)
+}
+
+function frameOf(body: Buffer, message: unknown): Buffer {
   const frame = Buffer.allocUnsafe(HEADER_BYTES + body.length)
   frame.writeUInt32LE(4 + body.length, 0)
   frame.writeUInt32LE(checksumOf(body, message), 4)
@@ -39,24 +42,45 @@ export function encodeMessage(message: unknown): Buffer {
 /**
  * Writes a message's frame and returns its length. A large byte string at the end of the message is written without a copy: it must not be
  * modified, but may be passed to `freeBytes` immediately. `onSent` receives the length once the kernel has the whole frame.
+ * Throws `RECORD_TOO_LARGE`, and writes nothing, if the receiver would refuse a call or an answer for its size.
  */
-export function writeMessage(socket: Writable, message: unknown, onSent?: (bytes: number) => void): number {
+export function writeMessage(
+  socket: Writable,
+  message: unknown,
+  onSent?: (bytes: number) => void,
+  isToNode = false,
+): number {
   const split = splitLoad(message)
+  const body = packr.pack(split?.rest ?? message)
+  requireReceivable(message as NodeMessage, body, split?.load.length ?? 0, isToNode)
   if (split === undefined) {
-    const frame = encodeMessage(message)
+    const frame = frameOf(body, message)
     socket.write(frame, onSent && (() => onSent(frame.length)))
     return frame.length
   }
-  const head = headOf(split, replicatedBytesOf(message) > 0)
+  const head = headOf(body, split.load, replicatedBytesOf(message) > 0)
   const bytes = head.length + split.load.length
   writeInPlace(socket, head, split.load, onSent && (() => onSent(bytes)))
   return bytes
 }
 
-/** Like `writeMessage`, but uses the short form if the message has one. The receiver must support short forms. */
+/** A receiver can only close the connection on such a message, and its caller would take that for an outage and repeat the call. */
+function requireReceivable(message: NodeMessage, body: Buffer, loadBytes: number, isToNode: boolean): void {
+  if (message.to !== 'answerer' && message.to !== 'asker') return
+  const isTooLong = HEADER_BYTES + body.length + MANY_BYTES.headBytes + loadBytes > FRAME_BYTES_MAX
+  if (!isTooLong && (!isToNode || canUnpack(body))) return
+  const what = message.to === 'asker' ? 'the answer' : `the call '${message.call[2]}'`
+  const limit = isTooLong ? `${FRAME_BYTES_MAX} bytes` : `${UNPACKED_BYTES_MAX} bytes of memory`
+  throw new WalrusError(
+    'RECORD_TOO_LARGE',
+    `${what} exceeds a message's limit of ${limit}; pass or ask for fewer items at once`,
+  )
+}
+
+/** Like `writeMessage` to a node, but uses the short form if the message has one. The receiver must support short forms. */
 export function writeCompact(socket: Writable, message: NodeMessage): number {
   const head = message.to === 'copy' ? shortHeadOf(message) : undefined
-  if (head === undefined) return writeMessage(socket, message)
+  if (head === undefined) return writeMessage(socket, message, undefined, true)
   const { batches = NO_BYTES.value } = (message as { message: { batches?: Uint8Array } }).message
   return writeShort(socket, head, batches)
 }
@@ -113,8 +137,8 @@ function splitLoad(value: unknown): Split | undefined {
 }
 
 /** The frame up to the start of the payload. */
-function headOf({ rest, load }: Split, isReplicated: boolean): Buffer {
-  const body = packr.pack(rest).subarray(0, -NO_BYTES.packedBytes)
+function headOf(packedRest: Buffer, load: Uint8Array, isReplicated: boolean): Buffer {
+  const body = packedRest.subarray(0, -NO_BYTES.packedBytes)
   const head = Buffer.allocUnsafe(HEADER_BYTES + body.length + MANY_BYTES.headBytes)
   head.set(body, HEADER_BYTES)
   head.writeUInt32BE(load.length, head.writeUInt8(MANY_BYTES.tag, HEADER_BYTES + body.length))

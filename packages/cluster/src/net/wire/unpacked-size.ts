@@ -66,6 +66,10 @@ export function unpackedBytes(frame: Buffer, from: number): number {
   return bytes
 }
 
+/** For the sender, which does not nest deeply. No byte costs more than two objects, so a short message need not be measured. */
+export const canUnpack = (body: Buffer): boolean =>
+  body.length * 2 * OBJECT_BYTES <= UNPACKED_BYTES_MAX || unpackedBytes(body, 0) <= UNPACKED_BYTES_MAX
+
 export const notAMessage = (): Error => new Error('the data received is not a message from a node')
 
 export const TOO_LARGE_TO_UNPACK = `a message may take ${UNPACKED_BYTES_MAX} bytes when it is unpacked and be ${DEPTH_MAX} levels deep, and only its batches may be larger; send records as batches, in a byte string`
