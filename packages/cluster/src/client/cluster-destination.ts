@@ -233,6 +233,13 @@ export class ClusterDestination implements Destination {
     return this.#callLeader(partition, (leader, key) => leader.sizeOf(key))
   }
 
+  purged(partition: DistantPartition): Promise<number> {
+    return this.#callLeader(partition, (leader, key) => leader.purged(key)).catch((error) =>
+      // Nodes of earlier releases lack the call, or allow it only for backups.
+      ['UNKNOWN_MESSAGE', 'FORBIDDEN'].includes(systemErrorCode(error)) ? 0 : Promise.reject(error),
+    )
+  }
+
   /** Each partition raises the producer's epoch. The highest of these epochs is then applied to all partitions. */
   async openProducer(name: string, partitions: readonly DistantPartition[]): Promise<NamedProducer> {
     const id = producerIdOf(name)

@@ -33,21 +33,21 @@ const WAYS: Record<string, (topics: Topics) => () => Promise<unknown>> = {
   "a stage's dead letters": ({ input }) => {
     input
       .consumer('stage')
-      .transform(fail, { attempts: 1, deadLetters: 'output' })
+      .transform(fail, { deadLetters: 'output' })
       .catch(() => {})
     return () => input.producer().append('job', { key })
   },
   'the dead letters of each': ({ input }) => {
     input
       .consumer('workers')
-      .each(fail, { attempts: 1, deadLetters: 'output' })
+      .each(fail, { deadLetters: 'output' })
       .catch(() => {})
     return () => input.producer().append('job', { key })
   },
   'a scheduled record with a partition':
     ({ output }) =>
     () =>
-      output.schedule('job', { delayMs: 0, partition: output.config.partitions - 1 }),
+      output.schedule('job', { afterMs: 0, partition: output.config.partitions - 1 }),
 }
 
 test.each(Object.keys(WAYS))('a client that writes only through %s learns of an added partition', (way) =>
@@ -67,7 +67,11 @@ test.each(Object.keys(WAYS))('a client that writes only through %s learns of an 
       await run(writer, write)
     }
     await world.pass(2000)
-    const { partitions } = await run(admin, async (walrus) => (await open(walrus, 'output')).stats())
-    expect(partitions.map(({ records }) => records)).toEqual([1, 2])
+    const partitions: number[] = []
+    await run(admin, async (walrus) => {
+      for await (const batch of (await open(walrus, 'output')).read())
+        for (const { partition } of batch) partitions.push(partition)
+    })
+    expect(partitions.sort()).toEqual([0, 1, 1])
   }),
 )

@@ -100,6 +100,8 @@ export class ForwardedLane {
   send(): void {
     if (this.#isPausing) return
     this.#ahead.refresh()
+    // The producer may release a settled lane at any moment. Batches that are visible after that belong to the slot's next lane.
+    if (!this.lane.isAlive) return
     while (this.#bytes < BYTES_MAX) {
       const at = this.#ahead.next()
       if (at < 0) return

@@ -55,6 +55,7 @@ export interface ForwardingCalls
   /** Returns the partition's first offset. */
   trim(slot: number, before: number | { timestampMs: number }, isOwner?: boolean): number
   sizeOf(slot: number): PartitionSize
+  purged(slot: number): number
 }
 
 export interface ForwardingThreadData {
