@@ -13,20 +13,33 @@ interface CallOptions<Name extends OperationName> {
   onProgress?: (value: OutputOf<Name>) => void
 }
 
+export const LOGGED_OUT = 'LOGGED_OUT'
+
+/** Whether a redirect, a login page or a refusal by `authorize` has come instead of the console's answer. */
+const asksToLogIn = ({ type, status, headers }: Response): boolean =>
+  type === 'opaqueredirect' || ([200, 401, 403].includes(status) && !headers.has('x-walrus-console'))
+
 export async function call<Name extends OperationName>(
   name: Name,
   input: InputOf<Name>,
   { signal, onProgress }: CallOptions<Name> = {},
 ): Promise<OutputOf<Name>> {
-  const headers = { 'x-walrus-console': '1', 'content-type': 'application/json' }
-  const response = await fetch(`?call=${name}`, { method: 'POST', headers, body: JSON.stringify(input), signal }).catch(
-    () => {
-      signal?.throwIfAborted()
-      throw new Error('The console does not answer. Check that its process is running.')
-    },
-  )
-  if (!response.headers.get('content-type')?.startsWith('application/x-ndjson'))
+  // The usual body parsers leave plain text alone, or pass it on, and so do not apply their limits for JSON.
+  const headers = { 'x-walrus-console': '1', 'content-type': 'text/plain' }
+  // A relative URL would inherit a user and password from the page's URL, which `fetch` refuses.
+  const url = `${location.origin}${location.pathname}?call=${name}`
+  const options = { method: 'POST', headers, body: JSON.stringify(input), redirect: 'manual', signal } as const
+  const response = await fetch(url, options).catch(() => {
+    signal?.throwIfAborted()
+    throw new Error('The console does not answer. Check that its process is running.')
+  })
+  if (!response.headers.get('content-type')?.startsWith('application/x-ndjson')) {
+    if (asksToLogIn(response))
+      throw Object.assign(new Error('You are no longer logged in. Reload the page to log in again.'), {
+        code: LOGGED_OUT,
+      })
     throw new Error(`The server responded with ${response.status}: ${(await response.text()).slice(0, 200)}`)
+  }
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader()
   let rest = ''
   for (let read = await reader.read(); !read.done; read = await reader.read()) {

@@ -4,8 +4,8 @@ import { type JSX, render } from 'preact'
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
 import { Confirmation } from './actions.js'
 import { concernsOf } from './attention.js'
-import { settings } from './calls.js'
-import { LiveContext, useLiveSource } from './live.js'
+import { LOGGED_OUT, settings } from './calls.js'
+import { type Live, LiveContext, useLiveSource } from './live.js'
 import { Badge, Failure, Heading, Icon, type IconName, Text } from './parts.js'
 import { href, type Params, submitTo, useRoute } from './route.js'
 import { EntitiesView, EntityView } from './views/entities.js'
@@ -64,6 +64,11 @@ function toggleTheme(): void {
     'dark'
   setTheme(isDark ? 'light' : 'dark')
   localStorage.setItem(THEME, isDark ? 'light' : 'dark')
+}
+
+function whyStale({ error, silentSeconds }: Live): string {
+  if (error === undefined) return `The log has not answered for ${silentSeconds} s.`
+  return error.code === LOGGED_OUT ? error.message : 'The log cannot be reached.'
 }
 
 function Page(): JSX.Element {
@@ -143,13 +148,7 @@ function Page(): JSX.Element {
         </button>
       </header>
       <main ref={main} tabIndex={-1} class={isStale ? 'stale' : ''}>
-        {isStale && (
-          <Failure
-            error={{
-              message: `${live.error ? 'The log cannot be reached' : `The log has not answered for ${live.silentSeconds} s`}. What you see may be out of date.`,
-            }}
-          />
-        )}
+        {isStale && <Failure error={{ message: `${whyStale(live)} What you see may be out of date.` }} />}
         <View key={place} view={view} params={params} />
       </main>
       <Confirmation />

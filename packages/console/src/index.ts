@@ -2,7 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Topic, Walrus } from '@walrus-log/actors'
-import { invalidOption, unknownOption } from '@walrus-log/core'
+import { encodeError, invalidOption, processWarning, unknownOption } from '@walrus-log/core'
 import type { FindOptions, FoundKey } from './records/find.js'
 import type { SearchOptions, SearchResult } from './records/search.js'
 import type { ConsoleHandler, ConsoleHandlerOptions } from './server/handler.js'
@@ -58,9 +58,19 @@ export function consoleHandler<Request extends object = IncomingMessage, Respons
     throw invalidOption('allowedHosts', 'an array of host names', allowedHosts)
   for (const name of Object.keys(others)) throw unknownOption(name, ['authorize', 'readOnly', 'allowedHosts', 'title'])
   const checked = { ...options }
-  let loading: Promise<ConsoleHandler> | undefined
+  let handler: ConsoleHandler | undefined
   return async (request, response) => {
-    loading ??= import('./server/handler.js').then(({ handlerOf }) => handlerOf(walrus, checked))
-    await (await loading)(request, response)
+    try {
+      if (handler === undefined) {
+        const { handlerOf } = await import('./server/handler.js')
+        handler ??= handlerOf(walrus, checked)
+      }
+      await handler(request, response)
+    } catch (error) {
+      // `node:http` and Express 4 ignore a handler's promise, so a rejection would end the process.
+      processWarning(`the console could not answer a request: ${encodeError(error).message}`, 'WALRUS_CONSOLE')
+      const { socket } = request as Partial<IncomingMessage>
+      socket?.destroy?.()
+    }
   }
 }

@@ -1,9 +1,12 @@
 // Tests of the page in Chromium, using a log in a local directory.
 
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { createServer, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import type { Locator, Page } from 'playwright-core'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { defineJournaledActor, listenConsole, Walrus } from '../../../dist/index.js'
+import { consoleHandler, defineJournaledActor, listenConsole, Walrus } from '../../../dist/index.js'
 import { hasChromium } from '../../../examples/support/chromium.js'
 import { act, button, repairMissingInvoice, row, sharedBrowser, shows, visit } from './support/browser.js'
 import { DAY_MS, openLog, PATIENT, startIncident, UNLUCKY, valuesIn } from './support/logs.js'
@@ -127,6 +130,32 @@ describe.skipIf(!hasChromium)('the page', () => {
     await page.reload()
     expect(await colours()).toEqual(light)
     await page.evaluate('localStorage.clear()')
+  })
+
+  test('says to log in again when the login has expired', async () => {
+    let refuse: ((response: ServerResponse) => void) | undefined
+    const handler = consoleHandler((await unrepaired()).walrus, {
+      authorize: (_request, response) => refuse === undefined || void refuse(response),
+    })
+    const server = createServer(handler)
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    onTestFinished(() => server.close().closeAllConnections())
+    // A bookmark may contain a user and a password.
+    const page = await open(`http://ada:secret@127.0.0.1:${(server.address() as AddressInfo).port}/`)
+    await shows(page, '5 dead letters')
+    for (const [status, headers] of [
+      [302, { location: '/login' }],
+      [200, { 'content-type': 'text/html' }],
+      [403, {}],
+    ] as const) {
+      refuse = undefined
+      await visit(page, 'topic?topic=orders')
+      await shows(page, '"order":1007')
+      refuse = (response) => response.writeHead(status, headers).end()
+      await visit(page, 'scheduled?topic=orders')
+      await shows(page, /Scheduled.*Reload the page to log in again/s)
+    }
+    await shows(page, 'log in again. What you see may be out of date.')
   })
 
   test('offers no actions with readOnly', async () => {

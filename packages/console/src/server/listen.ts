@@ -10,7 +10,7 @@ import { type Perform, performOn } from '../operations/table.js'
 import * as z from '../schema.js'
 import type { ConsoleOptions, ConsoleServer } from './listen-types.js'
 import { announce } from './remote.js'
-import { isKnownHost, Responder, refuse, UNKNOWN_HOST } from './respond.js'
+import { isKnownHost, Responder, refusal, send, UNKNOWN_HOST, watchResponse } from './respond.js'
 
 const consoleOptions = z.strictObject({
   readOnly: z.boolean().default(false),
@@ -69,17 +69,24 @@ export async function serveConsole(
   const [pageToken, commandToken] = [newToken(), newToken()]
   const responder = new Responder(perform, title)
   const server = createServer((request, response) => {
-    if (!isKnownHost(request, [...allowedHosts, host])) return refuse(response, 403, UNKNOWN_HOST)
+    if (!isKnownHost(request, [...allowedHosts, host])) return send(response, UNKNOWN_HOST)
     const given = Buffer.from(/^\/([\w-]*)/.exec(request.url ?? '')?.[1] ?? '')
     const [isPage, isCommand] = [pageToken, commandToken].map(
       (token) => given.length === token.length && timingSafeEqual(given, Buffer.from(token)),
     )
     if (!isPage && !isCommand)
-      return refuse(response, 401, 'Open the full URL that the console printed. Its token changes at each start.')
-    void responder.respond(request, response, { isReadOnly: readOnly, isCommand })
+      return send(
+        response,
+        refusal(401, 'Open the full URL that the console printed. Its token changes at each start.'),
+      )
+    void responder
+      .answer({ request, signal: watchResponse(request, response), isReadOnly: readOnly, isCommand })
+      .then((answer) => send(response, answer))
+      .catch(() => response.destroy())
   })
   try {
-    await once(server.listen(port, host), 'listening')
+    // Without `exclusive`, the workers of `node:cluster` would share one port, and get each other's requests.
+    await once(server.listen({ port, host, exclusive: true }), 'listening')
   } catch (cause) {
     const message = `the console cannot listen on port ${port} of ${host} (${(cause as Error).message}); choose another port or address`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'port', cause })

@@ -7,13 +7,26 @@
 import { readFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isIP } from 'node:net'
+import { PassThrough, type Readable } from 'node:stream'
 import { encodeError, WalrusError } from '@walrus-log/core'
-import { type OperationName, operationOf, type Perform } from '../operations/table.js'
+import { type Call, type OperationName, operationOf, type Perform } from '../operations/table.js'
 
-/** What a request may do. */
-export interface Access {
+/** An admitted request. */
+export interface Exchange {
+  request: IncomingMessage
   isReadOnly: boolean
   isCommand: boolean
+  /** Aborts when the response has closed. */
+  signal: AbortSignal
+  /** The request's body, if a framework has already read it. */
+  body?: unknown
+}
+
+/** A response that has yet to be sent, by `send` or by a framework. */
+export interface Answer {
+  status: number
+  headers: Record<string, string>
+  body: string | Buffer | Readable
 }
 
 /** The settings that the server passes to the page. */
@@ -38,6 +51,14 @@ const HEADERS = {
   'referrer-policy': 'same-origin',
   'x-content-type-options': 'nosniff',
   'x-frame-options': 'DENY',
+}
+
+const LINES_HEADERS = {
+  ...HEADERS,
+  'content-type': 'application/x-ndjson',
+  // `no-transform` and `x-accel-buffering` stop compression middleware and nginx from buffering the progress.
+  'cache-control': 'no-store, no-transform',
+  'x-accel-buffering': 'no',
 }
 
 const FILES = new Map([
@@ -71,71 +92,70 @@ export class Responder {
     this.#title = title
   }
 
-  /** `body` is the request body, if a framework has already parsed it. Never rejects. */
-  async respond(request: IncomingMessage, response: ServerResponse, access: Access, body?: unknown): Promise<void> {
+  /** Never rejects. */
+  async answer(exchange: Exchange): Promise<Answer> {
+    const { request, isReadOnly } = exchange
     try {
       const query = new URLSearchParams(/\?(.*)$/s.exec(request.url ?? '')?.[1])
       const [call, name] = [query.get('call'), query.get('file')]
-      if (call !== null) return await this.#call(request, response, access, call, body)
-      if (request.method !== 'GET' && request.method !== 'HEAD')
-        return refuse(response, 405, 'Only GET is allowed here.')
-      if (name === null)
-        return send(response, 200, 'text/html', pageOf({ title: this.#title, isReadOnly: access.isReadOnly }))
+      if (call !== null) return await this.#call(call, exchange)
+      if (request.method !== 'GET' && request.method !== 'HEAD') return refusal(405, 'Only GET is allowed here.')
+      if (name === null) return answerOf(200, 'text/html', pageOf({ title: this.#title, isReadOnly }))
       const file = FILES.get(name)
-      if (file === undefined) return refuse(response, 404, 'The console has no such file.')
-      send(response, 200, file.type, await readFile(file.url))
+      if (file === undefined) return refusal(404, 'The console has no such file.')
+      return answerOf(200, file.type, await readFile(file.url))
     } catch (error) {
-      if (response.headersSent) response.destroy()
-      else refuse(response, 500, `The console failed: ${(error as Error).message}`)
+      return refusal(500, `The console failed: ${encodeError(error).message}`)
     }
   }
 
-  async #call(
-    request: IncomingMessage,
-    response: ServerResponse,
-    access: Access,
-    name: string,
-    body: unknown,
-  ): Promise<void> {
-    if (request.method !== 'POST') return refuse(response, 405, 'An operation is called with POST.')
+  /** Resolves at the first progress, to a stream of lines, or else when the operation ends. */
+  async #call(name: string, exchange: Exchange): Promise<Answer> {
+    const { request, signal } = exchange
+    if (request.method !== 'POST') return refusal(405, 'An operation is called with POST.')
     if (request.headers[CALL_HEADER] === undefined || !isSameOrigin(request))
-      return refuse(response, 403, "Only the console's own page may call it. Behind a proxy, pass the Host header on.")
-    const gone = new AbortController()
-    response.once('close', () => gone.abort())
-    const begin = (status: number): void => {
-      // `no-transform` and `x-accel-buffering` stop compression middleware and nginx from buffering the progress.
-      const unbuffered = { 'cache-control': 'no-store, no-transform', 'x-accel-buffering': 'no' }
-      if (!response.headersSent)
-        response.writeHead(status, { ...HEADERS, ...unbuffered, 'content-type': 'application/x-ndjson' })
-    }
-    let reportedMs = Number.NEGATIVE_INFINITY
-    const progress = (value: unknown, isKept = false): void => {
-      if (!isKept && (performance.now() - reportedMs < PROGRESS_MS || response.writableNeedDrain)) return
-      reportedMs = performance.now()
-      begin(200)
-      response.write(line({ progress: value }))
-    }
+      return refusal(403, "Only the console's own page may call it. Behind a proxy, pass the Host header on.")
+    return new Promise((resolve, reject) => {
+      let lines: PassThrough | undefined
+      let reportedMs = Number.NEGATIVE_INFINITY
+      const progress = (value: unknown, isKept = false): void => {
+        if (signal.aborted || lines?.writable === false) return
+        if (!isKept && (performance.now() - reportedMs < PROGRESS_MS || lines?.writableNeedDrain)) return
+        reportedMs = performance.now()
+        lines ??= new PassThrough()
+        lines.write(line({ progress: value }))
+        resolve({ status: 200, headers: LINES_HEADERS, body: lines })
+      }
+      const end = (status: number, message: object): void => {
+        if (lines === undefined) resolve({ status, headers: LINES_HEADERS, body: Buffer.from(line(message)) })
+        else if (lines.writable) lines.end(line(message))
+      }
+      this.#run(name, exchange, progress)
+        .then((result) => end(200, { result }))
+        .catch((error) => {
+          const { name, message, code, details } = encodeError(error)
+          end(STATUS_OF[code ?? ''] ?? 500, { error: { name, message, code, details } })
+        })
+        .catch((error) => {
+          lines?.end()
+          reject(error)
+        })
+    })
+  }
+
+  async #run(name: string, exchange: Exchange, progress: Call['progress']): Promise<unknown> {
+    const { isAction, isForCommands } = operationOf(name)
+    if (isAction && exchange.isReadOnly)
+      throw new WalrusError('READ_ONLY', 'this console is read-only; use one without readOnly')
+    if (isForCommands && !exchange.isCommand)
+      throw new WalrusError('FORBIDDEN', 'the page cannot do this; use the walrus command')
+    // Read the input first, so that a request that never ends does not count as a search.
+    const input = await inputOf(exchange)
     const isSearch = name === 'search' || name === 'find'
     try {
       if (isSearch && ++this.#searches > SEARCHES_MAX)
         throw new WalrusError('RESOURCE_EXHAUSTED', `${SEARCHES_MAX} searches are running; wait for one, or cancel it`)
-      const { isAction, isForCommands } = operationOf(name)
-      if (isAction && access.isReadOnly)
-        throw new WalrusError('READ_ONLY', 'this console is read-only; use one without readOnly')
-      if (isForCommands && !access.isCommand)
-        throw new WalrusError('FORBIDDEN', 'the page cannot do this; use the walrus command')
-      const input = request.readableEnded
-        ? Buffer.isBuffer(body) || typeof body === 'string'
-          ? parse(body)
-          : body
-        : await readBody(request)
-      const result = await this.#perform(name as OperationName, input, { signal: gone.signal, progress })
-      begin(200)
-      response.end(line({ result }))
-    } catch (error) {
-      const { name, message, code, details } = encodeError(error)
-      begin(STATUS_OF[code ?? ''] ?? 500)
-      response.end(line({ error: { name, message, code, details } }))
+      return await this.#perform(name as OperationName, input, { signal: exchange.signal, progress })
     } finally {
       if (isSearch) this.#searches--
     }
@@ -158,6 +178,13 @@ const STATUS_OF: Record<string, number> = {
   ...{ OFFSET_OUT_OF_RANGE: 404, GROUP_ACTIVE: 409, LOCKED: 409, RESOURCE_EXHAUSTED: 429 },
 }
 
+async function inputOf({ request, body }: Exchange): Promise<unknown> {
+  if (!request.readableEnded) return readBody(request)
+  if (body !== undefined) return Buffer.isBuffer(body) || typeof body === 'string' ? parse(body) : body
+  const message = 'a body parser has read the request and not set request.body; mount the console before that parser'
+  throw new WalrusError('INVALID_ARGUMENT', message)
+}
+
 async function readBody(request: IncomingMessage): Promise<unknown> {
   const chunks: Buffer[] = []
   let bytes = 0
@@ -178,24 +205,55 @@ function parse(body: Buffer | string): unknown {
   }
 }
 
+/** HTTP/2 names the host in `:authority`. */
+const hostOf = ({ headers }: IncomingMessage): string => String(headers[':authority'] ?? headers.host ?? '')
+
 /** Prefers `Sec-Fetch-Site`, which also works behind a proxy that rewrites `Host`. A request with neither header is not from a browser. */
-function isSameOrigin({ headers: { origin, host, 'sec-fetch-site': site } }: IncomingMessage): boolean {
+function isSameOrigin(request: IncomingMessage): boolean {
+  const { origin, 'sec-fetch-site': site } = request.headers
   if (site !== undefined) return site === 'same-origin'
-  return origin === undefined || (URL.canParse(origin) && new URL(origin).host === host)
+  if (origin === undefined) return true
+  if (!URL.canParse(origin)) return false
+  const { hostname, port, protocol } = new URL(origin)
+  // nginx's usual `Host $host` drops the port. A page on another port of that host still cannot send `CALL_HEADER`.
+  return [hostname, `${hostname}:${port || (protocol === 'https:' ? 443 : 80)}`].includes(hostOf(request).toLowerCase())
 }
 
 /** Prevents DNS rebinding, which needs a host name that an attacker controls. Any port is allowed, because a tunnel uses its own. */
-export function isKnownHost({ headers: { host = '' } }: IncomingMessage, allowed: readonly string[]): boolean {
-  const [, bracketed, plain] = /^(?:\[([^\]]+)\]|([^:]+))(?::\d+)?$/.exec(host.toLowerCase()) ?? []
+export function isKnownHost(request: IncomingMessage, allowed: readonly string[]): boolean {
+  const [, bracketed, plain] = /^(?:\[([^\]]+)\]|([^:]+))(?::\d+)?$/.exec(hostOf(request).toLowerCase()) ?? []
   const name = bracketed ?? plain ?? ''
   return name === 'localhost' || isIP(name) !== 0 || allowed.some((known) => known.toLowerCase() === name)
 }
 
-export const UNKNOWN_HOST = 'The console does not answer to this host name. Add it to allowedHosts, or to --allow-host.'
+export const answerOf = (status: number, type: string, body: string | Buffer): Answer => ({
+  status,
+  headers: { ...HEADERS, 'content-type': `${type}; charset=utf-8` },
+  body,
+})
 
-export const refuse = (response: ServerResponse, status: number, reason: string): void =>
-  send(response, status, 'text/plain', `${reason}\n`)
+/** A refusal that logging in would not cure. The page recognizes it by `CALL_HEADER`, and shows its reason. */
+export function refusal(status: number, reason: string): Answer {
+  const answer = answerOf(status, 'text/plain', `${reason}\n`)
+  answer.headers[CALL_HEADER] = '1'
+  return answer
+}
 
-function send(response: ServerResponse, status: number, type: string, content: string | Buffer): void {
-  response.writeHead(status, { ...HEADERS, 'content-type': `${type}; charset=utf-8` }).end(content)
+export const UNKNOWN_HOST = refusal(
+  403,
+  'The console does not answer to this host name. Add it to allowedHosts, or to --allow-host.',
+)
+
+/** Returns a signal that aborts when the response closes. Also ignores its errors, which would otherwise end the process. */
+export function watchResponse(request: IncomingMessage, response: ServerResponse): AbortSignal {
+  const closed = new AbortController()
+  response.on('error', () => {}).once('close', () => closed.abort())
+  if (request.socket?.destroyed) closed.abort()
+  return closed.signal
+}
+
+export function send(response: ServerResponse, { status, headers, body }: Answer): void {
+  response.writeHead(status, headers)
+  if (typeof body === 'string' || Buffer.isBuffer(body)) response.end(body)
+  else body.pipe(response)
 }

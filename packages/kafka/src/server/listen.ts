@@ -59,7 +59,8 @@ export async function listen(server: KafkaServer, options: ListenOptions): Promi
     forget(oldest)
     handshake.tcp.destroy()
   })
-  await once(port.listen(options.port, options.host), 'listening')
+  // Without `exclusive`, the workers of `node:cluster` would share one port, and clients would reach each of their logs in turn.
+  await once(port.listen({ port: options.port, host: options.host, exclusive: true }), 'listening')
   // A failed accept, for example when the process is out of file descriptors, affects only that connection.
   port.on('error', (error) => options.onError?.(error))
   const bound = port.address() as AddressInfo
