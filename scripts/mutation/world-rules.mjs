@@ -2,6 +2,7 @@
 
 import { BALANCING_RULES } from './rules/balancing.mjs'
 import { BANK_RULES } from './rules/bank.mjs'
+import { CONSOLE_RULES } from './rules/console.mjs'
 import { DENIAL_RULES } from './rules/denials.mjs'
 import { EACH_RULES } from './rules/each.mjs'
 import { ENTITY_RULES } from './rules/entities.mjs'
@@ -804,6 +805,7 @@ export const WORLD_RULES = [
   ...BALANCING_RULES,
   ...ENTITY_RULES,
   ...TLS_RULES,
+  ...CONSOLE_RULES,
   ...DENIAL_RULES,
   ...SECURING_RULES,
   ...SECURE_STATES_RULES,

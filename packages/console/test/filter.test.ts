@@ -90,6 +90,12 @@ test.each(['json', 'msgpack'] as const)('filters on %s select the same records a
 test.each<[Codec, unknown, RecordFilter, boolean]>([
   ['json', '{"id":12345678901234567891}', { where: ['id=12345678901234567891'] }, true],
   ['json', '{"id":12345678901234567891}', { where: ['id=12345678901234567892'] }, false],
+  [
+    'json',
+    '{"s":"\\" 1 \\\\","a":[-1.5e+3],"id":-12345678901234567891}',
+    { where: ['id=-12345678901234567891'] },
+    true,
+  ],
   ['json', '{"n":1.2345E6}', { where: ['n=1234500'] }, true],
   ['json', '{"s":"\\u00e9"}', { where: ['s=é'] }, true],
   ['json', '{"s":"a\\/b"}', { where: ['s=a/b'] }, true],
@@ -109,6 +115,41 @@ test.each<[Codec, unknown, RecordFilter, boolean]>([
 ])('with the %s codec, matching %o against the filter %j gives %s', async (codec, value, filter, isMatch) => {
   const stored = codec === 'json' && typeof value === 'string' ? Buffer.from(value) : value
   expect(matching(await batchesOf(codec, [{ value: stored }]), filter, codec)).toEqual(isMatch ? [0] : [])
+})
+
+test('where takes steps in proportion to the record, even if the record is cut off', () => {
+  const ID = '1234567890123456789'
+  const { matches } = matcherOf({ where: [`id=${ID}`] }, 'json')
+  const piece = fc.oneof(word, scalar, fc.jsonValue({ maxDepth: 2 }))
+  const shape = fc.record({ piece, repeats: fc.integer({ min: 1, max: 500 }), isNested: fc.boolean(), cut: fc.nat(20) })
+  check(shape, ({ piece, repeats, isNested, cut }) => {
+    const list = JSON.stringify(Array(repeats).fill(piece))
+    // JSON inside a string is full of escaped quotes, each of which looks like the start of a string.
+    const whole = `{"id":${ID},"payload":${isNested ? JSON.stringify(list) : list}}`
+    const text = whole.slice(0, Math.max(whole.length - cut, ID.length + 6))
+    const bytes = Buffer.from(text)
+    const { charCodeAt } = String.prototype
+    let steps = 0
+    let isMatch: boolean
+    String.prototype.charCodeAt = function (at) {
+      steps++
+      return charCodeAt.call(this, at)
+    }
+    try {
+      isMatch = matches({ bytes } as never)
+    } finally {
+      String.prototype.charCodeAt = charCodeAt
+    }
+    expect(isMatch).toBe(cut === 0)
+    // The lower bound fails if the work moves to where it is not counted, such as a regular expression.
+    expect(steps).toBeGreaterThanOrEqual(text.length / 2)
+    expect(steps).toBeLessThanOrEqual(2 * text.length)
+  })
+})
+
+test('where does not fail on a deeply nested field', () => {
+  const bytes = Buffer.from(`{"a":${'['.repeat(50_000)}1${']'.repeat(50_000)}}`)
+  expect(matcherOf({ where: ['a=1'] }, 'json').matches({ bytes } as never)).toBe(false)
 })
 
 test('grep finds header names and values, but not array indexes', async () => {

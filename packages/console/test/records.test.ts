@@ -1,9 +1,17 @@
 // Tests the formatting of values, paging, and the coverage that searches report.
 
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { type RecordPage, readPage } from '#console/records/browse.js'
 import { showBytes, showValue } from '#console/records/shown.js'
-import { findKey, type SearchResult, type ShownRecord, searchTopic } from '../../../dist/index.js'
+import {
+  findKey,
+  type ReadOptions,
+  type ScanOptions,
+  type SearchResult,
+  type ShownRecord,
+  searchTopic,
+  type Walrus,
+} from '../../../dist/index.js'
 import { check, fc } from '../../core/test/support/property.js'
 import { openLog, startIncident, UNLUCKY } from './support/logs.js'
 import { shared } from './support/shared.js'
@@ -159,6 +167,44 @@ describe('a search', () => {
       { from: new Date(Number.NaN) },
     ])
       await expect(searchTopic(walrus, 'numbers', options)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  })
+})
+
+describe('when retention overtakes the read', () => {
+  /** Each partition has the records 0 to 9. */
+  async function filled(name: string) {
+    const { walrus } = await log()
+    const topic = await walrus.topic(name, { codec: 'json', partitions: 2 })
+    onTestFinished(() => walrus.deleteTopic(name))
+    for (const partition of [0, 1])
+      await topic.producer({ partition }).appendBatch(ALL.slice(0, 10).map((n) => ({ n: 10 * partition + n })))
+    return { walrus, topic }
+  }
+
+  test.each([6, 10])('a page continues at the first record that is left, at offset %i', async (before) => {
+    const { topic } = await filled(`paged-${before}`)
+    const read = async function* (options: ReadOptions) {
+      if (options.partition === 1) await topic.trim({ partition: 1, before })
+      yield* topic.read(options)
+    }
+    const overtaken = { config: topic.config, offsets: () => topic.offsets(), read }
+    const page = await readPage(overtaken as never, { limit: 50 }, new AbortController().signal)
+    expect([numbersOf(page.records), page.older]).toEqual([[...ALL.slice(0, 10), ...ALL.slice(10 + before, 20)], 0])
+  })
+
+  test('a search continues at the first record that is left, and finds no record twice', async () => {
+    const { walrus, topic } = await filled('searched')
+    let scans = 0
+    const scan: Walrus['scan'] = async (opened: never, module: URL, options: ScanOptions<never>) => {
+      if (++scans > 1) return walrus.scan(opened, module, options) as never
+      await walrus.scan(opened, module, { ...options, partition: 0 })
+      await topic.trim({ partition: 1, before: 6 })
+      throw new Error('a file has vanished')
+    }
+    const result = await searchTopic({ scan } as never, topic)
+    expect([result.end, numbersOf(result.records)]).toEqual(['complete', [...ALL.slice(0, 10), 16, 17, 18, 19]])
+    const failing = { scan: () => Promise.reject(new Error('corrupt')) }
+    expect(await searchTopic(failing as never, topic)).toMatchObject({ end: 'failed', error: 'corrupt' })
   })
 })
 

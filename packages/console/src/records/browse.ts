@@ -1,7 +1,7 @@
 // Reads a page of a topic's newest records, for browsing and for the live tail. The work is bounded, however fast the topic grows.
 
 import type { Topic } from '@walrus-log/actors'
-import { byTime, currentOffsets, type OffsetRange } from './search.js'
+import { byTime, currentOffsets, firstOffsetLeft, type OffsetRange } from './search.js'
 import { type ShownRecord, showRecord } from './shown.js'
 
 export interface PageRequest {
@@ -41,20 +41,18 @@ export async function readPage(topic: Topic<unknown>, request: PageRequest, sign
   // Always take from the end of a partition's list, so that the next page skips nothing even if timestamps are out of order.
   const page: RecordPage = { records: [], before: {}, after: {}, older: 0 }
   while (page.records.length < limit) {
-    const [newest] = tails
-      .filter(({ records }) => records.length > 0)
-      .sort((one, other) => byTime(other.records.at(-1)!, one.records.at(-1)!))
+    const newest = newestOf(tails)
     if (newest === undefined) break
     page.records.push(newest.records.pop()!)
-    const range = ranges[tails.indexOf(newest)]
-    if (newest.records.length > 0 || newest.readFrom <= range.from || page.records.length === limit) continue
+    if (newest.records.length > 0 || newest.readFrom <= newest.from || page.records.length === limit) continue
     // This partition's next records may be newer than those of the others, so read further back or end the page.
     if (newest.bytes >= share.bytes) break
     const rest = { records: limit - page.records.length, bytes: share.bytes }
-    Object.assign(newest, await readTail(topic, { ...range, to: newest.readFrom }, rest, signal))
+    const range = { partition: newest.partition, from: newest.from, to: newest.readFrom }
+    Object.assign(newest, await readTail(topic, range, rest, signal))
   }
-  for (const [index, { partition, from, to }] of ranges.entries()) {
-    const { records, readFrom } = tails[index]
+  for (const [index, { partition, to }] of ranges.entries()) {
+    const { records, from, readFrom } = tails[index]
     page.before[partition] = records.length === 0 ? readFrom : records.at(-1)!.offset + 1
     page.after[partition] = to
     page.older += page.before[partition] - from
@@ -64,9 +62,21 @@ export async function readPage(topic: Topic<unknown>, request: PageRequest, sign
 
 /** The end of a range: all of its records at or after `readFrom`. */
 interface Tail {
+  partition: number
+  /** The start of the range. It rises if retention or a trim overtakes the read. */
+  from: number
   records: ShownRecord[]
   readFrom: number
   bytes: number
+}
+
+function newestOf(tails: readonly Tail[]): Tail | undefined {
+  let newest: Tail | undefined
+  for (const tail of tails) {
+    const last = tail.records.at(-1)
+    if (last !== undefined && (newest === undefined || byTime(last, newest.records.at(-1)!) > 0)) newest = tail
+  }
+  return newest
 }
 
 /** Reads backwards in steps, because the sizes of the records are not known. */
@@ -76,26 +86,31 @@ async function readTail(
   share: { records: number; bytes: number },
   signal: AbortSignal,
 ): Promise<Tail> {
-  const tail: Tail = { records: [], readFrom: to, bytes: 0 }
+  const tail: Tail = { partition, from, records: [], readFrom: to, bytes: 0 }
   for (let steps = 0, step = share.records; steps < STEPS_MAX; steps++) {
-    if (tail.readFrom <= from || tail.records.length >= share.records || tail.bytes >= share.bytes) break
-    const start = Math.max(tail.readFrom - step, from)
+    if (tail.readFrom <= tail.from || tail.records.length >= share.records || tail.bytes >= share.bytes) break
+    const start = Math.max(tail.readFrom - step, tail.from)
     const records: ShownRecord[] = []
     let stepBytes = 0
     const isTooMuch = (): boolean => step > 1 && (stepBytes > share.bytes || records.length > 8 * share.records)
-    for await (const batch of topic.read({ partition, from: start, to: tail.readFrom, signal })) {
-      for (const record of batch) {
-        records.push(showRecord(record, topic.config.codec))
-        stepBytes += records.at(-1)!.bytes
+    try {
+      for await (const batch of topic.read({ partition, from: start, to: tail.readFrom, signal })) {
+        for (const record of batch) {
+          records.push(showRecord(record, topic.config.codec))
+          stepBytes += records.at(-1)!.bytes
+          if (isTooMuch()) break
+        }
         if (isTooMuch()) break
       }
-      if (isTooMuch()) break
+    } catch (error) {
+      tail.from = Math.min(firstOffsetLeft(error, start), tail.readFrom)
+      continue
     }
     if (isTooMuch()) {
       step = Math.ceil(step / 8)
       continue
     }
-    tail.records.unshift(...records)
+    tail.records = records.concat(tail.records)
     tail.readFrom = start
     tail.bytes += stepBytes
     if (records.length < step) step *= 4

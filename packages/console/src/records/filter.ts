@@ -38,7 +38,6 @@ const NOT_AS_STORED = /["\\{}[\]]|^[\d\s.,:+eTZ-]+$|^(0x[\da-f]*|true|false|null
 const HEX = /^0x([\da-f]{2})+$/i
 /** A number that a double may not hold exactly. */
 const LONG_NUMBER = /^-?\d[\d.]{15,}$/
-const JSON_STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 /** The escapes that JSON allows for characters that need no escaping. */
 const JSON_ESCAPES = [Buffer.from('\\u'), Buffer.from('\\/')]
 
@@ -155,9 +154,7 @@ function having(path: string, wanted: string, codec: Codec, traces: Buffer[] | u
   const decode = (record: LogRecord<unknown>): unknown => {
     if (codec === 'msgpack') return record.value
     const text = toUtf8(record.bytes!)
-    return JSON.parse(
-      keepsDigits ? text.replace(JSON_STRING_OR_NUMBER, (part) => (part[0] === '"' ? part : `"${part}"`)) : text,
-    )
+    return JSON.parse(keepsDigits ? withQuotedNumbers(text) : text)
   }
   return (record) => {
     const { bytes } = record
@@ -169,8 +166,34 @@ function having(path: string, wanted: string, codec: Codec, traces: Buffer[] | u
     const field = direct === undefined ? names.reduce(memberOf, value) : direct
     if (typeof field === 'number') return field === number || String(field) === wanted
     if (types.isDate(field)) return NOT_AS_STORED.test(wanted) && field.getTime() === Date.parse(wanted)
-    return field !== undefined && (typeof field === 'string' ? field : wholeText(field)) === wanted
+    if (field === undefined || typeof field === 'string') return field === wanted
+    // Format no more than can match. A deeply nested field would otherwise overflow the stack.
+    const { text, isCut } = showValue(field, wanted.length)
+    return !isCut && text === wanted
   }
+}
+
+const [QUOTE, BACKSLASH] = Buffer.from('"\\')
+const NUMBER_STARTS = new Set(Buffer.from('-0123456789'))
+const NUMBER_PARTS = new Set([...NUMBER_STARTS, ...Buffer.from('+.eE')])
+
+/** Turns the numbers of a JSON text into strings, so that parsing keeps their digits. Makes one pass, even if the text is cut off. */
+function withQuotedNumbers(text: string): string {
+  let quoted = ''
+  let copied = 0
+  let isInString = false
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code === QUOTE) isInString = !isInString
+    else if (code === BACKSLASH) at++
+    else if (!isInString && NUMBER_STARTS.has(code)) {
+      const start = at
+      while (NUMBER_PARTS.has(text.charCodeAt(at + 1))) at++
+      quoted += `${text.slice(copied, start)}"${text.slice(start, at + 1)}"`
+      copied = at + 1
+    }
+  }
+  return quoted + text.slice(copied)
 }
 
 function memberOf(value: unknown, name: string): unknown {

@@ -172,7 +172,7 @@ export async function findKey(walrus: Walrus, key: string, options: FindOptions 
         onProgress: progressed,
       })
       found.omitted += result.matches - result.records.length
-      found.timeline.push(...(await sightingsOf(topic, key, result.records)))
+      found.timeline = found.timeline.concat(await sightingsOf(topic, key, result.records))
       found.recordsSearched = before + result.searched
       if (result.end === 'failed') throw new Error(result.error)
       if (owner === 'events') await addEntity(found, walrus, name, lengthMax, signal)

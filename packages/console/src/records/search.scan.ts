@@ -1,18 +1,9 @@
 // The part of a search that runs on the threads of `walrus.scan`.
 
 import type { Batch, Codec, ScanMap } from '@walrus-log/actors'
+import { type OffsetRange, rangesIn, type SharedRanges } from './coverage.js'
 import { matcherOf, type Period, type RecordFilter } from './filter.js'
 import { type ShownRecord, showRecord } from './shown.js'
-
-/** A range of offsets in one partition. */
-export interface OffsetRange {
-  /** The partition's number, starting at 0. */
-  partition: number
-  /** The first offset. */
-  from: number
-  /** One past the last offset. */
-  to: number
-}
 
 export interface SliceArgs {
   filter: RecordFilter & Period
@@ -21,8 +12,8 @@ export interface SliceArgs {
   /** If set, a slice is read to its end and only its last matches are kept. Otherwise reading stops at `limit`. */
   keepsNewest: boolean
   lengthMax: number
-  /** The ranges covered by an earlier search, in order. */
-  skip: readonly OffsetRange[]
+  /** The ranges covered by an earlier search. */
+  skip: SharedRanges
 }
 
 export interface SlicePart {
@@ -36,7 +27,7 @@ export interface SlicePart {
 const searchSlice: ScanMap<unknown, SlicePart> = (batches, { partition, from, to, args }) => {
   const { filter, codec, limit, keepsNewest, lengthMax, skip } = args as SliceArgs
   const part: SlicePart = { covered: { partition, from, to }, lost: 0, matches: 0, records: [] }
-  const skipped = skip.filter((range) => range.partition === partition && range.from < to && range.to > from)
+  const skipped = rangesIn(skip, partition).filter((range) => range.from < to && range.to > from)
   if (skipped.some((range) => range.from <= from && range.to >= to)) return part
   const matcher = matcherOf(filter, codec)
   /** Copies of the last matching batches. Formatting every match of a busy key would take longer than the search. */

@@ -1,10 +1,11 @@
 // Searches a topic on the threads of `walrus.scan`. The result always reports the offsets covered, even if the search ends early.
 
 import type { ConsumeTo, Topic, Walrus } from '@walrus-log/actors'
-import { checkOptions, isAbortSignal, isDate } from '@walrus-log/core'
+import { checkOptions, isAbortSignal, isDate, systemErrorCode, type WalrusError, whenAborted } from '@walrus-log/core'
 import * as z from '../schema.js'
+import { Coverage, type OffsetRange } from './coverage.js'
 import { FILTER_SHAPE, matcherOf, type RecordFilter } from './filter.js'
-import type { OffsetRange, SliceArgs, SlicePart } from './search.scan.js'
+import type { SliceArgs, SlicePart } from './search.scan.js'
 import { PREVIEW_LENGTH, type ShownRecord } from './shown.js'
 
 export type { OffsetRange }
@@ -25,7 +26,7 @@ export type SearchOptions = RecordFilter & {
   lengthMax?: number | undefined
   /** Pass `covered` from an earlier result to continue that search. */
   covered?: readonly OffsetRange[] | undefined
-  /** Called with the result so far each time a thread has searched a few megabytes. */
+  /** Called with the result so far each time a thread has searched a few megabytes, and less often for over 64 partitions. */
   onProgress?: ((result: SearchResult) => void) | undefined
   /** Cancels the search, which then resolves to its partial result. */
   signal?: AbortSignal | undefined
@@ -79,6 +80,8 @@ const searchOptions = z.strictObject({
 })
 
 const SCAN_MODULE = new URL('./search.scan.js', import.meta.url)
+/** A report of progress lists every partition, so it waits for one slice per this many partitions. */
+const PARTITIONS_PER_SLICE = 64
 
 export async function searchTopic(
   walrus: Walrus,
@@ -102,55 +105,63 @@ export async function searchTopic(
   matcherOf(filter, codec)
   const to = typeof end === 'number' ? end : undefined
   const period = { fromMs: isDate(from) ? from.getTime() : undefined, toMs: isDate(end) ? end.getTime() : undefined }
-  const wanted = await rangesOf(opened, partition, from, to)
-  const result: SearchResult = {
-    records: [],
-    matches: 0,
-    covered: [],
-    searched: 0,
-    total: sizeOf(wanted),
-    lost: 0,
-    end: 'running',
+  let retained = await currentOffsets(opened, partition)
+  const wanted = await rangesOf(opened, retained, from, to)
+  const coverage = new Coverage(wanted)
+  for (const range of covered) coverage.add(range)
+  let records: ShownRecord[] = []
+  let [matches, lost, slices] = [0, 0, 0]
+  const inOrder = (): ShownRecord[] => records.sort(byTime).slice(newest ? -limit : 0)
+  const resultOf = (end: SearchResult['end']): SearchResult => {
+    const { searched, total } = coverage
+    return { records: inOrder(), matches, covered: coverage.ranges(), searched, total, lost, end }
   }
-  const cover = (ranges: readonly OffsetRange[]): void => {
-    result.covered = merged([...result.covered, ...ranges])
-    result.searched = sizeOf(wanted.flatMap((range) => result.covered.map((other) => overlap(range, other))))
-  }
-  cover(covered)
-  if (result.searched === result.total) return { ...result, end: 'complete' }
-  const enough = new AbortController()
+  if (coverage.searched === coverage.total) return resultOf('complete')
+  if (signal?.aborted) return resultOf('cancelled')
+  const stop = new AbortController()
+  const isEnough = (): boolean => !newest && matches >= limit
   const reduce = (_total: SlicePart | null, part: SlicePart | null): null => {
-    if (enough.signal.aborted || result.end !== 'running') return null
-    result.records = [...result.records, ...part!.records].sort(byTime).slice(newest ? -limit : 0)
-    result.matches += part!.matches
-    result.lost += part!.lost
-    cover([part!.covered])
-    if (!newest && result.matches >= limit) enough.abort()
-    else onProgress?.({ ...result })
+    if (stop.signal.aborted) return null
+    for (const record of part!.records) records.push(record)
+    if (newest && records.length > 2 * limit) records = inOrder()
+    matches += part!.matches
+    lost += part!.lost
+    coverage.add(part!.covered)
+    if (isEnough()) stop.abort()
+    else if (++slices % Math.ceil(wanted.length / PARTITIONS_PER_SLICE) === 0) onProgress?.(resultOf('running'))
     return null
   }
-  const args: SliceArgs = {
-    filter: { ...filter, ...period },
-    codec,
-    limit,
-    keepsNewest: newest,
-    lengthMax,
-    skip: result.covered,
+  /** Whether retention or a trim has removed wanted records since the last look. This can be true only finitely often. */
+  const isOvertaken = async (): Promise<boolean> => {
+    const before = retained
+    retained = await currentOffsets(opened, partition).catch(() => before)
+    return wanted.some(({ to }, index) => before[index].from < Math.min(retained[index].from, to))
   }
+  // `AbortSignal.any` would leave an entry in the caller's signal for every search.
+  const stopListening = signal && whenAborted(signal, () => stop.abort())
   try {
-    await walrus.scan<SlicePart | null>(opened, SCAN_MODULE, {
-      ...{ reduce, initial: null, args, partition, from, to },
-      signal: signal === undefined ? enough.signal : AbortSignal.any([signal, enough.signal]),
-    })
+    for (;;) {
+      const skip = coverage.share(opened.config.partitions)
+      const args: SliceArgs = { filter: { ...filter, ...period }, codec, limit, keepsNewest: newest, lengthMax, skip }
+      const scan = { reduce, initial: null, args, partition, from, to, signal: stop.signal }
+      try {
+        await walrus.scan<SlicePart | null>(opened, SCAN_MODULE, scan)
+        break
+      } catch (error) {
+        if (stop.signal.aborted || !(await isOvertaken())) throw error
+      }
+    }
+    stop.signal.throwIfAborted()
     // Mark the whole range as covered, because retention may have removed records that were counted in the total.
-    cover(wanted)
-    result.end = 'complete'
+    for (const range of wanted) coverage.add(range)
+    return resultOf('complete')
   } catch (error) {
-    if (enough.signal.aborted) result.end = result.searched === result.total ? 'complete' : 'limit'
-    else if (signal?.aborted) result.end = 'cancelled'
-    else Object.assign(result, { end: 'failed', error: (error as Error).message })
+    if (isEnough()) return resultOf(coverage.searched === coverage.total ? 'complete' : 'limit')
+    return stop.signal.aborted ? resultOf('cancelled') : { ...resultOf('failed'), error: (error as Error).message }
+  } finally {
+    stopListening?.()
+    stop.abort()
   }
-  return result
 }
 
 export const byTime = (one: ShownRecord, other: ShownRecord): number =>
@@ -166,38 +177,33 @@ export async function currentOffsets(topic: Topic<unknown>, partition?: number):
     .map(({ partition, first, next }) => ({ partition, from: first, to: next }))
 }
 
+/** If a read from `offset` has failed because retention or a trim overtook it, returns the first offset that is left. Otherwise rethrows. */
+export function firstOffsetLeft(error: unknown, offset: number): number {
+  const first = systemErrorCode(error) === 'OFFSET_OUT_OF_RANGE' ? (error as WalrusError).first : undefined
+  if (first !== undefined && first > offset) return first
+  throw error
+}
+
 async function rangesOf(
   topic: Topic<unknown>,
-  partition: number | undefined,
-  from: ConsumeTo | undefined,
-  to: number | undefined,
+  retained: readonly OffsetRange[],
+  from: ConsumeTo = 0,
+  to = Number.POSITIVE_INFINITY,
 ): Promise<OffsetRange[]> {
   const ranges: OffsetRange[] = []
-  for (const whole of await currentOffsets(topic, partition)) {
-    const find = async (at: ConsumeTo): Promise<number> => {
-      if (typeof at === 'number') return at
-      for await (const batch of topic.read({ partition: whole.partition, from: at })) return batch.baseOffset
-      return whole.to
-    }
-    ranges.push(overlap(whole, { ...whole, from: await find(from ?? 0), to: to ?? whole.to }))
+  for (const whole of retained) {
+    const start = Math.max(isDate(from) ? await offsetOfTime(topic, whole, from) : from, whole.from)
+    ranges.push({ partition: whole.partition, from: start, to: Math.max(start, Math.min(to, whole.to)) })
   }
   return ranges
 }
 
-function overlap(one: OffsetRange, other: OffsetRange): OffsetRange {
-  const from = Math.max(one.from, other.from)
-  const to = one.partition === other.partition ? Math.min(one.to, other.to) : from
-  return { partition: one.partition, from, to: Math.max(from, to) }
-}
-
-const sizeOf = (ranges: readonly OffsetRange[]): number => ranges.reduce((sum, { from, to }) => sum + to - from, 0)
-
-function merged(ranges: OffsetRange[]): OffsetRange[] {
-  const result: OffsetRange[] = []
-  for (const range of ranges.sort((one, other) => one.partition - other.partition || one.from - other.from)) {
-    const last = result.at(-1)
-    if (last?.partition === range.partition && range.from <= last.to) last.to = Math.max(last.to, range.to)
-    else if (range.from < range.to) result.push({ ...range })
+async function offsetOfTime(topic: Topic<unknown>, { partition, from, to }: OffsetRange, time: Date): Promise<number> {
+  if (from === to) return to
+  try {
+    for await (const batch of topic.read({ partition, from: time })) return batch.baseOffset
+    return to
+  } catch (error) {
+    return firstOffsetLeft(error, from)
   }
-  return result
 }
