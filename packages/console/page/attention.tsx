@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact'
 import { count, counted, duration } from './format.js'
-import type { GroupSummary, Live, Overview, TopicSummary } from './live.js'
+import type { Backlog, GroupSummary, Live, Overview, TopicSummary } from './live.js'
 import { Icon, type IconName, Text } from './parts.js'
 import { href } from './route.js'
 
@@ -16,6 +16,15 @@ export interface Concern {
 
 /** A group or a store that lags by more than this is listed. */
 export const LATE_SECONDS = 60
+
+/** Entities commit their progress every second, and their callers wait, so a much shorter lag is listed. */
+const STALLED_SECONDS = 10
+
+export const isStalled = (backlog?: Backlog): backlog is Backlog & { seconds: number } =>
+  (backlog?.seconds ?? 0) > STALLED_SECONDS
+
+export const ownerName = ({ member }: Backlog['owners'][number]): string =>
+  member === undefined ? 'no process' : `process ${member.pid ?? '?'} on ${member.host ?? '?'}`
 
 export function concernsOf(overview: Overview, cluster: Live['cluster']['value']): Concern[] {
   const concerns = [
@@ -57,7 +66,7 @@ function* ofCluster(cluster: Live['cluster']['value']): Generator<Concern> {
 }
 
 function* ofTopic(
-  { name: topic, letters, reminders, groups = [], error }: TopicSummary,
+  { name: topic, letters, reminders, backlog, groups = [], error }: TopicSummary,
   knowsMembers: boolean,
 ): Generator<Concern> {
   if (error !== undefined)
@@ -79,6 +88,12 @@ function* ofTopic(
     }
   }
   const link = href('entities', { topic })
+  if (isStalled(backlog)) {
+    const title = `${counted(backlog.messages, 'message')} waiting for the entities of ${topic}`
+    const owners = backlog.owners.map((owner) => `${count(owner.messages)} assigned to ${ownerName(owner)}`)
+    const detail = `For up to ${duration(backlog.seconds)}: ${owners.join(', ')}.`
+    yield { tone: 'bad', icon: 'group', title, detail, link }
+  }
   if (reminders?.failing) {
     const { key, name, error = 'no error was stored' } = reminders.example!
     const title = `${counted(reminders.failing, 'failing reminder')} in ${topic}`
@@ -156,7 +171,7 @@ export function Attention({
             </span>
             <span class="words">
               <strong>Nothing needs attention</strong>
-              <span>No dead letters, failing reminders or late groups were found.</span>
+              <span>No dead letters, failing reminders, stalled entities or late groups were found.</span>
             </span>
           </li>
         )}

@@ -3,7 +3,7 @@
 import { Graph, layout } from '@dagrejs/dagre'
 import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
-import { LATE_SECONDS } from './attention.js'
+import { isStalled, LATE_SECONDS } from './attention.js'
 import { compact, counted, duration, rate } from './format.js'
 import { type GroupSummary, type Live, type TopicSummary, useLive, VIEW_OF_KIND } from './live.js'
 import { Icon, type IconName, Text, type Tone } from './parts.js'
@@ -32,11 +32,15 @@ const [WIDTH, HEIGHT] = [260, 80]
 const TOPICS_MAX = 10
 const GROUPS_MAX = 6
 
-function weightOf({ kind, rate, groups = [], letters, reminders, error }: TopicSummary, isOutput: boolean): number {
+function weightOf(
+  { kind, rate, groups = [], letters, reminders, backlog, error }: TopicSummary,
+  isOutput: boolean,
+): number {
   const isTroubled =
     error ||
     letters?.pending ||
     reminders?.failing ||
+    isStalled(backlog) ||
     groups.some(({ isPaused, lagSeconds = 0 }) => isPaused || lagSeconds > LATE_SECONDS)
   return (isTroubled ? 8 : 0) + (groups.length > 0 || isOutput || kind !== 'topic' ? 4 : 0) + (rate ? 2 : 0)
 }
@@ -50,7 +54,7 @@ export function drawnTopics(topics: TopicSummary[]): TopicSummary[] {
 }
 
 function topicBox(
-  { name, kind, records = 0, rate: perSecond, letters, reminders, error }: TopicSummary,
+  { name, kind, records = 0, rate: perSecond, letters, reminders, backlog, error }: TopicSummary,
   history: Live['history'],
 ): Box {
   const view = VIEW_OF_KIND[kind]
@@ -74,6 +78,7 @@ function topicBox(
       tone: letters?.pending ? 'bad' : 'plain',
       trend: [],
     }
+  if (isStalled(backlog)) return { ...box, detail: `${compact(backlog.messages)} waiting`, tone: 'bad' }
   if (reminders?.failing) return { ...box, detail: counted(reminders.failing, 'failing reminder'), tone: 'bad' }
   return kind === 'entities' ? { ...box, detail: `entities · ${counted(reminders?.pending ?? 0, 'reminder')}` } : box
 }

@@ -35,11 +35,11 @@ export function utc(ms: number): string {
   return Number.isNaN(date.getTime()) ? `${ms} ms` : date.toISOString().replace('T', ' ')
 }
 
-/** Parses a position typed by the user: an offset, or a time, which is UTC unless it has a zone. */
+/** Parses a position typed by the user: an offset, or a time, which is UTC unless it has a zone. The server parses any other text. */
 export function position(text: string): number | string {
   const given = text.trim()
   if (/^\d+$/.test(given)) return Number(given)
-  const time = given.replace(' ', 'T')
+  const time = given.replace(/^([\d-]+) /, '$1T')
   return /T[\d:.]+$/.test(time) ? `${time}Z` : time
 }
 

@@ -6,6 +6,7 @@ import { call, type Loaded, type OutputOf, useCall, usePolling } from './calls.j
 
 export type Overview = OutputOf<'overview'>
 export type TopicSummary = Overview['topics'][number]
+export type Backlog = NonNullable<TopicSummary['backlog']>
 export type GroupSummary = NonNullable<TopicSummary['groups']>[number]
 
 export interface Live extends Loaded<Overview> {

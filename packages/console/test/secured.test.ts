@@ -1,9 +1,10 @@
 // `walrus console` on a secured cluster, and the table of rights in docs/operating/console.md.
 
 import { writeFileSync } from 'node:fs'
+import { hostname } from 'node:os'
 import path from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { Cluster, listenConsole } from '../../../dist/index.js'
+import { Cluster, defineJournaledActor, listenConsole } from '../../../dist/index.js'
 import { hasChromium } from '../../../examples/support/chromium.js'
 import { NodeProcesses } from '../../cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
@@ -168,4 +169,29 @@ test('each operation needs the rights that the manual names, and no others', asy
       expect(await entitled(name, input), name).toMatchObject(result)
     }
   }
+})
+
+test('the overview shows the messages that wait for entities, and the process that they are assigned to', async () => {
+  const { walrus } = await cluster()
+  const definition = defineJournaledActor({ initial: 0, apply: () => 0, commands: () => ({}) })
+  await (await walrus.entities(definition, { topic: 'stalled', partitions: 2, threads: 0 })).close()
+  const inbox = await walrus.topic('stalled.inbox', { create: false })
+  // Like a process that hangs, this member keeps its partitions and commits nothing.
+  await using hung = inbox.consumer('entities', { checkpoint: 'manual' })
+  const producer = inbox.producer({ partition: 1 })
+  for (let n = 0; n < 3; n++) await producer.append(n, { timestamp: Date.now() - DAY_MS })
+  await hung.read(1)
+  await using server = await listenConsole(walrus)
+  const summary = async () =>
+    (await call(server.url, 'overview')).result.topics.find(({ name }: { name: string }) => name === 'stalled')
+  const owners = [{ member: { host: hostname(), pid: process.pid }, partitions: [1], messages: 3 }]
+  await expect.poll(summary).toMatchObject({ backlog: { messages: 3, owners } })
+  if (!hasChromium) return
+  const page = await open(server.url)
+  await shows(page, `For up to 24 h: 3 assigned to process ${process.pid} on ${hostname()}.`)
+  await page.getByRole('link', { name: '3 messages waiting for the entities of stalled' }).click()
+  await shows(
+    page.getByRole('region', { name: 'Waiting messages' }),
+    new RegExp(`process ${process.pid} on \\S+\\s+1\\s+3`),
+  )
 })

@@ -1,11 +1,13 @@
 // Access control of the console, on its own port and mounted in another server.
 
 import { execFile } from 'node:child_process'
-import { once } from 'node:events'
-import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import { createServer, type IncomingMessage, type RequestListener } from 'node:http'
+import { EventEmitter, once } from 'node:events'
+import { existsSync, readFile, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { createServer, type IncomingMessage, type RequestListener, request, type ServerResponse } from 'node:http'
+import http2 from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
+import { json } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import express from 'express'
@@ -94,6 +96,18 @@ describe('listenConsole', () => {
       expect(await call(url, 'cluster', {}, headers)).toEqual({ status: 200, result: null })
   })
 
+  test.each([
+    ['console.test', 'http://console.test:8080', 200],
+    ['Console.test:80', 'http://console.test', 200],
+    ['console.test:8080', 'http://console.test:8081', 403],
+    ['console.test:8080', 'http://console.test', 403],
+    ['console.test', 'http://other.test:8080', 403],
+    ['console.test', 'http://sub.console.test', 403],
+    ['other.test', 'http://other.test:8080', 403],
+  ])('behind a proxy, answers a call with the host %s from %s with status %i', async (host, origin, status) => {
+    expect((await call((await log()).url, 'cluster', {}, { host, origin })).status).toBe(status)
+  })
+
   test('refuses large bodies, invalid input, and unknown operations and files', async () => {
     const { url } = await log()
     const tooLarge = await call(url, 'topic', { topic: 'x'.repeat(2 ** 20) })
@@ -167,6 +181,25 @@ describe('listenConsole', () => {
         code: 'INVALID_ARGUMENT',
         message: expect.stringContaining(Object.keys(options)[0]),
       })
+  })
+
+  test('has a port of its own in a worker of node:cluster', async () => {
+    const cwd = temporaryDirectory()
+    const program = `import cluster from 'node:cluster'
+      if (cluster.isPrimary) cluster.fork()
+      else {
+        const { listenConsole, Walrus } = await import(${JSON.stringify(new URL('../../../dist/index.js', import.meta.url))})
+        const walrus = await Walrus.open('data', { writers: 'inline' })
+        await listenConsole(walrus)
+        // The primary holds the socket of a shared port.
+        console.log(String(process.getActiveResourcesInfo().filter((name) => name === 'TCPServerWrap').length))
+        await walrus.close()
+        process.exit()
+      }`
+    writeFileSync(path.join(cwd, 'main.mjs'), program)
+    const running = promisify(execFile)(process.execPath, ['main.mjs'], { cwd })
+    onTestFinished(() => void running.child.kill('SIGKILL'))
+    expect((await running).stdout).toBe('1\n')
   })
 
   test('is loaded only when it is called, and closes with its log, so that the process exits', async () => {
@@ -265,6 +298,98 @@ describe('consoleHandler', () => {
     expect(await send(await serve(handler))).toMatchObject({ status: 302, headers: { location: '/login' }, body: '' })
   })
 
+  test('waits for a response that authorize begins after it has returned', async () => {
+    const { walrus } = await log()
+    const later = (act: () => void): void => void readFile(noteFile(walrus), act)
+    const app = express()
+    const mount = (where: string, authorize: (request: express.Request, response: express.Response) => undefined) =>
+      app.use(where, consoleHandler(walrus, { authorize }))
+    mount('/saved', (_request, response) => void later(() => response.redirect('/login')))
+    mount('/rendered', ({ res }) => void later(res!.status(401).send.bind(res, 'Please log in')))
+    const origin = await serve(app)
+    expect(await send(`${origin}/saved`)).toMatchObject({ status: 302, headers: { location: '/login' } })
+    expect(await send(`${origin}/rendered`)).toMatchObject({ status: 401, body: 'Please log in' })
+  })
+
+  test('refuses if authorize never responds, and discards a response that comes after that', async () => {
+    let late: express.Response
+    const handler = consoleHandler<express.Request, express.Response>((await log()).walrus, {
+      authorize: (_request, response) => {
+        late = response
+        return false
+      },
+    })
+    expect(await send(await serve(express().use(handler)))).toMatchObject({ status: 403, body: 'Not authorized.\n' })
+    expect(() => late.cookie('a', 'b').redirect('/login')).not.toThrow()
+    expect(() => late.writeHead(200).write('late')).not.toThrow()
+  })
+
+  test("leaves a response alone that the application sends during a call, as a timeout's does", async () => {
+    const handler = consoleHandler((await log()).walrus, { authorize })
+    let handled: Promise<void> | undefined
+    const url = await serve((request, response) => {
+      request.once('end', () => response.writeHead(503).end('Timed out'))
+      handled = handler(request, response)
+    })
+    const options = { method: 'POST', headers: { ...CALL_HEADERS, cookie: 'true' }, body: '{"key":"a"}' }
+    expect(await send(`${url}?call=find`, options)).toMatchObject({ status: 503, body: 'Timed out' })
+    await expect(handled).resolves.toBeUndefined()
+  })
+
+  test('ends only its own request if writing the response throws', async () => {
+    const handler = consoleHandler((await log()).walrus, { authorize })
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const url = await serve((request, response) => {
+      response.writeHead = () => {
+        throw new Error('a hook failed')
+      }
+      void handler(request, response)
+    })
+    await expect(send(url)).rejects.toMatchObject({ code: 'ECONNRESET' })
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('a hook failed'), { code: 'WALRUS_CONSOLE' }]])
+  })
+
+  test('does nothing for a client that has left while authorize ran', async () => {
+    const { walrus, topic } = await log()
+    const events = new EventEmitter()
+    const handler = consoleHandler(walrus, {
+      async authorize(_request, response) {
+        sent.destroy()
+        await once(response, 'close')
+        return true
+      },
+    })
+    const parse = express.json()
+    const url = await serve((request, response) =>
+      parse(request, response, () => handler(request, response).then(() => events.emit('handled'))),
+    )
+    const sent = request(`${url}?call=pauseGroup`, { method: 'POST', headers: CALL_HEADERS }).on('error', () => {})
+    sent.end(JSON.stringify(GROUP))
+    await once(events, 'handled')
+    expect((await topic.describeGroup('g')).isPaused).not.toBe(true)
+  })
+
+  test('checks the host and the origin over HTTP/2', async () => {
+    const handler = consoleHandler((await log()).walrus, { authorize: () => true, allowedHosts: ['admin.test'] })
+    const server = http2.createServer(handler)
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const session = http2.connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+    onTestFinished(() => {
+      session.destroy()
+      server.close()
+    })
+    for (const [authority, origin, status] of [
+      ['admin.test:8443', 'https://admin.test:8443', 200],
+      ['admin.test:8443', 'https://other.test:8443', 403],
+      ['other.test:8443', 'https://other.test:8443', 403],
+    ] as const) {
+      const headers = { ...CALL_HEADERS, ':method': 'POST', ':path': '/?call=cluster', ':authority': authority, origin }
+      const [answer] = await once(session.request(headers).end('{}').resume(), 'response')
+      expect(answer[':status'], `${authority} from ${origin}`).toBe(status)
+    }
+  })
+
   test('applies readOnly and allowedHosts regardless of what authorize returns', async () => {
     const options = { authorize: () => true, readOnly: true, allowedHosts: ['admin.test'] }
     const url = `${await serve(consoleHandler((await log()).walrus, options))}/`
@@ -281,6 +406,7 @@ describe('consoleHandler', () => {
     ['no body parser', []],
     ['express.json()', [express.json()]],
     ['express.raw()', [express.raw({ type: '*/*' })]],
+    ['express.text()', [express.text({ type: '*/*' })]],
     ['express.urlencoded()', [express.urlencoded()]],
   ])('works in Express with %s', async (_name, parsers) => {
     const app = express()
@@ -306,8 +432,85 @@ describe('consoleHandler', () => {
         },
       }),
     )
+    fastify.all(
+      '/unawaited',
+      consoleHandler<FastifyRequest, FastifyReply>(walrus, {
+        authorize: (_request, reply) => void reply.redirect('/login'),
+      }),
+    )
     const origin = await fastify.listen({ port: 0, host: '127.0.0.1' })
     await expectConsoleAt(`${origin}/admin/walrus`)
-    expect(await send(`${origin}/guarded`)).toMatchObject({ status: 302, headers: { location: '/login' } })
+    for (const where of ['/guarded', '/unawaited'])
+      expect(await send(origin + where), where).toMatchObject({ status: 302, headers: { location: '/login' } })
+  })
+
+  test("keeps the headers that Fastify's hooks set", async () => {
+    const fastify = Fastify()
+    onTestFinished(() => fastify.close())
+    fastify.addHook('onRequest', async (_request, reply) => void reply.header('x-request-id', '7'))
+    fastify.addHook('onSend', async (_request, reply) => void reply.header('set-cookie', 'session=renewed'))
+    fastify.all('/', consoleHandler((await log()).walrus, { authorize }))
+    const url = await fastify.listen({ port: 0, host: '127.0.0.1' })
+    const headers = { 'x-request-id': '7', 'set-cookie': ['session=renewed'], 'x-frame-options': 'DENY' }
+    expect(await send(url, { headers: { cookie: 'true' } })).toMatchObject({ status: 200, headers })
+    const options = { method: 'POST', headers: { ...CALL_HEADERS, cookie: 'true' }, body: '{"key":"a"}' }
+    const found = await send(`${url}?call=find`, options)
+    expect(found).toMatchObject({ headers, body: expect.stringMatching(/^\{"progress".*\n\{"result".*\n$/s) })
+    expect(await send(url)).toMatchObject({ status: 403, headers: { 'x-request-id': '7' } })
+  })
+
+  test("works as Koa's middleware, behind its body parser", async () => {
+    const { walrus } = await log()
+    /** The part of Koa's context that the console uses. */
+    const contextOf = async (req: IncomingMessage, res: ServerResponse) => ({
+      ...{ req, res, headers: req.headers, response: {}, status: 404, body: undefined as string | undefined },
+      request: { body: req.headers['content-type'] === 'application/json' ? await json(req) : {} },
+      set: (headers: Record<string, string>) => res.setHeaders(new Headers(headers)),
+    })
+    type Context = Awaited<ReturnType<typeof contextOf>>
+    const koa = (middleware: (context: Context, next: () => void) => Promise<void>) =>
+      serve(async (req, res) => {
+        const context = await contextOf(req, res)
+        await middleware(context, () => {})
+        if (!res.headersSent) res.writeHead(context.status).end(context.body)
+      })
+    await expectConsoleAt(`${await koa(consoleHandler<Context>(walrus, { authorize }))}/`)
+    const logIn = (context: Context): undefined => void Object.assign(context, { status: 401, body: 'Please log in' })
+    const guarded = await koa(consoleHandler(walrus, { authorize: logIn }))
+    expect(await send(guarded)).toMatchObject({ status: 401, body: 'Please log in' })
+
+    // Node's own objects do not lead to the parsed body. The page's calls are plain text, which the parser leaves alone.
+    const handler = consoleHandler(walrus, { authorize: () => true })
+    const bare = await koa(({ req, res }) => handler(req, res))
+    expect(await call(bare, 'cluster', {}, { 'content-type': 'text/plain' })).toEqual({ status: 200, result: null })
+    expect((await call(bare, 'cluster')).error.message).toContain('a body parser has read the request')
+  })
+})
+
+describe('a position that is typed into the page', () => {
+  test("resets partitions in the command's syntax", async () => {
+    const { walrus, url } = await log()
+    const topic = await walrus.topic('halves', { codec: 'json', partitions: 2 })
+    for (const partition of [0, 1]) await topic.producer({ partition }).appendBatch([1, 2, 3])
+    await topic.consumer('g', { follow: false }).each(() => {})
+    const plan = (to: string) => call(url, 'planReset', { topic: 'halves', group: 'g', to })
+    expect((await plan('1=2')).result.partitions).toMatchObject([{ partition: 1, to: 2 }])
+    expect((await plan('0=1, 1=0')).result.partitions).toMatchObject([{ to: 1 }, { to: 0 }])
+    for (const to of ['1=2,1=1', '1=', '=1', '1=2,', '1=-2', '2=0'])
+      expect(await plan(to), to).toEqual(refused(400, 'INVALID_ARGUMENT'))
+  })
+
+  test('bounds a search, and is refused if it is a time in milliseconds', async () => {
+    const { url } = await log()
+    const search = (bounds: object) => call(url, 'search', { topic: 't', ...bounds })
+    for (const [bounds, matches] of [
+      [{ from: 'start', to: 'end' }, 1],
+      [{ from: 0, to: 1000 }, 1],
+      [{ from: 'end' }, 0],
+      [{ from: 1 }, 0],
+    ] as const)
+      expect((await search(bounds)).result, JSON.stringify(bounds)).toMatchObject({ end: 'complete', matches })
+    for (const bounds of [{ from: 2 }, { from: Date.UTC(2026, 0) }, { to: Date.UTC(2026, 0) }])
+      expect((await search(bounds)).error.message, JSON.stringify(bounds)).toMatch(/end at offset 1;.*a time such as/)
   })
 })

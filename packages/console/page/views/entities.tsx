@@ -2,8 +2,10 @@
 
 import type { JSX } from 'preact'
 import { Action, type Plan } from '../actions.js'
+import { ownerName } from '../attention.js'
 import { call, type OutputOf, useCall } from '../calls.js'
 import { count, counted, duration } from '../format.js'
+import { useLive } from '../live.js'
 import { Await, Badge, Card, Field, Heading, Note, Preview, Table, Text, Time, Value } from '../parts.js'
 import { href, type Params, submitTo } from '../route.js'
 import { Tabs } from './topic.js'
@@ -92,10 +94,30 @@ const Reminders = ({ topic, reminders }: { topic: string; reminders: Reminder[] 
   />
 )
 
+function Waiting({ topic }: { topic: string }): JSX.Element | null {
+  const backlog = useLive().value?.topics.find(({ name }) => name === topic)?.backlog
+  if (backlog === undefined) return null
+  const age = backlog.seconds === undefined ? '' : `, for up to ${duration(backlog.seconds)}`
+  return (
+    <Card title="Waiting messages" aside={`${count(backlog.messages)}${age}`}>
+      <Table
+        head={['Assigned to', '*Partitions', '#Messages']}
+        empty=""
+        rows={backlog.owners.map((owner) => [
+          <Text key="owner" text={ownerName(owner)} />,
+          owner.partitions.join(', '),
+          count(owner.messages),
+        ])}
+      />
+    </Card>
+  )
+}
+
 export const EntitiesView = ({ topic = '', prefix }: Params): JSX.Element => (
   <>
     <Heading kind="Entities" title={topic} />
     <Tabs topic={topic} current="entities" />
+    <Waiting topic={topic} />
     <Await of={useCall('reminders', { topic, limit: 10 }, 5000)}>
       {({ pending, failing, overdue, reminders }) => (
         <Card

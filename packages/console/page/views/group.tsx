@@ -189,7 +189,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
                   <Field
                     label="Move the cursors to"
                     required
-                    placeholder="start, end, a UTC time or an offset"
+                    placeholder="start, end, UTC time, offset, 0=120,2=75"
                     value={target}
                     onInput={(event) => setTarget(event.currentTarget.value)}
                   />

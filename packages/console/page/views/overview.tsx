@@ -121,10 +121,11 @@ export const TopicsView = ({ filter }: Params): JSX.Element => (
     head={['*Topic', 'Codec', '#Partitions', '#Records', '#Rate', '#Groups']}
     items={(topics) => topics}
     textOf={({ name, kind }) => (kind === 'topic' ? name : `${name} ${kind}`)}
-    row={({ name, kind, codec, partitions, records, rate: perSecond, groups, letters, error }) => [
+    row={({ name, kind, codec, partitions, records, rate: perSecond, groups, letters, backlog, error }) => [
       <>
         <a href={href(VIEW_OF_KIND[kind], { topic: name })}>{name}</a>{' '}
         {kind === 'entities' && <Badge tone="info">entities</Badge>}
+        {backlog && <Badge>{count(backlog.messages)} waiting</Badge>}
         {letters && (
           <Badge tone={letters.pending > 0 ? 'bad' : 'plain'}>{counted(letters.pending, 'dead letter')}</Badge>
         )}

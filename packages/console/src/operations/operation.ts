@@ -62,6 +62,15 @@ export const time = z
   .refine(isTime)
   .transform((given) => new Date(given))
 
+const pairsOf = (given: string): number[][] => given.split(',').map((pair) => pair.split('=').map(Number))
+
+/** Offsets by partition as `walrus group reset --to` takes them: `0=120,2=75`, with each partition at most once. */
+export const offsetsByPartition = z
+  .string()
+  .refine((given) => given.split(',').every((pair) => /^\s*\d+=\d+\s*$/.test(pair)))
+  .refine((given) => new Set(pairsOf(given).map(([partition]) => partition)).size === pairsOf(given).length)
+  .transform((given): Record<number, number> => Object.fromEntries(pairsOf(given)))
+
 const NAMES_SHOWN_MAX = 50
 
 /** Opens an existing topic. If it is missing, the error lists the available topics. */

@@ -1,18 +1,23 @@
 // Operations that browse and search records.
 
 import type { LogRecord, Topic } from '@walrus-log/actors'
-import { toBase64, WalrusError } from '@walrus-log/core'
+import { maxOf, toBase64, WalrusError } from '@walrus-log/core'
 import { readPage } from '../records/browse.js'
 import { FILTER_SHAPE } from '../records/filter.js'
 import { findKey } from '../records/find.js'
-import { RANGES, searchTopic } from '../records/search.js'
+import { currentOffsets, RANGES, searchTopic } from '../records/search.js'
 import { DETAIL_LENGTH, showRecord } from '../records/shown.js'
 import * as z from '../schema.js'
 import { existingTopic, operation, optionalWhole, text, time, whole, wholeUpTo } from './operation.js'
 
 const RECORD = { topic: text, partition: whole, offset: whole }
 const offsets = z.record(z.string(), whole).optional().describe('offsets by partition')
-const position = z.union([whole, time]).optional().describe('an offset, or a time such as 2026-01-31 12:00')
+const position = z
+  .union([z.enum(['start', 'end']), whole, time])
+  .optional()
+  .describe("'start', 'end', an offset, or a time such as 2026-01-31 12:00")
+/** September 2001 in seconds since 1970. A smaller number is not taken for a time. */
+const EPOCH_TIME_MIN = 1e9
 
 export const RECORD_OPERATIONS = {
   records: operation(
@@ -35,8 +40,12 @@ export const RECORD_OPERATIONS = {
       ...{ topic: text, ...FILTER_SHAPE, partition: optionalWhole, from: position, to: position },
       ...{ covered: RANGES.optional().describe('ranges of offsets'), limit: wholeUpTo(1000, 100) },
     },
-    async ({ walrus, signal, progress }, { topic, ...options }) =>
-      searchTopic(walrus, await existingTopic(walrus, topic), { ...options, signal, onProgress: progress }),
+    async ({ walrus, signal, progress }, { topic: name, ...options }) => {
+      const topic = await existingTopic(walrus, name)
+      const from = await positionIn(topic, 'from', options)
+      const to = await positionIn(topic, 'to', options)
+      return searchTopic(walrus, topic, { ...options, from, to, signal, onProgress: progress })
+    },
   ),
   find: operation(
     {},
@@ -44,6 +53,22 @@ export const RECORD_OPERATIONS = {
     ({ walrus, signal, progress }, { key, ...options }) =>
       findKey(walrus, key, { ...options, signal, onProgress: progress }),
   ),
+}
+
+/** Like `walrus read`, refuses to start beyond the end. A search would otherwise report that nothing matches. */
+async function positionIn(
+  topic: Topic<unknown>,
+  field: 'from' | 'to',
+  options: { partition?: number | undefined } & Partial<Record<'from' | 'to', z.output<typeof position>>>,
+): Promise<number | Date | undefined> {
+  const given = options[field]
+  if (given === 'start') return 0
+  if (given === 'end') return Number.MAX_SAFE_INTEGER
+  if (typeof given !== 'number' || (field === 'to' && given < EPOCH_TIME_MIN)) return given
+  const end = maxOf((await currentOffsets(topic, options.partition)).map(({ to }) => to))
+  if (given <= end) return given
+  const message = `${field} is the offset ${given}, but the records end at offset ${end}; give a lower offset, or a time such as 2026-01-31 12:00`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field })
 }
 
 async function withRecord<Result>(

@@ -4,7 +4,7 @@
 // Invariant: `#entries` holds the topics of the last listing. An entry without `sampledMs` has never been sampled.
 
 import type { DeadLetterError, GroupDescription, StoreStats, Topic, TopicConfig, Walrus } from '@walrus-log/actors'
-import { REDRIVE_GROUP, systemErrorCode } from '@walrus-log/core'
+import { type MemberIdentity, REDRIVE_GROUP, systemErrorCode } from '@walrus-log/core'
 import { isOwnPart } from '../records/find.js'
 import { holdsLetters } from './letters.js'
 
@@ -30,6 +30,8 @@ export interface TopicSummary extends Pick<TopicConfig, 'name' | 'partitions' | 
     overdue: number
     example?: { key: string; name: string; error?: string }
   }
+  /** In a cluster: the messages that wait in an entity type's inbox. */
+  backlog?: Backlog | undefined
   /** Why the last sample failed. */
   error?: string | undefined
 }
@@ -42,10 +44,20 @@ export interface GroupSummary extends Pick<GroupDescription, 'group' | 'lag' | '
   entities?: string | undefined
 }
 
+export interface Backlog {
+  messages: number
+  /** The age of the oldest message. Omitted if the caller may not read it. */
+  seconds: number | undefined
+  /** The processes for which messages wait, with the most messages first. Partitions that no process runs have no `member`. */
+  owners: { member?: MemberIdentity | undefined; partitions: number[]; messages: number }[]
+}
+
 interface Entry {
   config: TopicConfig
   summary: TopicSummary
   topic?: Topic<unknown>
+  /** Set for an entity type whose inbox the caller can see. */
+  hasInbox?: boolean
   sampledMs?: number
   /** The counts at `sampledMs`: records handled by each group and, under the key null, the sum of the partitions' end offsets. */
   counts: Map<string | null, number>
@@ -76,7 +88,9 @@ export class Survey {
   readonly #walrus: Walrus
   #entries = new Map<string, Entry>()
   #listedMs = Number.NEGATIVE_INFINITY
-  #round: Promise<void> | undefined
+  #isSampling = false
+  /** The requests that wait for the round. `Promise.race` would keep each of them for as long as a round hangs. */
+  readonly #waiting = new Set<() => void>()
   #roundEndedMs = Number.NEGATIVE_INFINITY
   #store: StoreStats | undefined
 
@@ -94,18 +108,29 @@ export class Survey {
     await this.#list()
     const entry = this.#entries.get(changed ?? '')
     if (entry !== undefined) await this.#sample(Object.assign(entry, { countAfterMs: 0 }))
-    if (this.#round === undefined && performance.now() - this.#roundEndedMs >= ROUND_MS) this.#round = this.#runRound()
-    let timer: NodeJS.Timeout | undefined
-    await Promise.race([this.#round, new Promise((resolve) => (timer = setTimeout(resolve, ANSWER_MS)))])
-    clearTimeout(timer)
+    if (!this.#isSampling && performance.now() - this.#roundEndedMs >= ROUND_MS) void this.#runRound()
+    if (this.#isSampling) await this.#roundOrTimeout()
     const entries = [...this.#entries.values()]
     const covered = entries.filter(({ sampledMs }) => sampledMs !== undefined).length
     return { timeMs: Date.now(), topics: entries.map(({ summary }) => summary), covered, store: this.#store }
   }
 
+  #roundOrTimeout(): Promise<void> {
+    return new Promise((resolve) => {
+      const end = (): void => {
+        clearTimeout(timer)
+        this.#waiting.delete(end)
+        resolve()
+      }
+      const timer = setTimeout(end, ANSWER_MS)
+      this.#waiting.add(end)
+    })
+  }
+
   async #list(): Promise<void> {
     if (performance.now() - this.#listedMs < LISTING_MS) return
-    const configs = (await this.#walrus.topics()).filter((config) => !isOwnPart(config))
+    const all = await this.#walrus.topics()
+    const configs = all.filter((config) => !isOwnPart(config))
     const entryOf = (config: TopicConfig): Entry => {
       const { name, partitions, codec, createdMs, owner } = config
       const known = this.#entries.get(name)
@@ -114,11 +139,14 @@ export class Survey {
       return { config, summary, counts: new Map(), countAfterMs: 0 }
     }
     this.#entries = new Map(configs.map((config) => [config.name, entryOf(config)]))
+    const inboxes = new Set(all.filter(({ owner }) => owner === 'inbox').map(({ name }) => name))
+    for (const [name, entry] of this.#entries) entry.hasInbox = inboxes.has(`${name}.inbox`)
     this.#listedMs = performance.now()
   }
 
   /** Never rejects. */
   async #runRound(): Promise<void> {
+    this.#isSampling = true
     const entries = [...this.#entries.values()]
     const known = entries.filter(({ sampledMs }) => sampledMs !== undefined)
     const busy = known
@@ -135,10 +163,15 @@ export class Survey {
     const work = async (): Promise<void> => {
       for (const entry of queue) await this.#sample(entry)
     }
-    this.#store = (await this.#walrus.publishedStats().catch(() => undefined))?.store
+    try {
+      this.#store = (await this.#walrus.publishedStats())?.store
+    } catch {
+      this.#store = undefined
+    }
     await Promise.all(Array.from({ length: SAMPLES_AT_ONCE }, work))
-    this.#round = undefined
+    this.#isSampling = false
     this.#roundEndedMs = performance.now()
+    for (const end of this.#waiting) end()
   }
 
   /** Never rejects. */
@@ -148,6 +181,7 @@ export class Survey {
       entry.topic ??= await this.#walrus.topic<unknown>(summary.name, { create: false })
       const groups = await entry.topic.groups()
       this.#noteSizes(entry, groups)
+      summary.backlog = entry.hasInbox ? await backlogOf(this.#walrus, summary.name) : undefined
       await this.#count(entry, entry.topic, groups.find(({ group }) => group === REDRIVE_GROUP)?.lag)
       summary.error = undefined
     } catch (error) {
@@ -209,8 +243,30 @@ export class Survey {
   }
 }
 
-function weightOf({ summary: { name, kind, groups = [], rate = 0, letters, reminders, error } }: Entry): number {
-  const isTroubled = error !== undefined || letters?.pending || reminders?.failing || groups.some(({ lag }) => lag > 0)
+async function backlogOf(walrus: Walrus, type: string): Promise<Backlog | undefined> {
+  const inbox = await walrus.topic<unknown>(`${type}.inbox`, { create: false })
+  const group = (await inbox.groups()).find(({ group }) => group === 'entities')
+  if (!group?.lag) return undefined
+  const members = new Map(group.members.map(({ id, host, pid }) => [id, { host, pid }]))
+  // A process has a member on each of its threads.
+  const owners = new Map<string | undefined, Backlog['owners'][number]>()
+  for (const { partition, member: id, lag } of group.partitions) {
+    if (lag === 0) continue
+    const member = id === null ? undefined : members.get(id)
+    const key = JSON.stringify(member)
+    const owner: Backlog['owners'][number] = owners.get(key) ?? { member, partitions: [], messages: 0 }
+    owners.set(key, owner)
+    owner.partitions.push(partition)
+    owner.messages += lag
+  }
+  const byMessages = [...owners.values()].sort((one, other) => other.messages - one.messages)
+  return { messages: group.lag, seconds: group.lagSeconds, owners: byMessages }
+}
+
+function weightOf({ summary }: Entry): number {
+  const { name, kind, groups = [], rate = 0, letters, reminders, backlog, error } = summary
+  const isTroubled =
+    error !== undefined || letters?.pending || reminders?.failing || backlog || groups.some(({ lag }) => lag > 0)
   // Before the first sample, only the name can suggest a dead-letter topic.
   const mayMatter = kind !== 'topic' || /dead|dlq|fail/i.test(name)
   return (isTroubled ? 8 : 0) + (rate > 0 ? 4 : 0) + (mayMatter ? 2 : 0) + (groups.length > 0 ? 1 : 0)
