@@ -16,6 +16,15 @@ import { promisify } from 'node:util'
 export const BUDGETS = {
   send: { calls: 11.7, bytes: 8, promises: 0.01, lookups: 0.01, clockReads: 0.03, messages: 0.01, fileCalls: 0.01 },
   append: { calls: 56.5, bytes: 1420, promises: 2.2, lookups: 1.2, clockReads: 0.03, messages: 0.01, fileCalls: 0.02 },
+  'topic-append': {
+    calls: 58.5,
+    bytes: 1420,
+    promises: 2.2,
+    lookups: 1.2,
+    clockReads: 0.03,
+    messages: 0.01,
+    fileCalls: 0.02,
+  },
   read: { calls: 16.5, bytes: 230, promises: 0.01, lookups: 0.01, clockReads: 0.01, messages: 0.01, fileCalls: 0.01 },
   each: { calls: 111.5, bytes: 1000, promises: 2.2, lookups: 2.3, clockReads: 0.1, messages: 0.01, fileCalls: 0.01 },
   ask: { calls: 252, bytes: 4170, promises: 3.3, lookups: 2.3, clockReads: 2.3, messages: 0.01, fileCalls: 0.02 },

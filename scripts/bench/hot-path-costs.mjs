@@ -113,6 +113,10 @@ const workloads = {
     const producer = (await walrus.topic('sink')).producer()
     return awaited(() => producer.append(VALUE))
   },
+  async 'topic-append'() {
+    const sink = await walrus.topic('sink')
+    return awaited(() => sink.append(VALUE))
+  },
   async read() {
     await fill()
     return async () => {

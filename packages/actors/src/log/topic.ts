@@ -8,7 +8,9 @@ import {
   unlessAborted,
 } from '@walrus-log/core'
 import { traceSending } from '../runtime/tracing/records.js'
-import { Producer } from './append/producer.js'
+import type { Ack } from './append/ack.js'
+import type { Producer } from './append/producer.js'
+import { TopicProducers } from './append/topic-producers.js'
 import { currentPartitions } from './client/added-partitions.js'
 import type { TopicSlot, TopicStats, TrimmedPartition } from './client/calls.js'
 import type { LogClient } from './client/log-client.js'
@@ -58,6 +60,7 @@ import {
   checkTrimOptions,
   type ProducerOptions,
   type ReadOptions,
+  type RecordOptions,
   type TrimOptions,
 } from './shared/options.js'
 import { readFirstOffset } from './shared/shared-partition.js'
@@ -77,12 +80,14 @@ export class Topic<Value = unknown> {
   readonly #client: LogClient
   readonly #place: TopicPlace
   readonly #access: TopicAccess
+  #shared: Producer<Value> | undefined
 
   constructor(client: LogClient, place: TopicPlace, access: TopicAccess) {
     this.name = place.config.name
     this.#client = client
     this.#place = place
     this.#access = access
+    TopicProducers.configure(client, place)
   }
 
   /** The topic's settings when it was opened or last altered. `partitions` is the latest count known to this process. */
@@ -103,21 +108,50 @@ export class Topic<Value = unknown> {
     const config = await unlessAborted(signal, this.#client.control.alterTopic(this.#slot, request))
     const place = this.#current
     place.config = { ...place.config, ...ownWords(config), partitions: place.partitions.length }
+    TopicProducers.configure(this.#client, place)
     return this.config
   }
 
-  /** Creates a producer for this thread. Close it when you are done; closing the log also closes it. */
+  /**
+   * Appends one record. Resolves when it has the durability that the topic or the `durability` option requires. Within a partition, a
+   * thread's appends are stored in the order of its calls, and concurrent ones share their writes and syncs.
+   */
+  append(value: Value | null, options?: RecordOptions & CallOptions): Promise<Ack> {
+    try {
+      return this.#sharedProducer.append(value, options)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  /** Like `append`, for records that are stored atomically, at consecutive offsets of one partition. The options apply to every record. */
+  appendBatch(values: readonly (Value | null)[], options?: RecordOptions & CallOptions): Promise<Ack[]> {
+    try {
+      return this.#sharedProducer.appendBatch(values, options)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  get #sharedProducer(): Producer<Value> {
+    if (this.#shared !== undefined) return this.#shared
+    this.#client.requireOpen()
+    if (this.#client.isReadOnly) throw readOnlyError('appending')
+    this.#shared = TopicProducers.of(this.#client, this.#current).shared as Producer<Value>
+    return this.#shared
+  }
+
+  /**
+   * Creates a producer for this thread, for `send` or for options that `append` lacks. Close it when you are done, to learn whether all
+   * sent records were stored. Closing the log also closes it.
+   */
   producer(options: ProducerOptions = {}): Producer<Value> {
     this.#client.requireWritable('a producer')
     const checked = checkProducerOptions(options)
     if (OWN_PRODUCER_ID.test(checked.producerId ?? ''))
       throw invalidOption('producerId', "a name that the log's own producers do not use", checked.producerId)
-    const producer = new Producer<Value>(this.#client, this.#current, checked, (closed) => {
-      this.#client.producers.delete(closed)
-    })
-    if (checked.trace !== false) producer.carryTraces(this.name)
-    this.#client.producers.add(producer)
-    return producer
+    const place = this.#current
+    return TopicProducers.of(this.#client, place).create(place, checked)
   }
 
   /**

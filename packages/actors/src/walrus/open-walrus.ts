@@ -420,6 +420,7 @@ export class OpenWalrus extends Walrus {
     if (finishing !== undefined) await finishing
     this.#host?.groups.close()
     if (!this.#client.isClosed) {
+      this.#client.areProducersClosed = true
       const closing = [...this.#client.producers].map((producer) => producer[Symbol.asyncDispose]())
       const results = await Promise.allSettled(closing)
       refusal ??= results.find((result) => result.status === 'rejected')?.reason

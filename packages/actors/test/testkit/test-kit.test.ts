@@ -543,3 +543,11 @@ test.each([undefined, 500])('a retry loop that never pauses is reported quickly 
   await expect(run).rejects.toThrow('look for a retry or a loop without a pause')
   expect(attempts).toBeLessThan((eventsMax ?? 20_000) / 2)
 })
+
+test('a topic of the kit appends without a producer', () =>
+  withTestKit(async ({ walrus }) => {
+    const jobs = await jobsOf(walrus)
+    await jobs.append('one', { key: 'a' })
+    await jobs.appendBatch(['two', 'three'])
+    expect(await valuesOf(jobs)).toEqual(['one', 'two', 'three'])
+  }))

@@ -21,6 +21,19 @@ export function recordTests(host: Host): void {
     ])
   })
 
+  test('a topic appends without a producer, and a producer for each record stores each record once', async () => {
+    const plain = await (await host.walrus(uses('plain'))).topic<number>('plain', { codec: 'json' })
+    expect(await plain.append(0, { key: 'a' })).toMatchObject({ partition: 0, offset: 0 })
+    expect(await plain.appendBatch([1, 2])).toMatchObject([{ offset: 1 }, { offset: 2 }])
+    const acks = await Promise.all(numbers(3, 2000).map((number) => plain.producer().append(number)))
+    const values = await valuesOf(plain)
+    expect(acks.map(({ offset }) => values[offset])).toEqual(numbers(3, 2000))
+    expect(values).toHaveLength(3 + acks.length)
+    const ids = new Set<number>()
+    for await (const batch of plain.read()) if (!batch.gap) ids.add(batch.producerId)
+    expect(ids.size).toBeLessThan(600)
+  })
+
   test("a topic's partition count and codec are enforced on open, and keys determine the partition", async () => {
     const walrus = await host.walrus(uses('keyed'))
     const keyed = await walrus.topic<Uint8Array>('keyed', { partitions: 3 })

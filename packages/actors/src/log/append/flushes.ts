@@ -26,6 +26,11 @@ export class Flushes {
     return this.#refusal !== undefined
   }
 
+  /** Whether a record was rejected that no `append` has reported. */
+  get hasUnreported(): boolean {
+    return this.#refusedRecords > this.#reportedRecords
+  }
+
   add(waiting: Waiting): void {
     this.#waiting.push(waiting)
   }
@@ -48,7 +53,7 @@ export class Flushes {
     if (active.length === 0 && waiting.length > 0) return
     const error = this.#refusal
     const refused = this.#refusedRecords
-    const isUnreported = refused > this.#reportedRecords
+    const isUnreported = this.hasUnreported
     this.#refusal = undefined
     this.#refusedRecords = 0
     this.#reportedRecords = 0

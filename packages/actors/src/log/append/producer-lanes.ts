@@ -22,12 +22,16 @@ import { Flushes } from './flushes.js'
 import { PartitionGrowth } from './partition-growth.js'
 import { anonymousIdentity, type ProducerIdentity, ProducerName } from './producer-identity.js'
 import { RecordWriter } from './record-writer.js'
+import type { ShortLivedProducers } from './short-lived-producers.js'
 
 interface Owner {
   /** Throws unless the producer accepts records. */
   requireOpen: () => void
   /** Called when an idempotent producer cannot continue: it was fenced, or the outcome of a batch is unknown. */
   onFenced: (error: unknown) => void
+  /** Given for a producer of the application. Called before a lane is opened. */
+  enroll: (() => void) | undefined
+  shortLived: ShortLivedProducers | undefined
 }
 
 export class ProducerLanes {
@@ -35,8 +39,10 @@ export class ProducerLanes {
   readonly flushes = new Flushes()
   /** Set for an idempotent producer. */
   readonly name: ProducerName | undefined
-  /** Set for a producer without a `producerId`. */
-  readonly #identity: ProducerIdentity | undefined
+  /** Set for a producer without a `producerId`. A short-lived one gets it only if its id is read. */
+  #identity: ProducerIdentity | undefined
+  /** By partition: the next sequence after a lane that was released. */
+  #continued: Map<number, number> | undefined
   readonly #client: LogClient
   readonly #topic: TopicPlace
   /** The partition that all records go to, if the producer has a fixed one. */
@@ -55,11 +61,8 @@ export class ProducerLanes {
         partition,
       )
     }
-    if (producerId === undefined) {
-      this.#identity = anonymousIdentity(client)
-    } else {
-      this.name = new ProducerName(client, topic, producerId, partition)
-    }
+    if (producerId !== undefined) this.name = new ProducerName(client, topic, producerId, partition)
+    else if (owner.shortLived === undefined) this.#identity = anonymousIdentity(client)
     this.#client = client
     this.#fixed = partition
     this.#topic = topic
@@ -78,6 +81,7 @@ export class ProducerLanes {
         return memory.isScratch ? 'none' : 'disk'
       },
       fixed: partition,
+      firstPartition: owner.shortLived?.firstPartition(topic.partitions.length),
       batchBytesMax: client.isForwarded ? CLUSTER_BATCH_BYTES_MAX : BATCH_BYTES_MAX,
       openLane: (number) => this.#openLane(number),
       requireOpen: owner.requireOpen,
@@ -88,7 +92,9 @@ export class ProducerLanes {
 
   /** Throws if the `producerId` is still opening, or has failed. */
   get identity(): ProducerIdentity {
-    return this.#identity ?? this.name!.require()
+    if (this.name !== undefined) return this.name.require()
+    this.#identity ??= anonymousIdentity(this.#client)
+    return this.#identity
   }
 
   get lastSequences(): readonly number[] {
@@ -100,7 +106,7 @@ export class ProducerLanes {
     const { lanes } = this.records
     return Array.from(
       { length: Math.max(lanes.length, lastSequences.length) },
-      (_, partition) => lanes[partition]?.lastSequence ?? lastSequences[partition] ?? -1,
+      (_, partition) => lanes[partition]?.lastSequence ?? this.#sequenceNext(partition) - 1,
     )
   }
 
@@ -150,12 +156,45 @@ export class ProducerLanes {
 
   /** Closes the lanes that have no unsettled records. */
   closeSettled(): void {
-    this.records.lanes.forEach((lane, partition) => {
-      if (lane === undefined || this.#client.isClosed) return
-      lane.collect()
-      if (!lane.hasOpenBatch && !lane.hasUnsettled)
-        this.#client.closeLane(lane, this.#topic.partitions[partition].writer)
-    })
+    for (const lane of this.records.lanes) if (lane !== undefined) this.#maybeClose(lane)
+  }
+
+  /** Like `closeSettled`, but settles no append, so that another producer may call it in the middle of a send. */
+  closeIdle(isUnusedOnly: boolean): void {
+    for (const lane of this.records.lanes)
+      if (lane !== undefined && !(isUnusedOnly && lane.wasUsed()) && !lane.hasPending) this.#maybeClose(lane)
+  }
+
+  #maybeClose(lane: PartitionLane): void {
+    if (this.#client.isClosed) return
+    lane.collect()
+    const { partition } = lane
+    // A callback of `collect` may have closed the lane already.
+    if (lane.hasOpenBatch || lane.hasUnsettled || this.records.lanes[partition] !== lane) return
+    const { sequenceContinued } = lane
+    const { shortLived } = this.#owner
+    if (shortLived !== undefined) shortLived.sequenceNext = Math.max(shortLived.sequenceNext, sequenceContinued)
+    this.#continued ??= new Map()
+    this.#continued.set(partition, sequenceContinued)
+    this.records.forget(lane)
+    this.#client.closeLane(lane, this.#topic.partitions[partition].writer)
+  }
+
+  get count(): number {
+    return this.records.lanes.reduce((count, lane) => (lane === undefined ? count : count + 1), 0)
+  }
+
+  /** Applies a change of the topic's durability to the open lanes. */
+  applyDurability(): void {
+    for (const lane of this.records.lanes) {
+      if (lane === undefined) continue
+      lane.publish()
+      lane.level = durabilityLevel(this.#topic.config.durability)
+    }
+  }
+
+  #sequenceNext(partition: number): number {
+    return this.#continued?.get(partition) ?? (this.identity.lastSequences[partition] ?? -1) + 1
   }
 
   /** Rejects all unsettled records, because the log has closed. */
@@ -169,18 +208,22 @@ export class ProducerLanes {
   }
 
   #openLane(partition: number): PartitionLane {
-    const where = `${this.#topic.config.name}/${partition}`
-    const { id, epoch, lastSequences } = this.identity
-    const producer = {
-      producerId: id,
-      epoch,
-      sequenceNext: (lastSequences[partition] ?? -1) + 1,
-      level: durabilityLevel(this.#topic.config.durability),
-    }
-    return this.#client.openLane(this.#topic.partitions[partition], producer, (outcome, recordCount) => {
-      const error = decodeRefusal(outcome, where, this.#client.memory.arena)
+    const { config, partitions } = this.#topic
+    const { enroll } = this.#owner
+    const shortLived = this.#identity === undefined ? this.#owner.shortLived : undefined
+    const { id, epoch } = shortLived === undefined ? this.identity : { id: 0, epoch: 0 }
+    const onRefused = (outcome: number, recordCount: number): void => {
+      const error = decodeRefusal(outcome, `${config.name}/${partition}`, this.#client.memory.arena)
       this.flushes.noteRefused(error, recordCount)
       if (isFenced(outcome) || (this.name !== undefined && isUnanswered(outcome))) this.#owner.onFenced(error)
-    })
+    }
+    // Make room first: that releases lanes, which raises the next sequence, and drops producers that have none from the pool.
+    this.#client.lanes.makeRoom(enroll && config.name)
+    enroll?.()
+    const sequenceNext = shortLived?.sequenceNext ?? this.#sequenceNext(partition)
+    const producer = { producerId: id, epoch, sequenceNext, level: durabilityLevel(config.durability) }
+    const lane = this.#client.openLane(partitions[partition], producer, onRefused)
+    if (shortLived !== undefined) lane.setProducerId(shortLived.idOf(lane.lane))
+    return lane
   }
 }

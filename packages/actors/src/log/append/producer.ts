@@ -5,6 +5,7 @@ import { unlessAborted, WalrusError } from '@walrus-log/core'
 import type { Waiter } from '../../runtime/lanes/doorbell.js'
 import { isTracing, propagation } from '../../runtime/tracing/active-context.js'
 import { beginSending, positionOf, type Sending, withActiveTrace } from '../../runtime/tracing/records.js'
+import type { LaneHolder } from '../client/lane-pool.js'
 import type { LogClient, OpenProducer } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { isTurnOver } from '../client/turn.js'
@@ -17,9 +18,21 @@ import { Backpressure, copyValues } from './backpressure.js'
 import { blockForRoom, checkBlocking } from './blocking-backpressure.js'
 import { ProducerLanes } from './producer-lanes.js'
 import type { RecordWriter } from './record-writer.js'
+import type { ShortLivedProducers } from './short-lived-producers.js'
+
+/** Given for a producer that the application has created, and may never close. */
+interface Pooled {
+  shortLived: ShortLivedProducers | undefined
+}
+
+/** A short-lived producer waits for a turn before its first append, so that a burst of them does not use up the lanes. */
+type Turn = 'due' | 'awaited' | 'held' | 'over'
+
+/** Idle producers stay registered to report a rejection when the log closes, but only while the thread has fewer than this. */
+const UNREPORTED_MAX = 1024
 
 /**
- * Sends records to one topic. Use it only in the thread that created it.
+ * Sends records to one topic. Use it only in the thread that created it. An idle producer gives its memory back, even if it is not closed.
  *
  * `send` copies a record to shared memory and returns whether there was room. `append` also waits for the
  * acknowledgement and returns the offset. Both preserve the order of calls within a partition.
@@ -28,7 +41,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   // Declare the fields that `send` reads first, next to each other. When a thousand producers are used in turn, every field that is stored
   // elsewhere costs a cache miss.
   readonly #records: RecordWriter
-  /** Set while the producer is closed, fenced, or still opening its `producerId`. Nothing can be sent while it is set. */
+  /** Set while the producer is closed, fenced, still opening its `producerId`, or waiting for its turn. Nothing can be sent while it is set. */
   #isBlocked = false
   /** Once this is set, no new records are accepted. Otherwise a busy sender could keep the producer from ever closing. */
   #closing: Promise<void> | undefined
@@ -40,24 +53,68 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   #isPolling = false
   /** The topic's name, if records carry their sender's trace. Walrus's own producers store exactly the headers that they are given. */
   #tracedTopic: string | undefined
+  readonly #holder: LaneHolder | undefined
+  readonly #shortLived: ShortLivedProducers | undefined
+  #turn: Turn
+  /** A short-lived producer releases its lanes when it is first idle. If it is used again, it keeps them as any other does. */
+  #releasesEarly: boolean
 
   constructor(
     client: LogClient,
     topic: TopicPlace,
     options: ProducerOptions,
     onClose: (producer: OpenProducer) => void,
+    pooled?: Pooled,
   ) {
     this.#client = client
+    this.#shortLived = pooled?.shortLived
+    this.#releasesEarly = this.#shortLived !== undefined
+    this.#turn = this.#shortLived === undefined ? 'over' : 'due'
+    this.#holder = pooled && {
+      topic,
+      laneCount: () => this.#lanes.count,
+      releaseIdle: (isUnusedOnly) => this.#releaseIdle(isUnusedOnly),
+    }
     this.#lanes = new ProducerLanes(client, topic, options, {
       requireOpen: () => this.#requireOpen(),
       onFenced: (error) => this.#fail(error),
+      enroll: pooled && (() => this.#enroll()),
+      shortLived: this.#shortLived,
     })
     this.#records = this.#lanes.records
     this.#backpressure = new Backpressure(client, this.#lanes, this, () => this.#requireAccepting())
     this.#onClose = onClose
     if (this.#lanes.name === undefined) return
     this.#isBlocked = true
+    if (pooled !== undefined) this.#enroll()
     void this.#lanes.name.opening.then(() => this.#begin())
+  }
+
+  /** Makes the log flush this producer when it closes, and take its lanes back when it is idle. */
+  #enroll(): void {
+    const client = this.#client
+    if (client.areProducersClosed && !client.producers.has(this)) throw closedError()
+    client.producers.add(this)
+    client.lanes.add(this.#holder!)
+  }
+
+  /** Without lanes, nothing refers to the producer any more, so it is collected unless the application keeps it. */
+  #releaseIdle(isUnusedOnly: boolean): void {
+    if (this.#records.hasQueuedAppends || this.#lanes.name?.isOpening) return
+    this.#lanes.closeIdle(isUnusedOnly)
+    if (this.#lanes.count > 0) return
+    const { lanes, producers } = this.#client
+    lanes.delete(this.#holder!)
+    if (!this.#lanes.flushes.hasUnreported || producers.size > UNREPORTED_MAX) producers.delete(this)
+  }
+
+  /**
+   * Applies a change of the topic's durability.
+   *
+   * @internal
+   */
+  applyDurability(): void {
+    this.#lanes.applyDurability()
   }
 
   /**
@@ -71,7 +128,10 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     isTracing()
   }
 
-  /** The number that identifies this producer in its batches. Throws while an idempotent producer is still opening. */
+  /**
+   * The number that identifies this producer in its batches. Throws while an idempotent producer is still opening. If a thread creates more
+   * than 64 producers of a topic without a `producerId`, the further ones reuse numbers, unless this is read before their first record.
+   */
   get id(): number {
     return this.#lanes.identity.id
   }
@@ -148,6 +208,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
    */
   readySync(timeoutMs?: number): boolean {
     checkBlocking(this.#client, 'readySync', 'ready()', timeoutMs)
+    this.#stopWaiting('over')
     return this.#backpressure.block(timeoutMs)
   }
 
@@ -165,11 +226,38 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
 
   #append(value: Value | null, options: RecordOptions & CallOptions): Promise<Ack> {
     let signal: AbortSignal | undefined
+    const isFirst = this.#turn === 'due'
     const appended = new Promise<Ack>((resolve, reject) => {
       signal = signalOf(options)
+      if (isFirst) this.#takeTurn()
       this.appendThen(value, options, resolve, reject, signal)
     })
-    return unlessAborted(signal, appended)
+    return unlessAborted(signal, isFirst ? this.#endTurnAfter(appended) : appended)
+  }
+
+  #takeTurn(): void {
+    this.#requireAccepting()
+    this.#enroll()
+    this.#isBlocked = !this.#shortLived!.takeTurn(() => this.#stopWaiting('held'))
+    this.#turn = this.#isBlocked ? 'awaited' : 'held'
+  }
+
+  /** Returns false if the producer was not waiting for its turn. */
+  #stopWaiting(turn: Turn): boolean {
+    if (this.#turn !== 'awaited') return false
+    this.#turn = turn
+    this.#begin()
+    return true
+  }
+
+  #endTurnAfter<Result>(appended: Promise<Result>): Promise<Result> {
+    return appended.finally(() => {
+      // An append that was refused at once has registered the producer, but has opened no lane.
+      if (this.lastPartition < 0) this.#releaseIdle(false)
+      if (this.#stopWaiting('over') || this.#turn !== 'held') return
+      this.#turn = 'over'
+      this.#shortLived!.endTurn()
+    })
   }
 
   /**
@@ -228,6 +316,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
 
   #appendSync(value: Value | null, options: RecordOptions): Ack {
     checkBlocking(this.#client, 'appendSync', 'append()')
+    this.#stopWaiting('over')
     this.#requireAccepting()
     if (this.#isPolling)
       throw new WalrusError(
@@ -253,11 +342,13 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
 
   #appendBatch(values: readonly (Value | null)[], options: RecordOptions & CallOptions): Promise<Ack[]> {
     let signal: AbortSignal | undefined
+    const isFirst = this.#turn === 'due'
     const appended = new Promise<Ack[]>((resolve, reject) => {
       signal = signalOf(options)
       // Copy the array now: the caller may change it while the batch waits for room.
       const records = copyValues(values)
       if (records.length === 0) return resolve([])
+      if (isFirst) this.#takeTurn()
       const send = (): boolean => {
         signal?.throwIfAborted()
         const lane = this.#records.sendBatch(records, options)
@@ -267,7 +358,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
       }
       if (!(this.#maySendNow() && send())) this.#backpressure.enqueue(send, reject)
     })
-    return unlessAborted(signal, appended)
+    return unlessAborted(signal, isFirst ? this.#endTurnAfter(appended) : appended)
   }
 
   /** Whether a record is known to have been rejected since the last `flush`. The next `flush` reports the reason. */
@@ -281,6 +372,8 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
    */
   async flush(options?: CallOptions): Promise<void> {
     const signal = signalOf(options)
+    // The log does not know its idle producers, so it has not closed them.
+    if (this.#client.isClosed && !this.hasUnsettled) this.#isClosed = true
     await unlessAborted(signal, this.#flush(true, signal))
   }
 
@@ -313,10 +406,15 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
       for (const { reject } of this.#backpressure.takeQueued()) reject(closedError())
       // If records are still unsettled, stay registered, so that the log rejects them when it closes.
       if (!this.hasUnsettled) this.#onClose(this)
+      if (!this.hasUnsettled && this.#holder !== undefined) this.#client.lanes.delete(this.#holder)
     }
   }
 
-  /** Stops accepting records, and releases the lanes that have no unsettled records. */
+  /**
+   * Stops accepting records, and releases the lanes that have no unsettled records.
+   *
+   * @internal @released
+   */
   leave(): void {
     this.#isClosed = true
     this.#isBlocked = true
@@ -338,7 +436,11 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     return this.#records.hasQueuedAppends || this.#lanes.hasUnsettled
   }
 
-  /** Called when the doorbell rings. Settles the appends that have an outcome, and returns whether anything is still waiting. */
+  /**
+   * Called when the doorbell rings. Settles the appends that have an outcome, and returns whether anything is still waiting.
+   *
+   * @internal @released
+   */
   poll(): boolean {
     // Prevent a nested poll, which a `send` from within this poll could trigger.
     if (this.#isPolling) return true
@@ -351,15 +453,25 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   }
 
   #poll(): boolean {
+    // Thousands may wait for a turn, so they are not polled. `#begin` polls again.
+    if (this.#turn === 'awaited' && this.#records.hasQueuedAppends) return false
     const { flushes } = this.#lanes
     this.#lanes.collect()
     if (!this.#isBlocked) this.#backpressure.sendQueued()
     this.#backpressure.maybeWakeReady()
     if (flushes.areWaiting && !this.hasUnsettled) flushes.end()
+    if (this.#releasesEarly && !this.hasUnsettled && this.lastPartition >= 0) {
+      this.#releasesEarly = false
+      this.#releaseIdle(false)
+    }
     return this.#lanes.hasPending || this.#backpressure.hasWaiters || flushes.areWaiting
   }
 
-  /** Rejects everything that is still waiting, because the log has closed. */
+  /**
+   * Rejects everything that is still waiting, because the log has closed.
+   *
+   * @internal @released
+   */
   abandon(outcome: number): void {
     this.poll()
     this.#lanes.refuseUnsettled(outcome)
@@ -390,12 +502,14 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   /** The error for a closed producer. If the log is closing too, throws the log's error instead, since a new producer would not help. */
   #closedError(): WalrusError {
     this.#client.requireOpen()
+    if (this.#client.areProducersClosed) return closedError()
     return new WalrusError('CLOSED', 'the producer is closed; create a new one')
   }
 
-  /** Called when the `producerId` has opened or failed to open. Sends or rejects the queued appends. */
+  /** Called when the `producerId` has opened or failed to open, or the turn has come. Sends or rejects the queued appends. */
   #begin(): void {
-    if (this.#lanes.name!.error !== undefined) return this.#fail(this.#lanes.name!.error)
+    const error = this.#lanes.name?.error
+    if (error !== undefined) return this.#fail(error)
     if (this.#isClosed) return
     this.#isBlocked = false
     this.#client.doorbell.add(this)

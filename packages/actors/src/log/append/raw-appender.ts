@@ -30,6 +30,7 @@ class PartitionAppender implements Waiter {
   constructor(client: LogClient, place: PartitionPlace) {
     this.#client = client
     const producer = { producerId: randomProducerId(client), epoch: 0, sequenceNext: 0, level: LEVEL_NONE }
+    client.lanes.makeRoom(undefined)
     this.lane = client.openLane(place, producer, () => {})
   }
 

@@ -28,6 +28,8 @@ export interface RecordWriterOptions {
   durabilityMax?: DurabilityMax
   /** The partition that all records go to, if the producer has a fixed one. */
   fixed: number | undefined
+  /** The partition of the first record without a key. Default: 0. */
+  firstPartition?: number | undefined
   /** The largest batch that the log accepts. */
   batchBytesMax: number
   openLane: (partition: number) => PartitionLane
@@ -56,7 +58,7 @@ export class RecordWriter implements OpenBatches {
   #fixed: number | undefined
   readonly #growth: PartitionGrowth | undefined
   readonly #options: RecordWriterOptions
-  #nextPartition = 0
+  #nextPartition: number
   /** The partition whose lane was full at the last failed send, or `ANY`. */
   #fullPartition = NONE
   /** How many more records with options to let through before checking for unknown options again. */
@@ -68,6 +70,7 @@ export class RecordWriter implements OpenBatches {
     this.#codec = options.codec
     this.#fixed = options.fixed
     this.#growth = options.growth
+    this.#nextPartition = options.firstPartition ?? 0
     this.lanes = Array.from({ length: options.partitions }, () => undefined)
   }
 
@@ -103,6 +106,12 @@ export class RecordWriter implements OpenBatches {
     if (this.#fixed !== undefined) return
     this.#fixed = 0
     this.#only = this.lanes[0]
+  }
+
+  /** Forgets a lane that was released. The partition's next record opens a new one. */
+  forget(lane: PartitionLane): void {
+    this.lanes[lane.partition] = undefined
+    if (this.#only === lane) this.#only = undefined
   }
 
   /** Closes the open batches and publishes them to the segment writers. */

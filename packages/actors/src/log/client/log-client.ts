@@ -28,6 +28,7 @@ import { WindowStore } from '../pool/window-store.js'
 import { closedError, readOnlyError } from '../shared/errors.js'
 import { type Machine, randomId, thisMachine } from '../shared/machine.js'
 import type { ControlCalls } from './calls.js'
+import { LanePool } from './lane-pool.js'
 import type { PartitionPlace } from './place.js'
 
 /** The part of a producer that the log needs in order to flush and close it. */
@@ -51,8 +52,11 @@ export class LogClient {
   readonly client: number
   readonly machine: Machine
   readonly doorbell: EventedDoorbell
-  /** This thread's open producers. */
+  /** This thread's producers, except those that the application has left idle. */
   readonly producers = new Set<OpenProducer>()
+  readonly lanes: LanePool
+  /** Set when the closing log has begun to close `producers`. An idle producer then counts as closed too. */
+  areProducersClosed = false
   /** For callers that wait for a partition's watermark. */
   readonly waits: SharedWaits
   /** Read buffers for this thread's readers. */
@@ -74,6 +78,7 @@ export class LogClient {
     this.control = control
     this.client = client
     this.machine = machine
+    this.lanes = new LanePool(memory, client)
     this.waits = new SharedWaits(memory.words, machine.waitWhile)
     this.doorbell = new EventedDoorbell(memory.words, clientAt(client) + CLIENT_DOORBELL_AT, machine.waitWhile)
     this.doorbell.listen({ poll: () => this.#endIfClosed() })
@@ -134,7 +139,7 @@ export class LogClient {
     return this.#isClosed || !this.memory.isOpen
   }
 
-  /** Opens a lane from this thread to a partition's writer. */
+  /** Opens a lane from this thread to a partition's writer. Call `lanes.makeRoom` first. */
   openLane(place: PartitionPlace, producer: LaneProducer, onRefused: OnRefused): PartitionLane {
     this.requireOpen()
     const { memory } = this
@@ -167,6 +172,7 @@ export class LogClient {
     this.#isClosed = true
     // Reject and wake all waiters now: producers are no longer polled, and a watermark may never move again.
     this.#abandonProducers()
+    this.lanes.close()
     this.doorbell.close()
     this.waits.wakeAll()
     this.inline?.leave(this.memory, this.doorbell)

@@ -32,6 +32,11 @@ export class LaneSequence {
     this.#firsts = isNamed ? new Float64Array(slots) : undefined
   }
 
+  /** With nothing in flight: the first sequence of a lane that replaces this one. */
+  get continued(): number {
+    return this.#firsts === undefined ? this.#next : this.accepted
+  }
+
   get isRepeating(): boolean {
     return this.#repeated !== NEW
   }

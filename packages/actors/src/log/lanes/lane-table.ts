@@ -1,8 +1,10 @@
 import {
+  LANE_CLIENT_AT,
   LANE_FREE,
   LANE_LIFE_AT,
   LANE_OPEN,
   LANE_PARTITION_AT,
+  LANE_RING_BYTES_AT,
   LANE_STATE_AT,
   LANE_WRITER_AT,
   LANE_WRITTEN_AT,
@@ -126,4 +128,17 @@ export function openLanes(memory: SharedMemory, writer: number, lanesMax = LANES
     if (state === LANE_OPEN && memory.words[at + LANE_WRITER_AT] === writer) lanes.push(lane)
   }
   return lanes
+}
+
+/** Each open lane of any writer, with its thread's client slot, its partition's slot, and the size of its ring. */
+export function* laneUses({ words }: SharedMemory): Iterable<{ client: number; slot: number; bytes: number }> {
+  for (let lane = 0; lane < LANES_MAX; lane++) {
+    const at = laneAt(lane)
+    if (Atomics.load(words, at + LANE_STATE_AT) !== LANE_OPEN) continue
+    yield {
+      client: words[at + LANE_CLIENT_AT],
+      slot: words[at + LANE_PARTITION_AT],
+      bytes: words[at + LANE_RING_BYTES_AT],
+    }
+  }
 }

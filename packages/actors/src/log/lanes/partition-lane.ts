@@ -105,12 +105,15 @@ export class PartitionLane {
   readonly #inFlight: BatchesInFlight
   readonly #large: LargeSends
   readonly #properties: BatchProperties
-  readonly #level: number
+  /** The minimum durability of the next batches. */
+  level: number
   /** The size at which a batch is published. It is at most half of the ring, so that one batch can be written while the next is filled. */
   readonly #batchBytes: number
   #batchAt = -1
   readonly #sequence: LaneSequence
   #hasGivenTime = false
+  /** The number of batches that were published at the last call of `wasUsed`. */
+  #publishedSeen: number
 
   constructor(
     memory: SharedMemory,
@@ -142,12 +145,13 @@ export class PartitionLane {
       producerEpoch: options.epoch,
       sequenceFirst: 0,
     }
-    this.#level = options.level
+    this.level = options.level
     this.isNamed = options.epoch > 0
     const slots = words[laneAt(lane) + LANE_ACKS_COUNT_AT]
     this.#sequence = new LaneSequence(options.sequenceNext, slots, this.isNamed)
     this.#inFlight = new BatchesInFlight(memory, lane, options.writer, this.#sequence, options.onRefused)
     this.#large = new LargeSends(memory, lane, options.writer, this.#inFlight)
+    this.#publishedSeen = this.#inFlight.published - 1
   }
 
   /** The largest batch that fits into the lane itself. */
@@ -185,7 +189,7 @@ export class PartitionLane {
     const nowMs = Date.now()
     this.#properties.timestampFirst = nowMs
     this.#properties.timestampMax = nowMs
-    this.#properties.attributes = this.#level
+    this.#properties.attributes = this.level
     return this.next
   }
 
@@ -289,6 +293,23 @@ export class PartitionLane {
     return this.#sequence.accepted - 1
   }
 
+  /** See `LaneSequence.continued`. */
+  get sequenceContinued(): number {
+    return this.#sequence.continued
+  }
+
+  /** Whether the lane was opened, or has published a batch, since the last call. */
+  wasUsed(): boolean {
+    const seen = this.#publishedSeen
+    this.#publishedSeen = this.#inFlight.published
+    return seen !== this.#publishedSeen
+  }
+
+  /** Stamps the batches with another id. Only before the first record. */
+  setProducerId(id: number): void {
+    this.#properties.producerId = id
+  }
+
   /** Closes the open batch and publishes it to the writer, unless it is empty. */
   publish(): void {
     const at = this.#batchAt
@@ -310,7 +331,7 @@ export class PartitionLane {
     this.publish()
     if (this.reserve(bytes) < 0) return false
     if (timestamp !== undefined) this.setTimestampFirst(timestamp)
-    const isPlain = key === undefined && headers === undefined && level <= this.#level
+    const isPlain = key === undefined && headers === undefined && level <= this.level
     for (const value of values) {
       if (isPlain && value !== null && this.addPlain(value)) continue
       const end = writeRecord(this.region, this.next, { value, key, headers }, this.timestampFirst)
@@ -341,7 +362,7 @@ export class PartitionLane {
     for (const value of values) end = writeRecord(region, end, { value, key, headers }, timestampMs)
     this.#properties.timestampFirst = timestampMs
     this.#properties.timestampMax = timestampMs
-    this.#properties.attributes = Math.max(level, this.#level)
+    this.#properties.attributes = Math.max(level, this.level)
     this.#close(region, from, end, values.length)
     if (isOwn) this.#large.post(region)
     writeReference(this.region, at, batchAt, length)

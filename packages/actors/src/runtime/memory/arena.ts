@@ -47,7 +47,9 @@ export class Arena {
   free(): number {
     let taken = 0
     for (let word = 0; word < this.#chunks / WORD_BITS; word++) {
-      for (let bits = Atomics.load(this.#words, this.#bitsAt + word); bits !== 0; bits &= bits - 1) taken++
+      let bits = Atomics.load(this.#words, this.#bitsAt + word)
+      if (bits === -1) taken += WORD_BITS
+      else for (; bits !== 0; bits &= bits - 1) taken++
     }
     return (this.#chunks - taken) * ARENA_CHUNK_BYTES
   }
@@ -56,7 +58,7 @@ export class Arena {
     const words = Math.floor(this.#chunks / WORD_BITS)
     for (let word = 0; word < words; word++) {
       let bits = Atomics.load(this.#words, this.#bitsAt + word)
-      for (let bit = 0; bit + count <= WORD_BITS; ) {
+      for (let bit = 0; bits !== -1 && bit + count <= WORD_BITS; ) {
         const run = mask(bit, count)
         if ((bits & run) !== 0) {
           bit++
