@@ -30,6 +30,7 @@ import {
   isReminder,
   isSameOccurrence,
   isSameRecurring,
+  latestDueOf,
   newReminder,
   packChanges,
   type Reminder,
@@ -51,6 +52,8 @@ export class Firing extends Message {
   isSpent = false
   /** True if it was obsolete, so that its handler was not called. */
   isSkipped = false
+  readonly #firedMs = thisClock.dateMs()
+  #latestDueMs: number | undefined
 
   constructor(key: string, reminder: Reminder, onOver: Firing['onOver']) {
     const [, , , method, args] = reminder
@@ -61,6 +64,12 @@ export class Firing extends Message {
 
   get name(): string {
     return this.reminder[0]
+  }
+
+  /** See `latestDueOf`. */
+  get latestDueMs(): number {
+    this.#latestDueMs ??= latestDueOf(this.reminder, this.#firedMs)
+    return this.#latestDueMs
   }
 }
 
@@ -162,7 +171,7 @@ export class EntityReminders implements ReminderStore {
 
   current(cause: Cause | undefined): CurrentReminder | undefined {
     const firing = firingOf(cause)
-    return firing && currentOf(firing.reminder)
+    return firing && { ...currentOf(firing.reminder), latestDueAt: firing.latestDueMs }
   }
 
   /** Called when the entity receives the message. */
@@ -244,7 +253,7 @@ export class EntityReminders implements ReminderStore {
     const latest = this.#written(name)
     return isSpent || !isRecurring(reminder) || calendarOf(latest) === undefined
       ? undefined
-      : afterOccurrence(latest as Reminder, reminder, nowMs)
+      : afterOccurrence(latest as Reminder, reminder, firing.latestDueMs, nowMs)
   }
 
   /** Attaches these changes to a decision whose events are being appended. */

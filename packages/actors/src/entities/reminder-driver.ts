@@ -2,6 +2,7 @@
 // due activates an entity.
 
 import { isDenial, isPromise } from '@walrus-log/core'
+import { tooFarBehind } from '../runtime/calendar.js'
 import { DueAlarm, thisClock } from '../runtime/due-alarm.js'
 import { isTracing } from '../runtime/tracing/active-context.js'
 import { entityAttributes } from '../runtime/tracing/messages.js'
@@ -13,7 +14,7 @@ import { isOutage } from './entity-errors.js'
 import { Firing } from './entity-reminders.js'
 import { warn } from './entity-type.js'
 import type { Entry } from './storage/entry.js'
-import { isRecurring, type Reminder, SKEW_MS_MAX } from './storage/reminder-set.js'
+import { calendarOf, currentOf, isRecurring, type Reminder, SKEW_MS_MAX } from './storage/reminder-set.js'
 
 /** How many keys are checked before yielding to other messages and waiting for the disk. */
 const CHECKS_PER_RUN = 256
@@ -161,10 +162,16 @@ export class ReminderDriver {
     return firing
   }
 
-  readonly #onOver = ({ key, name }: Firing, error: Error | undefined): void => {
+  readonly #onOver = (firing: Firing, error: Error | undefined): void => {
+    const { key, name, reminder } = firing
     this.#running--
     this.#arm()
-    if (error !== undefined) this.#report(`the reminder '${name}' of ${JSON.stringify(key)} has failed`, error)
+    if (error !== undefined) return this.#report(`the reminder '${name}' of ${JSON.stringify(key)} has failed`, error)
+    if (firing.isSkipped || calendarOf(reminder)?.missed !== 'each') return
+    const { dueAt } = currentOf(reminder)
+    if (firing.latestDueMs === dueAt) return
+    const warning = tooFarBehind('it', dueAt, firing.latestDueMs)
+    this.#report(`the reminder '${name}' of ${JSON.stringify(key)} has not caught up`, warning)
   }
 
   #report(words: string, error: unknown): undefined {

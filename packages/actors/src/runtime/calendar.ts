@@ -19,6 +19,9 @@ const MATCHED_MS_MAX = Date.UTC(9999, 0)
 const LAST_CYCLE_MS = Date.UTC(9971, 0)
 /** Longer than any UTC offset, and shorter than half the time between two changes of a zone's offset. */
 const DAY_MS = 86_400_000
+/** With `missed: 'each'`, a longer backlog runs as one. It is more likely a wrong clock, such as a boot in 1970, than an outage. */
+const CATCH_UP_PERIODS_MAX = 100_000
+const CATCH_UP_MS_MAX = 366 * DAY_MS
 /** A parsed expression takes about 80 kB. */
 const CACHED_MAX = 64
 /** Node 22 and later also accept offsets, and every version accepts abbreviations such as BST, which it takes for Bangladesh. */
@@ -41,6 +44,7 @@ export interface Recurrence {
 }
 
 const patterns = new Map<string, Cron>()
+const periods = new Map<string, number>()
 const zones = new Map<string, Intl.DateTimeFormat>()
 
 function cached<Value>(cache: Map<string, Value>, key: string, make: () => Value): Value {
@@ -51,11 +55,19 @@ function cached<Value>(cache: Map<string, Value>, key: string, make: () => Value
   return value
 }
 
+const croner = (): typeof import('croner') => createRequire(import.meta.url)('croner')
+
+/** `sloppyRanges` allows `5/15`, which Quartz and BullMQ accept. */
+const SYNTAX = { mode: '5-or-6-parts', sloppyRanges: true } as const
+
 const patternOf = (cron: string): Cron =>
-  cached(patterns, cron, () => {
-    const croner: typeof import('croner') = createRequire(import.meta.url)('croner')
-    // `sloppyRanges` allows `5/15`, which Quartz and BullMQ accept.
-    return new croner.Cron(cron.replace(STEP_OF_ONE, '*'), { utcOffset: 0, mode: '5-or-6-parts', sloppyRanges: true })
+  cached(patterns, cron, () => new (croner().Cron)(cron.replace(STEP_OF_ONE, '*'), { utcOffset: 0, ...SYNTAX }))
+
+/** A day divided by the expression's number of times of day. */
+const periodOf = (cron: string): number =>
+  cached(periods, cron, () => {
+    const { second, minute, hour } = new (croner().CronPattern)(cron, undefined, SYNTAX)
+    return [second, minute, hour].reduce((periodMs, field) => periodMs / field.filter(Boolean).length, DAY_MS)
   })
 
 const zoneOf = (timeZone: string): Intl.DateTimeFormat =>
@@ -110,6 +122,43 @@ export function nextOccurrence({ cron, timeZone, everyMs, startMs }: Recurrence,
   if (afterMs < startMs) return startMs
   if (cron !== null) return nextInCalendar(cron, timeZone, afterMs)
   return Math.min(periodicStart(startMs, everyMs!, afterMs) + everyMs!, DATE_MS_MAX)
+}
+
+/**
+ * The occurrences that one run at `nowMs` stands for, if the first of them is `dueMs`. Returns the latest of them, and the occurrence after
+ * that.
+ */
+export function runAt(
+  recurrence: Recurrence & { readonly missed: 'one' | 'each' },
+  dueMs: number,
+  nowMs: number,
+): [latestMs: number, nextMs: number] {
+  let [latestMs, nextMs] = [dueMs, nextOccurrence(recurrence, dueMs)]
+  if (nextMs > nowMs || (recurrence.missed === 'each' && mayCatchUp(recurrence, dueMs, nowMs)))
+    return [latestMs, nextMs]
+  // Search back from `nowMs`, doubling the distance, and then bisect. No occurrence is in (endMs, nowMs].
+  let [endMs, spanMs] = [nowMs, nextMs - dueMs]
+  while (nextMs <= nowMs && nextMs < DATE_MS_MAX) {
+    const probeMs = Math.floor(Math.max(endMs - spanMs, (nextMs + endMs) / 2))
+    const foundMs = nextOccurrence(recurrence, probeMs)
+    if (foundMs > nowMs) [endMs, spanMs] = [probeMs, 2 * spanMs]
+    latestMs = foundMs > nowMs ? nextMs : foundMs
+    nextMs = nextOccurrence(recurrence, latestMs)
+  }
+  return [latestMs, nextMs]
+}
+
+/** A `dueMs` before the start is left over from a replaced schedule, and adds only one occurrence to the backlog. */
+function mayCatchUp({ cron, everyMs, startMs }: Recurrence, dueMs: number, nowMs: number): boolean {
+  const periodMs = cron === null ? everyMs! : periodOf(cron)
+  return nowMs - Math.max(dueMs, startMs) <= Math.min(CATCH_UP_PERIODS_MAX * periodMs, CATCH_UP_MS_MAX)
+}
+
+/** The report for occurrences that ran as one despite `missed: 'each'`. */
+export function tooFarBehind(what: string, dueMs: number, latestMs: number): WalrusError {
+  const [from, to] = [dueMs, latestMs].map((ms) => new Date(ms).toISOString())
+  const message = `${what} was more than ${CATCH_UP_PERIODS_MAX} periods or a year behind, so its occurrences from ${from} to ${to} ran as one; check the clock, and make up for the others if they matter`
+  return new WalrusError('RESOURCE_EXHAUSTED', message)
 }
 
 /** Where a period starts that was to start at `atMs`. If that has passed, it is the latest such time, so that `at: 0` adds no backlog. */

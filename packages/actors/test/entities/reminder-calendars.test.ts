@@ -26,6 +26,8 @@ interface Habits {
   again?: ReminderOptions
   handlerMs?: number
   isBroken?: boolean
+  /** Collects the `latestDueAt` of each call. */
+  latest?: number[]
 }
 
 /** An entity that stores the nominal time of each call, as `DDThh:mm` in UTC, followed by the call's note. */
@@ -48,7 +50,8 @@ function billingOf(habits: Habits, sleep: TestKit['sleep']) {
         if (habits.isBroken) throw new Error('broken')
         if (habits.handlerMs !== undefined) await sleep(habits.handlerMs)
         if (habits.again !== undefined) remind('invoice', habits.again).invoice(`${note}+`)
-        const { dueAt, isExtra } = currentReminder()!
+        const { dueAt, latestDueAt, isExtra } = currentReminder()!
+        habits.latest?.push(latestDueAt)
         await persist(`${new Date(dueAt).toISOString().slice(8, 16)}${isExtra ? ' extra' : ''}${note}`)
       },
       invoices: state,
@@ -138,6 +141,30 @@ describe('a reminder with a calendar', () => {
       await kit.advance(HOUR_MS)
       expect([await billing.invoices(), await billing.ref().ask.isReminded()]).toEqual([expected, false])
     }),
+  )
+
+  test.each<[ReminderOptions, hoursAway: number, latestHours: number[], warnings: number]>([
+    [HOURLY, 3, [3, 4], 0],
+    [{ everyMs: HOUR_MS }, 3, [3, 4], 0],
+    [{ ...HOURLY, missed: 'each' }, 3, [1, 2, 3, 4], 0],
+    [{ ...HOURLY, missed: 'each' }, 500_000, [500_000, 500_001], 1],
+    [{ everyMs: HOUR_MS, missed: 'each' }, 9000, [9000, 9001], 1],
+  ])(
+    'knows its latest missed time, and catches up within a bound (%j, %d h)',
+    (options, hoursAway, latestHours, warnings) =>
+      withTestKit(async (kit) => {
+        muteWarnings()
+        const latest: number[] = []
+        const billing = await startBilling(kit, { latest })
+        await billing.set(options)
+        await billing.outage((hoursAway + 0.5) * HOUR_MS)
+        await kit.advance(HOUR_MS)
+        expect(latest.map((ms) => (ms - START_MS) / HOUR_MS)).toEqual(latestHours)
+        const { calls } = vi.mocked(process.emitWarning).mock
+        expect(
+          calls.filter(([text]) => /'invoice' of "a".* from 2030-01-01T01.* ran as one/.test(String(text))),
+        ).toHaveLength(warnings)
+      }),
   )
 
   test('keeps an overdue occurrence if onStart changes the calendar', () =>

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { type ScheduleOptions, type Topic, type Walrus, withTestKit } from '#actors/index.js'
-import { checkCalendar, nextInCalendar } from '#actors/runtime/calendar.js'
+import { checkCalendar, nextInCalendar, runAt } from '#actors/runtime/calendar.js'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
@@ -206,4 +206,33 @@ describe('in the test kit', () => {
       expect((await topic.scheduled()).count).toBe(0)
     }),
   )
+})
+
+describe('missed occurrences', () => {
+  const recurrenceOf = (cron: string, missed: 'one' | 'each') =>
+    ({ cron, timeZone: 'Europe/Berlin', everyMs: null, startMs: 0, missed }) as const
+
+  test.each(['30 2 * * *', '*/20 1-3 * * *', '*/15 0 9 * * MON-FRI', '0 0 1,2,L * *'])(
+    'of %s that run as one end with the latest, also across a change of the clocks',
+    (cron) => {
+      for (const month of [2, 9]) {
+        const times = [nextInCalendar(cron, 'Europe/Berlin', Date.UTC(2030, month, 25))]
+        while (times.length < 32) times.push(nextInCalendar(cron, 'Europe/Berlin', times.at(-1)!))
+        for (let at = 0; at < times.length - 1; at++)
+          for (const nowMs of [times[at], times[at + 1] - 1])
+            expect(runAt(recurrenceOf(cron, 'one'), times[0], nowMs)).toEqual([times[at], times[at + 1]])
+      }
+    },
+  )
+
+  test.each([
+    ['* * * * * *', 100_000_000],
+    ['* * * * *', 100_000 * 60_000],
+    ['0 0 2 1 * *', 366 * DAY_MS],
+    ['@hourly', 366 * DAY_MS],
+  ])('of %s each run for a backlog of up to %d ms', (cron, boundMs) => {
+    const dueMs = nextInCalendar(cron, 'Europe/Berlin', Date.UTC(2030, 0))
+    const isOne = (nowMs: number): boolean => runAt(recurrenceOf(cron, 'each'), dueMs, nowMs)[1] > nowMs
+    expect([boundMs, boundMs + 1].map((ms) => isOne(dueMs + ms))).toEqual([false, true])
+  })
 })

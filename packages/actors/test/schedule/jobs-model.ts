@@ -77,9 +77,14 @@ export function timeAfter(repeat: Repeat, startMs: number, afterMs: number): num
   return startMs + periodMs * Math.max(Math.floor((afterMs - startMs) / periodMs) + 1, 0)
 }
 
+/** Whether a record that is appended at `nowMs` stands for all occurrences that are due by then. */
+export const runsAsOne = (repeat: Repeat, startMs: number, dueMs: number, nowMs: number): boolean =>
+  repeat.missed === 'one' || nowMs - Math.max(dueMs, startMs) > 100_000 * periodOf(repeat)
+
 export interface Appended extends TargetRecord {
   job: string | undefined
   nominalMs: number
+  latestMs: number | undefined
   isManual: boolean
 }
 
@@ -89,6 +94,7 @@ export function appendedOf(record: TargetRecord): Appended {
     ...record,
     job: headers['walrus-job'],
     nominalMs: headers['walrus-due'],
+    latestMs: headers['walrus-latest-due'],
     isManual: 'walrus-manual' in headers,
   }
 }
@@ -244,8 +250,15 @@ export class JobsModel {
       this.#expectDue(item, nominalMs)
       this.#account(record, nominalMs, item.acknowledgedMs)
       this.#count('occurrences')
-      const afterMs = repeat.missed === 'each' ? nominalMs : timestampMs
-      item.times = item.times.map(({ startMs }) => ({ startMs, dueMs: timeAfter(repeat, startMs, afterMs) }))
+      const { latestMs = nominalMs } = record
+      if (latestMs > nominalMs) this.#count(`missed as one, with '${repeat.missed}'`)
+      item.times = item.times.flatMap(({ startMs }) => {
+        const afterMs = runsAsOne(repeat, startMs, nominalMs, timestampMs) ? timestampMs : nominalMs
+        const dueMs = timeAfter(repeat, startMs, afterMs)
+        const isLatest = latestMs === (dueMs === startMs ? nominalMs : dueMs - periodOf(repeat))
+        return isLatest ? [{ startMs, dueMs }] : []
+      })
+      assert.ok(item.times.length > 0, `${item.text} stands for ${nominalMs} to ${latestMs} at ${timestampMs}`)
       item.lastMs = nominalMs
       item.ranMs.push(nominalMs)
     }

@@ -16,6 +16,7 @@ import {
   itemOf,
   JobsModel,
   jobClientOf,
+  runsAsOne,
   TICK_MS,
   timeAfter,
 } from './jobs-model.js'
@@ -26,6 +27,9 @@ const TOPICS = ['a', 'b']
 const RETRIED_MS = 65_000
 /** With the clock this far back, nothing is due. */
 const STILL_MS = 500_000
+
+/** The world's clock starts in 1970. It leaps by hours, into the present, or to the year 9000. Each is beyond some job's bound on catching up. */
+const LEAPS_MS = [60 * 3_600_000, Date.UTC(2030, 0), Date.UTC(9000, 0)]
 
 export const queryOf = (topic: string) => ({ topic, createdMs: 1, limit: 10_000, key: null })
 
@@ -79,11 +83,15 @@ export class JobsStory {
     const world = this.#world
     for (const topic of TOPICS) world.addPartitions(topic, 1 + world.below(2))
     const faultRate = oneOf(world.random, [0, 0.005, 0.02, 0.06])
-    world.faultRate = faultRate
-    const clients = ['a', 'a', 'a', 'b'].map((topic) => this.#runClient(topic))
-    for (let step = 0; step < 30; step++) await this.#disturb()
-    world.faultRate = 0
-    await world.settled(Promise.all(clients))
+    for (let era = 0; era < 2; era++) {
+      // No request is in flight during a leap, because the model tries every date at which a request may have been decided.
+      if (era > 0 && world.below(3) > 0) world.jump(oneOf(world.random, LEAPS_MS))
+      world.faultRate = faultRate
+      const clients = ['a', 'a', 'a', 'b'].map((topic) => this.#runClient(topic))
+      for (let step = 0; step < 15; step++) await this.#disturb()
+      world.faultRate = 0
+      await world.settled(Promise.all(clients))
+    }
     await catchUp(world, TOPICS, this.#hasDamage ? RETRIED_MS : 0)
     for (const topic of TOPICS) await this.#checkListing(topic)
     await this.#checkBytes(faultRate === 0 && !this.#hasDamage)
@@ -143,7 +151,7 @@ export class JobsStory {
   async #runClient(topic: string): Promise<void> {
     const world = this.#world
     const send = this.#clientOf(topic)
-    for (let round = 0; round < 20; round++) {
+    for (let round = 0; round < 10; round++) {
       const cancelNames = Array.from({ length: world.below(2) * world.below(3) }, () => this.#id(topic))
       const items = Array.from({ length: world.below(5) }, () => this.#item(topic))
       await send(world.below(8) === 0 ? { run: this.#id(topic) } : { items, cancelNames })
@@ -257,6 +265,7 @@ export async function runLossStory(seed: number): Promise<void> {
     const copy = world.copyLog()
     await world.pass(world.below(30))
     world.refusing.clear()
+    if (round === seed % 6) world.jump(oneOf(world.random, LEAPS_MS))
     await disturb(world.below(8))
     world.loseTail(copy, isKnown)
     await disturb(world.below(3))
@@ -268,15 +277,20 @@ export async function runLossStory(seed: number): Promise<void> {
   for (const [index, repeat] of repeats.entries()) {
     const own = records.filter(({ text, isManual }) => text === `job ${index}` && !isManual)
     const startMs = outcomes![index][2]
-    // With 'one', a loss may hide how many missed occurrences a record stands for. The rest of them then run as another one.
+    // A loss may hide how many missed occurrences a record stands for. The rest of them then run as another one.
     let [earliestMs, latestMs] = [startMs, startMs]
-    for (const { nominalMs, timestampMs } of own.sort((one, other) => one.storedMs - other.storedMs)) {
+    for (const { nominalMs, latestMs: ownLatestMs = nominalMs, timestampMs } of own.sort(
+      (one, other) => one.storedMs - other.storedMs,
+    )) {
       const isNext = nominalMs >= earliestMs && nominalMs <= latestMs
       assert.ok(isNext, `job ${index} runs at ${nominalMs} instead of ${latestMs}`)
       assert.equal(nominalMs, timeAfter(repeat, startMs, nominalMs - 1))
       assert.ok(timestampMs >= nominalMs, `job ${index} runs before ${nominalMs}`)
       earliestMs = timeAfter(repeat, startMs, nominalMs)
-      latestMs = repeat.missed === 'each' ? earliestMs : timeAfter(repeat, startMs, timestampMs)
+      latestMs = runsAsOne(repeat, startMs, nominalMs, timestampMs)
+        ? timeAfter(repeat, startMs, timestampMs)
+        : earliestMs
+      assert.equal(timeAfter(repeat, startMs, ownLatestMs), latestMs, `the latest time of job ${index}`)
     }
     assert.ok(latestMs > untilMs, `job ${index} has stopped before ${latestMs}`)
   }

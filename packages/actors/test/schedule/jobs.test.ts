@@ -55,6 +55,22 @@ describe('records with their own ids, and recurring records', () => {
     expect((await send({ cancelNames: [id] })).cancelled).toEqual([true])
   })
 
+  test('a job that was declared in 1970 runs its backlog once, and reports it, also if the log then loses that step', async () => {
+    const { world, send, appended, startMs } = worldWith()
+    await send({ items: [itemOf('job', startMs, { name: 'job', repeat: every(60_000, 'each') })] })
+    const copy = world.copyLog()
+    const latestMs = startMs + Date.UTC(2030, 0)
+    world.jump(latestMs - world.dateMs())
+    await world.pass(2000)
+    world.loseTail(copy)
+    await world.pass(60_000)
+    expect(appended().map((each) => [each.nominalMs, each.latestMs])).toEqual([
+      [startMs, latestMs],
+      [latestMs + 60_000, undefined],
+    ])
+    expect(world.failures).toEqual([expect.stringMatching(/"job" was more .* from 1970-.* to 2030-.* ran as one/)])
+  })
+
   test('a manual run that the log has lost does not count as an occurrence', async () => {
     const { world, send, appended, startMs } = worldWith()
     await send({ items: [itemOf('job', startMs, { name: 'job', repeat: every(1000, 'each') })] })

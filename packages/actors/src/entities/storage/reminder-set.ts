@@ -3,7 +3,7 @@
 import { backoffMs, WalrusError } from '@walrus-log/core'
 import type { Calendar, CurrentReminder, ReminderTime } from '../../journal/journal-store.js'
 import { unpack } from '../../log/values/msgpack.js'
-import { nextOccurrence } from '../../runtime/calendar.js'
+import { nextOccurrence, periodicStart, runAt } from '../../runtime/calendar.js'
 import { encodeValue } from '../entity-type.js'
 
 /**
@@ -181,18 +181,30 @@ export function isSameOccurrence(earlier: Reminder, latest: ReminderChange | und
   return calendarOf(latest) !== undefined && currentOf(latest as Reminder).dueAt === currentOf(earlier).dueAt
 }
 
-export function currentOf(reminder: Reminder): CurrentReminder {
+export function currentOf(reminder: Reminder): Omit<CurrentReminder, 'latestDueAt'> {
   const extraMs = calendarOf(reminder)?.extraMs
   return { name: reminder[0], dueAt: extraMs ?? reminder[1], isExtra: extraMs !== undefined }
 }
 
-/** Moves a reminder with a calendar past the occurrence that has run. It may have replaced `fired` while the handler was running. */
-export function afterOccurrence(reminder: Reminder, fired: Reminder, nowMs: number): Reminder {
+/** The latest nominal time that a call at `nowMs` stands for. Throws if `calendarError` is set. */
+export function latestDueOf(reminder: Reminder, nowMs: number): number {
+  const [{ dueAt, isExtra }, calendar, everyMs] = [currentOf(reminder), calendarOf(reminder), reminder[2]]
+  if (isExtra || !isRecurring(reminder)) return dueAt
+  return calendar === undefined
+    ? periodicStart(dueAt, everyMs, nowMs)
+    : runAt({ ...calendar, everyMs }, dueAt, nowMs)[0]
+}
+
+/**
+ * Moves a reminder with a calendar past the occurrences up to `latestMs`, which have run. It may have replaced `fired` while the handler was
+ * running.
+ */
+export function afterOccurrence(reminder: Reminder, fired: Reminder, latestMs: number, nowMs: number): Reminder {
   const { extraMs: _extraMs, ...calendar } = calendarOf(reminder)!
   const { dueAt, isExtra } = currentOf(fired)
   const atMs = reminder[1]
   if (isExtra) return onCalendar(reminder, atMs, reminder[9] ?? undefined, calendar)
-  const nextMs = atMs > dueAt ? atMs : nextOf(reminder, calendar.missed === 'each' ? dueAt : Math.max(dueAt, nowMs))
+  const nextMs = atMs > dueAt ? atMs : nextOf(reminder, calendar.missed === 'each' ? latestMs : Math.max(dueAt, nowMs))
   return onCalendar(reminder, nextMs, dueAt, calendar)
 }
 

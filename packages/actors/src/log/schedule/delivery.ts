@@ -7,12 +7,12 @@ import {
   shown,
   WalrusError,
 } from '@walrus-log/core'
-import { nextOccurrence } from '../../runtime/calendar.js'
+import { nextOccurrence, runAt, tooFarBehind } from '../../runtime/calendar.js'
 import { DueAlarm } from '../../runtime/due-alarm.js'
 import { DueIndex } from '../../runtime/due-index.js'
 import { partitionOfKey } from '../append/partitioner.js'
 import type { ScheduledRecord, SchedulerPort, ScheduleTarget } from '../shared/schedule.js'
-import { idOf, occurrenceOf, recordOf } from './occurrences.js'
+import { idOf, recordOf } from './occurrences.js'
 import { appendedFrom, Candidates, countConfirmed } from './reconcile.js'
 import { type IntentPart, itemBytes, type Occurrence, type StoredItem } from './schedule-format.js'
 import { keyOf, type Pending, type Progress } from './schedule-state.js'
@@ -34,6 +34,8 @@ interface DueItem {
   record: ScheduledRecord
   /** Null unless the item recurs. */
   occurrence: Occurrence | null
+  /** Set if the record stands for several occurrences, although each was to run. */
+  warning?: WalrusError | undefined
 }
 
 /**
@@ -155,7 +157,8 @@ export class Delivery {
     if (this.#isOwned) return this.#reportOwned()
     if (this.#isInDoubt) await this.#reconcile(config.partitions)
     const nowMs = this.#port.clock.dateMs()
-    const shares = byPartition(await this.#readDue(config.partitions, nowMs), this.#writers)
+    const items = await this.#readDue(config.partitions, nowMs)
+    const shares = byPartition(items, this.#writers)
     if (shares.length === 0) return
     await this.#withWriters(shares, async (writers) => {
       this.#isBehind = writers.some((writer) => this.#isAhead(writer))
@@ -164,6 +167,9 @@ export class Delivery {
         const part = { partition, sequence: writers[index].sequenceNext, ids, bytes: records.map(itemBytes) }
         return occurrences.some(Boolean) ? { ...part, occurrences } : part
       })
+      // Report before the intent, so that a crash cannot leave occurrences out in silence.
+      for (const { warning } of items)
+        if (warning) this.#port.onFailed(`catching up on the recurring records of topic ${target.topic}`, warning)
       await this.#store.write({ type: 'intent', target, parts })
       // Never give a record a timestamp before its due time, even if the clock has just gone back. An occurrence gets exactly `nowMs`,
       // which tells a reconciliation how many missed occurrences it stands for.
@@ -203,12 +209,7 @@ export class Delivery {
       }
       const due = item.repeat === undefined ? { record: item, occurrence: null } : this.#occur(id, item, dueMs, nowMs)
       if (due === undefined) continue
-      items.push({
-        id,
-        partition: partitionOf(pending, id, item, partitions),
-        record: due.record,
-        occurrence: due.occurrence,
-      })
+      items.push({ id, partition: partitionOf(pending, id, item, partitions), ...due })
       bytes += itemBytes(due.record)
       if (due.occurrence === null) continue
       occurrences++
@@ -223,17 +224,19 @@ export class Delivery {
   }
 
   /** Returns undefined if there is nothing to append yet. Postpones the item if this process cannot follow its calendar, such as a new time zone. */
-  #occur(
-    id: number,
-    item: StoredItem,
-    dueMs: number,
-    nowMs: number,
-  ): Pick<DueItem, 'record' | 'occurrence'> | undefined {
+  #occur(id: number, item: StoredItem, dueMs: number, nowMs: number): Omit<DueItem, 'id' | 'partition'> | undefined {
     const job = idOf(this.#store.history, id, item)
     const lastMs = this.#pending!.recurring.get(id)!
     try {
-      if (dueMs > lastMs)
-        return { record: recordOf(item, job, dueMs), occurrence: occurrenceOf(item.repeat!, dueMs, nowMs) }
+      if (dueMs > lastMs) {
+        const [latestMs, nextMs] = runAt(item.repeat!, dueMs, Math.floor(nowMs))
+        const isCut = latestMs > dueMs && item.repeat!.missed === 'each'
+        return {
+          record: recordOf(item, { job, dueMs, latestMs, isManual: false }),
+          occurrence: [dueMs, nextMs],
+          warning: isCut ? tooFarBehind(`the recurring record ${shown(job)}`, dueMs, latestMs) : undefined,
+        }
+      }
       // The occurrence was found in the topic while the item was unreadable.
       this.#pending!.advance(id, [lastMs, nextOccurrence(item.repeat!, lastMs)])
       return undefined

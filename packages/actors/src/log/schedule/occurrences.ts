@@ -1,12 +1,18 @@
-// The occurrences of a recurring item: their times, and their records. Pure, so that every scheduler derives the same record from an item.
+// The records of a recurring item's occurrences. Pure, so that every scheduler derives the same record from an item.
 
 import { createHash } from 'node:crypto'
 import { epochAt, type History, isSameRecord } from '@walrus-log/core'
-import { nextOccurrence } from '../../runtime/calendar.js'
-import { DUE_HEADER, JOB_HEADER, MANUAL_HEADER, type ScheduledRecord, scheduleId } from '../shared/schedule.js'
+import {
+  DUE_HEADER,
+  JOB_HEADER,
+  LATEST_DUE_HEADER,
+  MANUAL_HEADER,
+  type ScheduledRecord,
+  scheduleId,
+} from '../shared/schedule.js'
 import { encodeHeaders } from '../values/codec.js'
 import { unpack } from '../values/msgpack.js'
-import type { Occurrence, StoredItem, StoredRepeat } from './schedule-format.js'
+import type { StoredItem } from './schedule-format.js'
 
 /** The id that users see. Without the item, it is the generated id with its epoch. */
 export function idOf(history: History, id: number, item?: StoredItem): string {
@@ -17,18 +23,13 @@ export function idOf(history: History, id: number, item?: StoredItem): string {
   return scheduleId(id, item?.repeat?.epoch ?? epochAt(history, id).id)
 }
 
-/** The occurrence due at `dueMs`, if it is appended at `nowMs`. Unless each is to run, it stands for all that are due by then. */
-export const occurrenceOf = (repeat: StoredRepeat, dueMs: number, nowMs: number): Occurrence => [
-  dueMs,
-  nextOccurrence(repeat, repeat.missed === 'each' ? dueMs : Math.max(dueMs, Math.floor(nowMs))),
-]
-
 /**
- * The record of the occurrence at `dueMs`. `job` is the id that users see. An item that does not recur has one only if it is run early,
- * which its due time then no longer shows.
+ * The record of the occurrences from `dueMs` to `latestMs`. An item that does not recur has one only if it is run early, which its due time
+ * then no longer shows.
  */
-export function recordOf(item: StoredItem, job: string, dueMs: number, isManual = false): ScheduledRecord {
+export function recordOf(item: StoredItem, { job, dueMs, latestMs, isManual }: OccurrenceMark): ScheduledRecord {
   const headers: Record<string, unknown> = { [JOB_HEADER]: job, [DUE_HEADER]: dueMs }
+  if (latestMs > dueMs) headers[LATEST_DUE_HEADER] = latestMs
   if (isManual) headers[MANUAL_HEADER] = true
   if (item.repeat?.isTraced) {
     const hex = createHash('sha256').update(`${item.createdMs} ${dueMs} ${isManual} ${job}`).digest('hex')
@@ -59,10 +60,13 @@ function entriesOf(packed: Uint8Array): [count: number, entries: Uint8Array] | u
   return isMap32 ? [view.getUint32(1), packed.subarray(5)] : undefined
 }
 
-/** What `recordOf` has put into a record's headers. */
+/** What `recordOf` puts into a record's headers. */
 export interface OccurrenceMark {
+  /** The id that users see. */
   job: string
   dueMs: number
+  /** Equals `dueMs`, unless the record stands for several occurrences. Earlier releases do not store it. */
+  latestMs: number
   isManual: boolean
 }
 
@@ -73,7 +77,13 @@ export function occurrenceIn(packed: Uint8Array | null | undefined): OccurrenceM
     const headers = unpack(packed) as Record<string, unknown>
     const [job, dueMs] = [headers[JOB_HEADER], headers[DUE_HEADER] as number]
     if (typeof job !== 'string' || !Number.isSafeInteger(dueMs)) return undefined
-    return { job, dueMs, isManual: MANUAL_HEADER in headers }
+    const latestMs = headers[LATEST_DUE_HEADER] as number
+    return {
+      job,
+      dueMs,
+      latestMs: Number.isSafeInteger(latestMs) ? Math.max(latestMs, dueMs) : dueMs,
+      isManual: MANUAL_HEADER in headers,
+    }
   } catch {
     return undefined
   }

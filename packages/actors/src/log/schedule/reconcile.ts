@@ -16,8 +16,9 @@ import {
   producerIdOf,
   Region,
 } from '@walrus-log/core'
+import { nextOccurrence } from '../../runtime/calendar.js'
 import type { ScheduledRecord } from '../shared/schedule.js'
-import { idOf, isMapOrNull, type OccurrenceMark, occurrenceIn, occurrenceOf, recordOf } from './occurrences.js'
+import { idOf, isMapOrNull, type OccurrenceMark, occurrenceIn, recordOf } from './occurrences.js'
 import { findItem } from './request-plan.js'
 import { type IntentPart, itemBytes, type Occurrence, type StoredItem } from './schedule-format.js'
 import type { Pending } from './schedule-state.js'
@@ -128,7 +129,7 @@ export async function countConfirmed(
 function isRecordOf(record: AppendedRecord, item: StoredItem, job: string, [dueMs, nextMs]: Occurrence): boolean {
   const { occurrence: mark, timestampMs } = record
   if (mark === undefined || mark.isManual || mark.job !== job || mark.dueMs !== dueMs) return false
-  return foundOccurrence(item, dueMs, timestampMs)[1] === nextMs
+  return foundOccurrence(item, mark, timestampMs)[1] === nextMs
 }
 
 export interface Candidate {
@@ -181,7 +182,7 @@ export class Candidates {
     if (item !== undefined) item.isTaken = true
     if (item !== undefined || occurrence === undefined) return item
     if (occurrence.isManual) return this.#runEarly(occurrence, digest)
-    return this.#recurring(occurrence.job, occurrence.dueMs, timestampMs)
+    return this.#recurring(occurrence, timestampMs)
   }
 
   /** Finds the item that a lost `runScheduled` has appended before its due time. */
@@ -190,16 +191,17 @@ export class Candidates {
     const candidate = id === undefined ? undefined : this.#all.find((each) => each.id === id && !each.isTaken)
     const item = candidate && (await unlessDamaged(this.#read(candidate.id)))
     if (item === undefined || !isMapOrNull(item.headers)) return undefined
-    if (digestOf(recordOf(item, mark.job, mark.dueMs, true)) !== digest) return undefined
+    if (digestOf(recordOf(item, mark)) !== digest) return undefined
     return Object.assign(candidate!, { isTaken: true, bytes: itemBytes(item) })
   }
 
-  async #recurring(job: string, dueMs: number, timestampMs: number): Promise<Candidate | undefined> {
+  async #recurring(mark: OccurrenceMark, timestampMs: number): Promise<Candidate | undefined> {
+    const { job, dueMs } = mark
     const id = findItem(this.#pending, this.#history, job)
     if (id === undefined || this.#pending.recurring.get(id) === undefined) return undefined
     const item = await unlessDamaged(this.#read(id))
     if (item !== undefined && idOf(this.#history, id, item) !== job) return undefined
-    return { id, dueMs, bytes: 0, isTaken: true, occurrence: foundOccurrence(item, dueMs, timestampMs) }
+    return { id, dueMs, bytes: 0, isTaken: true, occurrence: foundOccurrence(item, mark, timestampMs) }
   }
 
   /** Items are appended to a partition in order, so only the first unmatched one can match. */
@@ -245,9 +247,18 @@ export class Candidates {
 }
 
 /** If the next time cannot be computed now, only the item's last occurrence is updated. Its next step then skips what has been appended. */
-function foundOccurrence(item: StoredItem | undefined, dueMs: number, timestampMs: number): Occurrence {
+function foundOccurrence(
+  item: StoredItem | undefined,
+  { dueMs, latestMs }: OccurrenceMark,
+  timestampMs: number,
+): Occurrence {
+  if (item === undefined) return [dueMs, dueMs]
+  const repeat = item.repeat!
   try {
-    return item === undefined ? [dueMs, dueMs] : occurrenceOf(item.repeat!, dueMs, timestampMs)
+    return [
+      dueMs,
+      nextOccurrence(repeat, repeat.missed === 'each' ? latestMs : Math.max(dueMs, Math.floor(timestampMs))),
+    ]
   } catch {
     return [dueMs, dueMs]
   }

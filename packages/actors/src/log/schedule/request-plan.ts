@@ -161,12 +161,12 @@ export class RequestPlan {
     }
     checkHeaders(item)
     const dueMs = Math.floor(this.#clock.dateMs())
-    if (item.repeat !== undefined)
-      this.#add({ ...recordOf(item, idOf(this.#store.history, id, item), dueMs, true), dueMs })
+    const manual = (job: string): ScheduledRecord => recordOf(item, { job, dueMs, latestMs: dueMs, isManual: true })
+    if (item.repeat !== undefined) this.#add({ ...manual(idOf(this.#store.history, id, item)), dueMs })
     else if (old.dueMs > dueMs) {
       this.#replace(old)
       const own = item.name ?? name
-      this.#add({ ...recordOf(item, own, dueMs, true), name: own, dueMs }, hashOfName(own))
+      this.#add({ ...manual(own), name: own, dueMs }, hashOfName(own))
     }
     this.#jobs.outcomes.push([0, 'created', dueMs])
   }

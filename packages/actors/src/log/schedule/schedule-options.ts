@@ -27,7 +27,10 @@ export interface ScheduleOptions extends CallOptions {
   timeZone?: string | undefined
   /** Repeats the record with this period, until it is unscheduled. By default, the first occurrence is one period after the call. */
   everyMs?: number | undefined
-  /** Whether the occurrences that were missed during an outage run as `'one'`, or `'each'` of them runs. Default: `'one'`. */
+  /**
+   * Whether the occurrences that were missed during an outage run as `'one'`, or `'each'` of them runs. A backlog of more than 100,000
+   * periods or a year always runs as one. Default: `'one'`.
+   */
   missed?: 'one' | 'each' | undefined
   /** Text or bytes. The key is mapped to a partition when the record is due, using the topic's partition count at that time. */
   key?: string | Uint8Array | null | undefined

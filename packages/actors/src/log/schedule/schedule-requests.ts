@@ -22,6 +22,7 @@ import {
   type ItemOutcome,
   isScheduleId,
   JOB_HEADER,
+  LATEST_DUE_HEADER,
   MANUAL_HEADER,
   parseScheduleId,
   type Repeat,
@@ -32,6 +33,7 @@ import {
   type ScheduleRequest,
   scheduleId,
 } from '../shared/schedule.js'
+import { SharedPartition } from '../shared/shared-partition.js'
 import { CODECS, encodeHeaders, encodeKey } from '../values/codec.js'
 import { unpack } from '../values/msgpack.js'
 import {
@@ -123,7 +125,11 @@ export class ScheduleRequests implements OpenProducer {
     const bySlot = ScheduleRequests.#ofClient.get(client) ?? new Map<number, ScheduleRequests>()
     ScheduleRequests.#ofClient.set(client, bySlot)
     const [{ slot }] = partitions
-    if (!bySlot.has(slot)) bySlot.set(slot, new ScheduleRequests(client, config))
+    if (bySlot.has(slot)) return bySlot.get(slot)!
+    // Slots are never reused, so drop those of deleted topics whenever the size is a power of two.
+    if ((bySlot.size & (bySlot.size - 1)) === 0)
+      for (const other of bySlot.keys()) if (new SharedPartition(client.memory, other).isDeleted) bySlot.delete(other)
+    bySlot.set(slot, new ScheduleRequests(client, config))
     return bySlot.get(slot)!
   }
 
@@ -256,7 +262,8 @@ export class ScheduleRequests implements OpenProducer {
 function recurringHeaders(packed: Uint8Array | undefined): Uint8Array | undefined {
   if (packed === undefined) return undefined
   const headers = unpack(packed) as Record<string, unknown>
-  for (const name of [JOB_HEADER, DUE_HEADER, MANUAL_HEADER, 'traceparent', 'tracestate']) delete headers[name]
+  for (const name of [JOB_HEADER, DUE_HEADER, LATEST_DUE_HEADER, MANUAL_HEADER, 'traceparent', 'tracestate'])
+    delete headers[name]
   return encodeHeaders(headers)
 }
 

@@ -7,8 +7,13 @@ import type { Change, CheckpointPart, IntentPart, Occurrence, Receipt, RequestEf
 const RECEIPT_MS = 2 * REPEAT_MS_MAX
 /** This many receipts are kept regardless of their age. That protects clients of earlier releases, and guards against clock jumps. */
 const RECEIPTS_MIN = 10_000
-/** The maximum number of recent receipts, which must all fit into one checkpoint record. At this limit, new clients have to wait. */
-const RECEIPTS_MAX = 100_000
+/** The limit on recent receipts, which must all fit into one checkpoint record. At this limit, new clients have to wait. */
+export const RECEIPTS_MAX = 100_000
+/** Further room, for topics with fewer than `RECEIPTS_SHARE` receipts. So one topic's clients cannot lock out all others. */
+const RECEIPTS_RESERVE = 10_000
+const RECEIPTS_SHARE = 1000
+/** A receipt's key has its topic's name. With a longer name than this it counts twice, or the largest receipts would not fit. */
+const NAME_LENGTH_SHORT = 48
 /** The limit on stored outcomes, which must fit there too. Beyond it the oldest are dropped, and a retry of their request has an unknown outcome. */
 const OUTCOMES_MAX = 262_144
 /** The number of items per checkpoint record. A full record is 1 MiB, or 1.5 MiB of names. */
@@ -19,6 +24,8 @@ const NAMED_BYTES = 128
 
 export const keyOf = ({ topic, createdMs }: ScheduleTarget): string => `${topic} ${createdMs}`
 export const clientKeyOf = (target: ScheduleTarget, client: number): string => `${keyOf(target)} ${client}`
+
+const topicOfClient = (client: string): string => client.slice(0, client.indexOf(' '))
 
 /** The pending items of one topic. Invariant: `due` contains every id in `offsets`, `recurring` and `intent`. */
 export class Pending {
@@ -114,6 +121,9 @@ export class ScheduleState {
   progressSinceMs = Number.NEGATIVE_INFINITY
   /** Keyed by `clientKeyOf`, oldest first. */
   receipts = new Map<string, Receipt>()
+  /** The number of receipts by topic name, and their total; see `NAME_LENGTH_SHORT`. */
+  readonly receiptsByTopic = new Map<string, number>()
+  receiptCount = 0
   /** The outcomes of the receipts that have some, oldest first. `#outcomeCount` is their total number. */
   readonly outcomes = new Map<string, ItemOutcome[]>()
   #outcomeCount = 0
@@ -185,7 +195,7 @@ export class ScheduleState {
     pending.bytes += change.bytes
     if (this.progressSinceMs === Number.POSITIVE_INFINITY) this.progressSinceMs = change.dateMs ?? this.progressSinceMs
     const client = clientKeyOf(change.target, change.client)
-    this.receipts.delete(client)
+    if (!this.receipts.delete(client)) this.#countReceipt(client, 1)
     const receipt: Receipt = { request: change.request, firstId, cancelled, dateMs: change.dateMs }
     if (change.jobs?.outcomes.length) receipt.hasOutcomes = true
     this.receipts.set(client, receipt)
@@ -194,8 +204,18 @@ export class ScheduleState {
     for (const [oldest, receipt] of this.receipts) {
       if (this.receipts.size <= RECEIPTS_MIN || !isOld(receipt, change.dateMs)) break
       this.receipts.delete(oldest)
+      this.#countReceipt(oldest, -1)
       this.#setOutcomes(oldest)
     }
+  }
+
+  #countReceipt(client: string, sign: 1 | -1): void {
+    const topic = topicOfClient(client)
+    const change = topic.length > NAME_LENGTH_SHORT ? 2 * sign : sign
+    const count = (this.receiptsByTopic.get(topic) ?? 0) + change
+    if (count === 0) this.receiptsByTopic.delete(topic)
+    else this.receiptsByTopic.set(topic, count)
+    this.receiptCount += change
   }
 
   #setOutcomes(client: string, outcomes?: ItemOutcome[]): void {
@@ -209,7 +229,9 @@ export class ScheduleState {
   /** Whether there is room for a receipt for this client. */
   hasRoomFor(client: string, nowMs: number): boolean {
     const { receipts } = this
-    return receipts.size < RECEIPTS_MAX || receipts.has(client) || isOld(receipts.values().next().value!, nowMs)
+    const hasShare = (this.receiptsByTopic.get(topicOfClient(client)) ?? 0) < RECEIPTS_SHARE
+    const max = hasShare ? RECEIPTS_MAX + RECEIPTS_RESERVE : RECEIPTS_MAX
+    return this.receiptCount < max || receipts.has(client) || isOld(receipts.values().next().value!, nowMs)
   }
 
   #move({ items, cleanedTo, bytes }: Extract<Change, { type: 'moved' }>, offset: number): void {
@@ -280,6 +302,7 @@ export class ScheduleState {
       this.logBytes = part.logBytes
       this.cleanedTo = part.cleanedTo
       this.receipts = new Map(part.receipts)
+      for (const client of this.receipts.keys()) this.#countReceipt(client, 1)
       for (const [client, outcomes] of part.outcomes ?? []) this.#setOutcomes(client, outcomes)
       for (const [target, reconciledAt, sequences] of part.progress ?? [])
         this.progress.set(keyOf(target), { target, reconciledAt, sequences: new Map(sequences) })

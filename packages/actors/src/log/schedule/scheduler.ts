@@ -1,4 +1,4 @@
-import { backoffMs, epochAt, WalrusError } from '@walrus-log/core'
+import { backoffMs, epochAt, type PoolGauge, WalrusError } from '@walrus-log/core'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import type {
   PendingQuery,
@@ -12,12 +12,13 @@ import { SCHEDULE_REMEDY } from '../shared/schedule.js'
 import { Delivery, RETRY_MS_MIN } from './delivery.js'
 import { listPending } from './pending-records.js'
 import { checkRequest, RequestPlan } from './request-plan.js'
-import { clientKeyOf, keyOf } from './schedule-state.js'
+import { clientKeyOf, keyOf, RECEIPTS_MAX, type ScheduleState } from './schedule-state.js'
 import { ScheduleStore } from './schedule-store.js'
 import { WriterPool } from './writer-pool.js'
 
 /** The longest delay between attempts to open the store. Opening reads a checkpoint, so it is retried less often than a step. */
 const REOPEN_MS_MAX = 5000
+const CLIENTS_REMEDY = 'keep a connection or thread for many calls'
 
 /**
  * Stores scheduled records, and appends them when they are due. Each log has one scheduler, in the host's thread or on the node that leads
@@ -32,6 +33,8 @@ export class Scheduler {
   readonly #running = new Map<string, Promise<unknown>>()
   #store: Promise<ScheduleStore> | undefined
   #writers: WriterPool
+  /** Set while the store is open. */
+  #clients: PoolGauge | undefined
   /** Resolves when the most recently failed store has closed. */
   #released: Promise<void> = Promise.resolve()
   #reopening: { cancel(): void } | undefined
@@ -70,7 +73,7 @@ export class Scheduler {
       if (!store.state.hasRoomFor(key, dateMs))
         throw new WalrusError(
           'MAILBOX_FULL',
-          'too many clients have scheduled records in the last minutes; retry later',
+          `too many clients have scheduled records in the last ten minutes; retry later, and ${CLIENTS_REMEDY}`,
         )
       const delivery = this.#deliveryOf(store, target)
       const plan = new RequestPlan(store, given, this.#port.clock)
@@ -80,6 +83,7 @@ export class Scheduler {
       }
       await (plan.namesRecords ? delivery.exclusively(() => plan.namedIds(), write) : write())
       this.#failures = 0
+      this.#clients?.check()
       delivery.wake()
     }
     const receipt = store.state.receipts.get(key)
@@ -124,6 +128,7 @@ export class Scheduler {
     opening.then(
       (store) => {
         if (this.#isClosed) return
+        this.#watchClients(store.state)
         const { targets, progress } = store.state
         for (const { target } of new Map<string, { target: ScheduleTarget }>([...progress, ...targets]).values())
           this.#deliveryOf(store, target).check()
@@ -132,6 +137,17 @@ export class Scheduler {
       (error) => this.#failed(error),
     )
     return opening
+  }
+
+  #watchClients(state: ScheduleState): void {
+    this.#clients = this.#port.pools?.add({
+      name: 'schedule_clients',
+      what: 'entries for clients that have scheduled records recently',
+      max: RECEIPTS_MAX,
+      used: () => state.receiptCount,
+      users: () => Array.from(state.receiptsByTopic, ([topic, count]) => [`topic '${topic}'`, count]),
+      remedy: CLIENTS_REMEDY,
+    })
   }
 
   #deliveryOf(store: ScheduleStore, target: ScheduleTarget): Delivery {
@@ -158,6 +174,7 @@ export class Scheduler {
   #release(): void {
     for (const delivery of this.#deliveries.values()) delivery.stop()
     this.#deliveries.clear()
+    this.#clients?.remove()
     this.#writers.close()
     this.#writers = new WriterPool(this.#port)
     if (this.#store !== undefined) this.#released = this.#store.then((store) => store.close()).catch(() => {})

@@ -1,6 +1,6 @@
 // The scheduler's requests and responses, and the interfaces that it needs from its host or node. Property names are wire format.
 
-import { type History, SCHEDULE_ID_LENGTH_MAX, type TopicConfig, WalrusError } from '@walrus-log/core'
+import { type History, type PoolGauges, SCHEDULE_ID_LENGTH_MAX, type TopicConfig, WalrusError } from '@walrus-log/core'
 import type { DueClock } from '../../runtime/due-alarm.js'
 
 /** Identifies the topic that records are scheduled for, as distinct from a later topic with the same name. */
@@ -55,6 +55,8 @@ export interface ScheduleItem extends ScheduledRecord {
 export const JOB_HEADER = 'walrus-job'
 export const DUE_HEADER = 'walrus-due'
 export const MANUAL_HEADER = 'walrus-manual'
+/** Only on a record that stands for several missed occurrences: the nominal time of the latest. */
+export const LATEST_DUE_HEADER = 'walrus-latest-due'
 
 /** Whether an application may use this as an id. It is hashed and stored as UTF-8. */
 export const isScheduleId = (id: unknown): id is string =>
@@ -204,6 +206,7 @@ export interface SchedulerPort {
   openWriter(target: ScheduleTarget, partition: number, producerId: string): Promise<TargetWriter>
   /** The maximum number of open writers, if they hold resources. Idle writers are closed to stay within it. */
   readonly writersMax?: number | undefined
+  readonly pools?: PoolGauges | undefined
   /** Reports a failure of background work. */
   onFailed(what: string, error: Error): void
   /** Lets simulations lower the byte thresholds for checkpoints and trims; see a node's `Machine.sooner`. */
