@@ -152,12 +152,12 @@ export class CoordinatorCursors implements Cursors {
 
   async write(cursors: readonly Omit<CursorEntry, 'version'>[], isAtomic = false): Promise<void> {
     const values = cursors.map((cursor) => encodeCursor(cursor))
+    // Check the log's length here. Native clients report a long log only when they commit, and Kafka clients never do.
+    if (this.#isLong) this.shorten().catch(ignore)
     if (!isAtomic) return this.#append(cursorBatches(values))
     // Treat a reset or deletion as a commit, so that the rewind after a rescue cannot overwrite it with a stale value.
     if (!this.#takesCommits) throw notCoordinator()
     this.#lastCommit = this.#append([values])
-    // Check the log's length here. Native clients report when the log has grown too long, but Kafka clients do not.
-    if (this.#isLong) this.shorten().catch(ignore)
     await this.#lastCommit
   }
 

@@ -15,6 +15,8 @@ import {
   isPaused,
   type KafkaGroups,
   type MemberIdentity,
+  type PoolGauge,
+  type PoolGauges,
   type Share,
   type Timer,
   WalrusError,
@@ -26,6 +28,9 @@ import { isSameShares, SILENT_MS } from './session-timeout.js'
 /** Maximum duration of a member's long poll. The member then polls again at once. */
 export const ATTEND_MS = 1000
 const MEMBERS_MAX = 10_000
+/** Further room, for groups with fewer than `MEMBERS_SHARE` members. So an application that leaks consumers of one group stops no other. */
+const MEMBERS_RESERVE = 1000
+const MEMBERS_SHARE = 100
 
 export interface GroupCoordinatorOptions {
   machine: Pick<Machine, 'after'>
@@ -40,6 +45,7 @@ export interface GroupCoordinatorOptions {
   kafka?: Pick<KafkaGroups, 'enter' | 'assignments' | 'isKafka'>
   /** See `ConsumerGroupOptions.settle`. */
   settle?: (group: string) => Promise<void> | undefined
+  pools?: PoolGauges
 }
 
 interface Group {
@@ -78,12 +84,21 @@ export class GroupCoordinator {
   readonly #options: GroupCoordinatorOptions
   readonly #groups = new Map<string, Group>()
   readonly #members = new Map<number, Member>()
+  readonly #gauge: PoolGauge | undefined
   #calls = 0
   /** Whether `claimed` has resolved. */
   #knowsAllMembers = false
 
   constructor(options: GroupCoordinatorOptions) {
     this.#options = options
+    this.#gauge = options.pools?.add({
+      name: 'group_members',
+      what: 'memberships of consumer groups',
+      max: MEMBERS_MAX,
+      used: () => this.#members.size,
+      users: () => Array.from(this.#members.values(), ({ groupKey }) => [groupText(groupKey), 1]),
+      remedy: 'close each consumer when it is no longer used',
+    })
     void options.claimed.then(() => {
       this.#knowsAllMembers = true
     })
@@ -142,7 +157,8 @@ export class GroupCoordinator {
   }
 
   #admit(state: DistantMember, partitions: number, caller: Caller): Member {
-    if (this.#members.size >= MEMBERS_MAX)
+    const hasShare = (this.#groups.get(groupKeyText(state))?.group.members.size ?? 0) < MEMBERS_SHARE
+    if (this.#members.size >= (hasShare ? MEMBERS_MAX + MEMBERS_RESERVE : MEMBERS_MAX))
       throw new WalrusError(
         'RESOURCE_EXHAUSTED',
         `the consumer groups have reached the limit of ${MEMBERS_MAX} members; close some consumers`,
@@ -159,6 +175,7 @@ export class GroupCoordinator {
       wake: () => {},
     }
     this.#members.set(state.id, member)
+    this.#gauge?.check()
     void this.#unlessKafka(state, () => this.#enter(state, partitions, member)).then(
       () => member.wake(),
       (error) => {
@@ -295,6 +312,7 @@ export class GroupCoordinator {
 
   /** Stops granting partitions. Members receive `error`, and move to the next coordinator. */
   close(error: WalrusError): void {
+    this.#gauge?.remove()
     for (const member of this.#members.values()) {
       member.sessionTimer?.cancel()
       member.failure = error
@@ -302,6 +320,11 @@ export class GroupCoordinator {
     }
     for (const { group } of this.#groups.values()) group.end(error)
   }
+}
+
+function groupText(groupKey: string): string {
+  const [group, topic] = groupKey.split('/')
+  return `group '${group}' of topic '${topic}'`
 }
 
 /** Drops any unknown fields that the client sent. */
