@@ -115,3 +115,18 @@ test('pausing and resuming a group survive cursor log compaction, a backup and a
     expect(await consumer.read({ wait: true })).toMatchObject([{ value: 3 }])
   }
 })
+
+test('a group can be deleted or reset as soon as its last consumer has closed, although a grant is still being written', async () => {
+  const { topic } = await handledLog()
+  for (let round = 0; round < 6; round++) {
+    const group = `g${round}`
+    const consumer = topic.consumer(group)
+    await consumer.read()
+    await consumer.commit()
+    await topic.pauseGroup(group)
+    await topic.resumeGroup(group)
+    await consumer.close()
+    await (round < 4 ? topic.deleteGroup(group) : topic.resetGroup(group, { to: 1 }))
+  }
+  expect(await lagsOf(topic)).toEqual(Object.entries({ deleted: 0, g4: 2, g5: 2, reset: 0 }))
+})

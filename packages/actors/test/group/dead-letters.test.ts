@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import type { DeadLetterFilter, Topic, TopicOptions, Walrus } from '#actors/index.js'
 import { errorPattern } from '#actors/log/groups/admin/letter-options.js'
+import { readSpans } from '#actors/log/groups/admin/pending-letters.js'
+import { errorText } from '#actors/log/groups/dead-letters.js'
 import { fc } from '../../../core/test/support/property.js'
 import { timesOf } from '../../../core/test/support/stride.js'
 import { expectRefusal, openLog, readAll, SEED, temporaryDirectory } from '../log/fixture.js'
@@ -141,6 +143,43 @@ describe('dead letters', () => {
     expect([await pendingOf(letters), await redriven()]).toEqual([[], [4]])
   })
 
+  test('are counted exactly by group, and a group with countless errors hides no other', async () => {
+    const { origin, letters, put } = await scene()
+    const wordOf = (number: number): string => String(number).replace(/\d/g, (digit) => 'abcdefghij'[Number(digit)])
+    await put([...range(1100).map((number) => ({ error: wordOf(number) })), { group: 'h' }, { group: 'h' }])
+    const { groups, errors } = await letters.deadLetters()
+    expect(groups).toEqual([
+      { topic: origin.name, group: 'g', count: 1100 },
+      { topic: origin.name, group: 'h', count: 2 },
+    ])
+    expect([errors.length, errors[0].group, errors[0].count]).toEqual([1000, 'h', 2])
+  })
+
+  test('are read from the first that is left if a trim overtakes the read', async () => {
+    const { letters, put } = await scene({ segmentEntries: 1, durability: 'disk' })
+    for (const key of 'abcdef') await put([{ key, error: key.repeat(600_000) }])
+    const offsets: number[] = []
+    for await (const records of readSpans(letters.parts, 0, [0, 6], undefined)) {
+      offsets.push(...records.map(({ offset }) => offset))
+      if (offsets.length === 1) await letters.trim({ before: 4 })
+    }
+    expect(offsets).toEqual([0, 4, 5])
+  })
+
+  test('count as redriven only in their own topic, also if a stage passes their headers on', async () => {
+    const { origin, letters, put } = await scene()
+    await put([{}])
+    await letters.redrive()
+    const output = await logOf().topic<number>(newName(), { codec: 'json' })
+    const seen: boolean[] = []
+    await origin.consumer('g', { follow: false }).transform(({ value, headers, isRedriven }, transaction) => {
+      seen.push(isRedriven)
+      transaction.append(output, value, { headers })
+    })
+    for await (const [{ isRedriven }] of output.read()) seen.push(isRedriven)
+    expect(seen).toEqual([true, false])
+  })
+
   test('are found even if compaction has removed earlier offsets', async () => {
     const { letters, put, redriven } = await scene({ segmentEntries: 1, durability: 'disk' })
     for (const key of 'aabacd') await put([{ key }])
@@ -148,6 +187,7 @@ describe('dead letters', () => {
     await letters.alter({ cleanup: 'compact' })
     await expect.poll(async () => (await readAll(letters))[0].offset).toBe(2)
     expect(await pendingOf(letters)).toEqual([2, 3, 4, 5])
+    expect(await letters.deadLetters()).toMatchObject({ pending: 4 })
     await letters.redrive()
     expect(await redriven()).toEqual([2, 3, 4, 5])
   })
@@ -215,4 +255,16 @@ test.each([
   ['', ''],
 ])('an error pattern keeps the words and status codes, and masks the variable parts (%#)', (error, pattern) => {
   expect(errorPattern(error)).toBe(pattern)
+})
+
+test("a dead letter's error keeps its code, its causes, and the errors of an AggregateError", () => {
+  const refused = (host: string) => Object.assign(new Error(`connect ECONNREFUSED ${host}`), { code: 'ECONNREFUSED' })
+  const all = Object.assign(new AggregateError([refused('a'), refused('b')]), { code: 'ECONNREFUSED' })
+  expect(errorText(new Error('no charge', { cause: new TypeError('fetch failed', { cause: all }) }))).toBe(
+    'Error: no charge (TypeError: fetch failed (AggregateError [code ECONNREFUSED] (Error: connect ECONNREFUSED a; Error: connect ECONNREFUSED b)))',
+  )
+  const long = errorText(Object.assign(new Error('x'.repeat(5000), { cause: 'full' }), { code: 23505 }))
+  expect([long.length, long.slice(-21)]).toEqual([2000, 'x [code 23505] (full)'])
+  const cyclic = new Error('again')
+  expect(errorText(Object.assign(cyclic, { cause: cyclic }))).toBe('Error: again')
 })

@@ -75,6 +75,28 @@ export function deliveryTests(host: Host): void {
     expect(await lagOf(walrus, 'phone')).toMatchObject({ lag: 1, deliveries: { waiting: 1, retrying: 1 } })
   })
 
+  test('the offset that opening a producerId may use counts neither as lag nor as a pending letter', async () => {
+    const groups = ['loop', 'each', 'stopped']
+    const walrus = await host.walrus({ produce: ['marked'], consume: ['marked'], group: groups })
+    const topic = await walrus.topic<number>('marked', { codec: 'json' })
+    await topic.producer().append(1)
+    await topic.consumer('stopped', { follow: false }).each(() => {})
+    await topic.producer({ producerId: 'idle' }).resume()
+    await topic.consumer('each', { follow: false }).each(() => {})
+    {
+      await using consumer = topic.consumer('loop', { follow: false })
+      for await (const { value } of consumer) expect(value).toBe(1)
+    }
+    const [{ next }] = topic.offsets()
+    const described = (await topic.groups()).map(({ group, lag, partitions }) => [group, lag, partitions[0].cursor])
+    expect(described).toEqual([
+      ['each', 0, next],
+      ['loop', 0, next],
+      ['stopped', 0, 1],
+    ])
+    expect(await topic.deadLetters()).toMatchObject({ pending: 1 })
+  })
+
   test('selected dead letters can be redriven or discarded, even if more than 10,000 others precede them', async () => {
     const topics = ['refunds', 'refunds.dead']
     const walrus = await host.walrus({ produce: topics, consume: topics, group: ['pay', 'walrus-redrive'] })

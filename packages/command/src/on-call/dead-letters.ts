@@ -74,6 +74,8 @@ function showLetters(topic: string, { count: chosen, errors, letters }: OutputOf
     timeText(error.lastMs),
   ])
   if (rows.length > 0) stdout.line(renderTable(['error', 'topic', 'group', 'letters', 'last'], rows, stdout))
+  const others = errors.reduce((left, error) => left - error.count, chosen)
+  if (others > 0) stdout.line(`${counted(others, 'letter')} with other errors; select them with --group or --error`)
   for (const { partition, offset, timestamp, key, value, deadLetter } of letters) {
     stdout.line(
       fitted(

@@ -1,6 +1,6 @@
 // Operations on consumer groups.
 
-import type { DeadLetterError, GroupDescription, Topic, Walrus } from '@walrus-log/actors'
+import type { DeadLetterList, GroupDescription, Topic, Walrus } from '@walrus-log/actors'
 import { systemErrorCode } from '@walrus-log/core'
 import * as z from '../schema.js'
 import { holdsLetters, lettersOfGroup, type PendingLetters } from './letters.js'
@@ -75,9 +75,9 @@ async function forEachTopic(
 
 async function withLetters(walrus: Walrus, groups: GroupDescription[], signal: AbortSignal): Promise<ListedGroup[]> {
   if (groups.length === 0) return groups
-  const lists = new Map<string, DeadLetterError[]>()
+  const lists = new Map<string, DeadLetterList['groups']>()
   const count = async (topic: Topic<unknown>): Promise<void> => {
-    if (await holdsLetters(topic, signal)) lists.set(topic.name, (await topic.deadLetters({ limit: 0, signal })).errors)
+    if (await holdsLetters(topic, signal)) lists.set(topic.name, (await topic.deadLetters({ limit: 0, signal })).groups)
   }
   // An unrelated topic that is corrupt, or forbidden to this token, must not fail the listing.
   await forEachTopic(walrus, count, true)

@@ -1,6 +1,7 @@
 // Operations on dead letters.
 
-import type { DeadLetterError, Topic } from '@walrus-log/actors'
+import type { DeadLetterList, Topic } from '@walrus-log/actors'
+import { systemErrorCode } from '@walrus-log/core'
 import { attempt, showRecord } from '../records/shown.js'
 import * as z from '../schema.js'
 import { existingTopic, operation, optionalText, optionalWhole, text, whole, wholeUpTo } from './operation.js'
@@ -42,18 +43,25 @@ export const LETTER_OPERATIONS = {
   ),
 }
 
-/** Whether the topic holds dead letters, judging by its first and last records. Undefined if the topic is empty. */
+/** Whether the topic holds dead letters, judging by its first and last records. Undefined if it has found no record. */
 export async function holdsLetters(topic: Topic<unknown>, signal?: AbortSignal): Promise<boolean | undefined> {
   if (topic.config.owner != null) return false
   const filled = topic.offsets().find(({ first, next }) => first < next)
   if (filled === undefined) return undefined
-  for (const from of new Set([filled.next - 1, filled.first])) {
-    for await (const [record] of topic.read({ partition: filled.partition, from, signal })) {
-      if (attempt(() => record?.headers?.['walrus-dead-letter']) !== undefined) return true
-      break
+  let holds: boolean | undefined
+  for (const from of [filled.next - 1, 'start'] as const) {
+    try {
+      for await (const [record] of topic.read({ partition: filled.partition, from, signal })) {
+        if (attempt(() => record?.headers?.['walrus-dead-letter']) !== undefined) return true
+        holds = false
+        break
+      }
+    } catch (error) {
+      // Retention has just removed the record.
+      if (systemErrorCode(error) !== 'OFFSET_OUT_OF_RANGE') throw error
     }
   }
-  return false
+  return holds
 }
 
 /** How many of a group's dead letters in one topic are neither redriven nor discarded. */
@@ -63,11 +71,11 @@ export interface PendingLetters {
 }
 
 export function lettersOfGroup(
-  lists: Iterable<[topic: string, errors: readonly DeadLetterError[]]>,
+  lists: Iterable<[topic: string, groups: DeadLetterList['groups']]>,
   { topic, group }: { topic: string; group: string },
 ): PendingLetters[] {
-  return Array.from(lists, ([name, errors]) => ({
+  return Array.from(lists, ([name, groups]) => ({
     topic: name,
-    count: errors.reduce((sum, error) => sum + (error.topic === topic && error.group === group ? error.count : 0), 0),
+    count: groups.find((each) => each.topic === topic && each.group === group)?.count ?? 0,
   })).filter(({ count }) => count > 0)
 }

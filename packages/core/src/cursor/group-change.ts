@@ -44,9 +44,9 @@ export interface CursorChange {
 export function changedCursors(table: CursorTable, change: GroupChange): Omit<CursorEntry, 'version'>[] {
   const { group, topic, createdMs, cursors, isWhole } = change
   const named = new Set(cursors.map(({ partition }) => partition))
-  const existing = [...table.entries()].filter(
-    (entry) => !entry.isDeleted && entry.group === group && entry.topic === topic && entry.createdMs === createdMs,
-  )
+  const existing = table
+    .entriesOf(group)
+    .filter((entry) => !entry.isDeleted && entry.topic === topic && entry.createdMs === createdMs)
   // A reset must not create a group, or the partitions that it omits would look newly added, and `from` would not apply to them.
   if (existing.length === 0 && cursors.some(({ offset }) => offset !== null)) throw unknownGroup(change)
   if (isWhole && existing.some(({ partition }) => !named.has(partition))) throw changedConcurrently(change)

@@ -15,12 +15,17 @@ interface Position {
   /** The offsets of the last started commit and of the last durable one. */
   begun: number
   durable: number
+  /** While this equals `handled`, no record was handed out since the durable commit: the cursor has only skipped offsets. */
+  skippedTo: number
   /** The cursor's marks when the partition was granted. Only `each` uses them, and the next commit drops them. */
   marks: CursorMarks | undefined
 }
 
 /** A value that differs from every real offset. It forces the next commit to write the cursor. */
 const NO_OFFSET = -1
+
+const hasUncommitted = ({ handled, durable, skippedTo }: Position): boolean =>
+  handled !== durable && handled !== skippedTo
 
 /** A commit in flight, whose cursors are written together. */
 export interface Commit {
@@ -62,14 +67,14 @@ export class ConsumerProgress {
 
   /** Adds a partition whose durable cursor is at `offset`. */
   assign(partition: number, generation: number, offset: number, marks?: CursorMarks): void {
-    const position = { partition, generation, next: offset, handled: offset, begun: offset, durable: offset, marks }
-    this.#positions.set(partition, position)
+    const offsets = { next: offset, handled: offset, begun: offset, durable: offset, skippedTo: NO_OFFSET }
+    this.#positions.set(partition, { partition, generation, ...offsets, marks })
   }
 
   /** Removes a partition. Its uncommitted records are redelivered to the next owner. */
   revoke(partition: number): void {
     const position = this.#position(partition)
-    if (position.handled !== position.durable) this.#hasLost = true
+    if (hasUncommitted(position)) this.#hasLost = true
     if (position.next !== position.handled) this.#hasLostInFlight = true
     this.#positions.delete(partition)
   }
@@ -84,10 +89,13 @@ export class ConsumerProgress {
     this.#handedOut += count
   }
 
-  /** Skips the records before `next` that were not handed out, because they are addressed to another group. */
+  /** Skips the offsets before `next`, which have no record, or one that is addressed to another group. */
   passTo(partition: number, next: number): void {
     const position = this.#position(partition)
-    if (position.handled === position.next) position.handled = next
+    if (position.handled === position.next) {
+      if (!hasUncommitted(position)) position.skippedTo = next
+      position.handled = next
+    }
     position.next = next
   }
 

@@ -9,7 +9,7 @@ export interface PartitionUser {
   topic: string
   group: string
   onGap: (gap: Gap) => void
-  /** Called when the record before `next` is skipped because it was redriven for another group. */
+  /** Called when the offsets before `next` are skipped, because they have no record for this group. */
   onPassed: (next: number) => void
   /** Reading stops at this offset. */
   end?: number | undefined
@@ -71,7 +71,7 @@ export class AssignedPartition<Value> {
   /** Returns the next record if it is in memory. The record is a view, valid until the next `fill`. */
   current(): LogRecord<Value> | undefined {
     while (this.#record === undefined) {
-      if (this.#records === undefined && !this.#takeBatch()) return undefined
+      if (this.#records === undefined && !this.#takeBatch()) return this.#passEmpty()
       this.#record = this.#records!.next().value
       if (this.#record === undefined) this.#records = undefined
       else if (isForAnotherGroup(this.#record, this.#user.topic, this.#user.group)) this.#skip()
@@ -137,6 +137,14 @@ export class AssignedPartition<Value> {
   #skip(): void {
     this.advance()
     this.#user.onPassed(this.#next)
+  }
+
+  /** Skips the offsets without a record that the reader has passed. At the partition's end, they would count as lag. */
+  #passEmpty(): undefined {
+    const next = Math.min(this.#reader.offsetNext, this.#user.end ?? Number.POSITIVE_INFINITY)
+    if (next <= this.#next) return
+    this.#next = next
+    this.#user.onPassed(next)
   }
 
   /** Returns the reader's next batch. Reports and skips any gap before it. */

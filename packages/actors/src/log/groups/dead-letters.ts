@@ -25,11 +25,14 @@ export interface DeadLetter {
   group: string
   /** The number of attempts. */
   attempts: number
-  /** The error of the last attempt, limited to 2,000 characters. */
+  /** The error of the last attempt, with its code and causes, limited to 2,000 characters. */
   error: string
 }
 
 const ERROR_LENGTH_MAX = 2000
+/** A long message is cut to leave room for its code and causes, but not below this length. */
+const MESSAGE_LENGTH_MIN = 500
+const CAUSES_MAX = 8
 /** The maximum number of attempts to write a dead letter. Retries are needed if its topic is deleted during the write. */
 const PUT_ATTEMPTS_MAX = 3
 
@@ -149,13 +152,23 @@ export function letterHeaders(
   return { ...own, [DEAD_LETTER_HEADER]: letter }
 }
 
-/** Formats an error together with its cause, because `fetch` errors are meaningless without the cause. */
+/** Formats an error with its code and causes. An `AggregateError`, or an error of `fetch`, is meaningless without them. */
 export function errorText(error: unknown): string {
-  const text = (thrown: unknown): string =>
-    isError(thrown) || typeof thrown === 'string' ? String(thrown) : inspect(thrown)
+  const seen = new Set<unknown>()
+  const format = (thrown: unknown): string => {
+    if (!isError(thrown)) return typeof thrown === 'string' ? thrown : inspect(thrown)
+    seen.add(thrown)
+    const { code, cause, errors } = thrown as Error & { code?: unknown; errors?: unknown }
+    const causes: string[] = []
+    for (const each of [cause, ...(Array.isArray(errors) ? errors.slice(0, CAUSES_MAX) : [])])
+      if (each !== undefined && !seen.has(each) && seen.size <= CAUSES_MAX) causes.push(format(each))
+    const message = String(thrown)
+    const hasCode = (typeof code === 'string' || typeof code === 'number') && !message.includes(String(code))
+    const suffix = `${hasCode ? ` [code ${code}]` : ''}${causes.length > 0 ? ` (${causes.join('; ')})` : ''}`
+    return `${message.slice(0, Math.max(ERROR_LENGTH_MAX - suffix.length, MESSAGE_LENGTH_MIN))}${suffix}`
+  }
   try {
-    const cause = isError(error) && error.cause !== undefined ? ` (${text(error.cause)})` : ''
-    return `${text(error)}${cause}`.slice(0, ERROR_LENGTH_MAX).toWellFormed()
+    return format(error).slice(0, ERROR_LENGTH_MAX).toWellFormed()
   } catch {
     return 'something that cannot be shown'
   }

@@ -131,9 +131,14 @@ export class LogRecord<Value = unknown> {
     return readHeaders(this.#batch, this.#at, this.offset)
   }
 
-  /** Whether `topic.redrive` appended this record as a copy of an earlier one. The `walrus-redriven` header identifies the original. */
+  /**
+   * Whether `topic.redrive` appended this record as a copy of an earlier one in the same topic. The `walrus-redriven` header identifies the
+   * original. False if that header was only passed on from another topic.
+   */
   get isRedriven(): boolean {
-    return this.headersContain(REDRIVEN_BYTES) && this.headers?.[REDRIVEN_HEADER] !== undefined
+    if (!this.headersContain(REDRIVEN_BYTES)) return false
+    const topic = (this.headers?.[REDRIVEN_HEADER] as { topic?: unknown } | null | undefined)?.topic
+    return topic !== undefined && topic === this.#batch.codec.topic
   }
 
   /**

@@ -13,6 +13,7 @@ import {
   requireOffset,
   requirePausable,
   shown,
+  systemErrorCode,
   unknownGroup,
   unlessAborted,
   WalrusError,
@@ -22,7 +23,9 @@ import { currentPartitions } from '../../client/added-partitions.js'
 import type { LogClient } from '../../client/log-client.js'
 import { isOutage } from '../../client/outages.js'
 import type { TopicPlace } from '../../client/place.js'
+import { isControlRecord } from '../../read/control-records.js'
 import { choosePartitions, highWatermark, offsetOfTime, type ReadAccess, readStored } from '../../read/reader.js'
+import { readRetained } from '../../read/retained.js'
 import { signalOf } from '../../shared/giving-up.js'
 import type { CallOptions, ConsumeFrom } from '../../shared/options.js'
 import { readFirstOffset } from '../../shared/shared-partition.js'
@@ -110,24 +113,34 @@ async function untilReleased(
   return cursors
 }
 
-/** Computes `lagSeconds` from the record at each cursor, which is the group's oldest unhandled record. */
+/**
+ * Computes `lagSeconds` from the record at each cursor, which is the group's oldest unhandled record. If no record follows a cursor, its
+ * partition has no lag, whatever its end offset is.
+ */
 async function withLagSeconds(topic: AdministeredTopic, groups: GroupDescription[]): Promise<GroupDescription[]> {
   if (groups.every(({ lag }) => lag === 0)) return groups.map((group) => ({ ...group, lagSeconds: 0 }))
   const { client, place, access } = topic
   const timeout = new AbortController()
   const timer = setTimeout(() => timeout.abort(), LAG_READ_MS)
   const timestampAt = async (partition: number, from: number): Promise<number> => {
-    const options = { partition, from, follow: false, signal: timeout.signal }
-    for await (const batch of readStored(client, place, access, options))
-      for (const { timestamp } of batch) return timestamp
+    const read = (from: number) =>
+      readStored(client, place, access, { partition, from, follow: false, signal: timeout.signal })
+    for await (const batch of readRetained(from, read))
+      for (const record of batch) if (!isControlRecord(record)) return record.timestamp
     return Number.POSITIVE_INFINITY
   }
   const described: GroupDescription[] = []
   for (const group of groups) {
     try {
       let oldestMs = Number.POSITIVE_INFINITY
-      for (const { partition, cursor, first, lag } of group.partitions)
-        if (lag > 0) oldestMs = Math.min(oldestMs, await timestampAt(partition, Math.max(cursor, first)))
+      for (const stats of group.partitions) {
+        if (stats.lag === 0) continue
+        const timestampMs = await timestampAt(stats.partition, Math.max(stats.cursor, stats.first))
+        oldestMs = Math.min(oldestMs, timestampMs)
+        if (timestampMs < Number.POSITIVE_INFINITY) continue
+        group.lag -= stats.lag
+        stats.lag = 0
+      }
       described.push({ ...group, lagSeconds: Math.max(Date.now() - oldestMs, 0) / 1000 })
     } catch {
       described.push(group)
@@ -151,12 +164,11 @@ export async function resetGroup(
   const planned = targetsOf(topic.place, to, partition).map(async ([partition, target]) => {
     const cursor = known.cursors.find((cursor) => cursor.partition === partition)
     const offset = await offsetOf(topic, partition, target)
-    return { partition, from: cursor?.offset ?? null, generation: cursor?.generation ?? null, offset }
+    return { partition, from: cursor?.offset ?? null, offset }
   })
   const moves = await unlessAborted(signal, Promise.all(planned))
   if (!dryRun) {
-    const cursors = moves.map(({ from: _from, ...cursor }) => cursor)
-    await change(topic, known, { cursors, isWhole: partition === undefined && isPosition(to) }, signal)
+    await changeCursors(topic, known, moves, partition === undefined && isPosition(to), signal)
   }
   return {
     topic: known.topic,
@@ -183,8 +195,8 @@ export async function deleteGroup(
   signal?.throwIfAborted()
   const known = await unlessAborted(signal, readChangeable(topic, group))
   const description = describe(topic, known)
-  const cursors = known.cursors.map(({ partition, generation }) => ({ partition, generation, offset: null }))
-  if (!dryRun) await change(topic, known, { cursors, isWhole: true }, signal)
+  const cursors = known.cursors.map(({ partition }) => ({ partition, offset: null }))
+  if (!dryRun) await changeCursors(topic, known, cursors, true, signal)
   return description
 }
 
@@ -212,6 +224,38 @@ async function readChangeable(topic: AdministeredTopic, group: string): Promise<
   const configOf = (name: string) => configs.find((config) => config.name === name)
   requireNotOfEntities(known, ownerBySettings(configOf(known.topic) ?? topic.place.config, configOf))
   return known
+}
+
+/**
+ * Moves or deletes cursors. A grant to a member that has just left may have been in flight when `known` was read. The coordinator then
+ * refuses the change once that grant is stored, so it is repeated if the group has made no progress.
+ */
+async function changeCursors(
+  topic: AdministeredTopic,
+  known: GroupCursors,
+  moves: readonly { partition: number; offset: number | null }[],
+  isWhole: boolean,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const attempt = (read: GroupCursors): Promise<void> => {
+    const generations = new Map(read.cursors.map(({ partition, generation }) => [partition, generation]))
+    const cursors = moves.map(({ partition, offset }) => ({
+      partition,
+      generation: generations.get(partition) ?? null,
+      offset,
+    }))
+    return change(topic, known, { cursors, isWhole }, signal)
+  }
+  try {
+    await attempt(known)
+  } catch (error) {
+    if (systemErrorCode(error) !== 'GROUP_ACTIVE' || known.members > 0) throw error
+    const now = (await unlessAborted(signal, readGroups(topic))).find(({ group }) => group === known.group)
+    const positions = ({ cursors }: GroupCursors): string =>
+      cursors.map(({ offset, marks }) => [offset, marks?.end]).join()
+    if (now === undefined || now.members > 0 || positions(now) !== positions(known)) throw error
+    await attempt(now)
+  }
 }
 
 function change(

@@ -48,12 +48,17 @@ export type DeadLetterOptions = DeadLetterFilter & {
 export interface DeadLetterList<Value = unknown> {
   /** The number of letters that match the filter. */
   count: number
-  /** The number of pending records in the topic, regardless of the filter. */
+  /**
+   * The number of pending records in the topic, regardless of the filter. It is an upper bound if `examineMax`, `partition`, `offset` or
+   * `ends` has left some offsets unread.
+   */
   pending: number
   /** False if counting stopped early because of `examineMax`. */
   isComplete: boolean
-  /** The matching letters grouped by error, most frequent first. At most 1,000 entries. */
+  /** The matching letters grouped by error, most frequent first. At most 1,000 entries, so their sum may be less than `count`. */
   errors: DeadLetterError[]
+  /** The matching letters counted by the topic and group in which they failed, largest first. Their sum is `count`. */
+  groups: Pick<DeadLetterError, 'topic' | 'group' | 'count'>[]
   /** The oldest matching letters, up to 32 MiB in total. */
   letters: PendingLetter<Value>[]
   /** The end offset of each partition at the time of the listing. */

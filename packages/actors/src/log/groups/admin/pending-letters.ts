@@ -5,6 +5,7 @@ import { type Cursor, REDRIVE_GROUP, unhandledSpans, unlessAborted, WalrusError 
 import { currentPartitions } from '../../client/added-partitions.js'
 import type { LogRecord } from '../../read/batch.js'
 import { choosePartitions, highWatermark, readTopic } from '../../read/reader.js'
+import { readRetained } from '../../read/retained.js'
 import { readFirstOffset } from '../../shared/shared-partition.js'
 import { DEAD_LETTER_HEADER, type DeadLetter } from '../dead-letters.js'
 import type { AdministeredTopic } from './group-admin.js'
@@ -20,6 +21,8 @@ import {
 /** Starting a new read is faster than skipping this many records. */
 const SEEK_RECORDS_MIN = 4096
 const ERRORS_MAX = 1000
+/** Each group may count `ERRORS_MAX` patterns, so that one group cannot hide another's errors. This bounds their total. */
+const PATTERNS_MAX = 10 * ERRORS_MAX
 const LETTERS_BYTES_MAX = 32 * 1024 * 1024
 
 /** The offsets that a call examines in one partition. */
@@ -71,17 +74,18 @@ export function spansWithin(spans: readonly number[], from: number, to: number):
   return within
 }
 
-/** Yields the records in the spans, batch by batch. The records are views, valid until the next iteration. */
+/** Yields the records in the spans that are still retained, batch by batch. The records are views, valid until the next iteration. */
 export async function* readSpans(
   { client, place, access }: AdministeredTopic,
   partition: number,
   spans: readonly number[],
   signal: AbortSignal | undefined,
 ): AsyncGenerator<LogRecord<unknown>[], void, undefined> {
+  const read = (from: number) => readTopic(client, place, access, { partition, from, follow: false, signal })
   for (let span = 0; span < spans.length; ) {
     const from = Math.max(spans[span], readFirstOffset(client.memory, place.partitions[partition].slot))
     let isAtEnd = true
-    for await (const batch of readTopic(client, place, access, { partition, from, follow: false, signal })) {
+    for await (const batch of readRetained(from, read)) {
       const records: LogRecord<unknown>[] = []
       let next = batch.baseOffset
       for (const record of batch) {
@@ -113,36 +117,65 @@ export async function listLetters(topic: AdministeredTopic, options: DeadLetterO
   signal?.throwIfAborted()
   const { cursors, ranges, nexts } = await unlessAborted(signal, planLetters(topic, options))
   const spans = nexts.map((next, partition) => pendingSpans(topic, partition, cursors.get(partition), next))
-  const pending = spans.flat().reduce((sum, offset, index) => sum + (index % 2 === 0 ? -offset : offset), 0)
-  const list: DeadLetterList = { count: 0, pending, isComplete: true, errors: [], letters: [], ends: nexts }
-  const errors = new Map<string, DeadLetterError>()
+  const list = { count: 0, pending: offsetCount(spans.flat()), isComplete: true }
+  const letters: DeadLetterList['letters'] = []
+  const counts = new LetterCounts()
   const matches = letterMatcher(options)
   let [examined, bytes] = [0, 0]
   const examine = (record: LogRecord<unknown>): void => {
     list.isComplete = ++examined <= examineMax
     const cause = list.isComplete ? letterOf(record) : undefined
     if (cause === undefined || !matches(record, cause)) return
-    countError(errors, cause, record.timestamp)
+    counts.add(cause, record.timestamp)
     bytes += record.storedBytes
-    if (list.count++ < limit && bytes <= LETTERS_BYTES_MAX) list.letters.push({ record: record.alone(), cause })
+    if (list.count++ < limit && bytes <= LETTERS_BYTES_MAX) letters.push({ record: record.alone(), cause })
   }
   for (const { partition, from, to } of ranges) {
     if (!list.isComplete) break
-    for await (const records of readSpans(topic, partition, spansWithin(spans[partition], from, to), signal)) {
+    const within = spansWithin(spans[partition], from, to)
+    const before = examined
+    for await (const records of readSpans(topic, partition, within, signal)) {
       for (const record of records) examine(record)
       if (!list.isComplete) break
     }
+    // Some offsets have no record, such as those of compacted records, and the one that opening a `producerId` uses in a cluster.
+    if (list.isComplete) list.pending -= offsetCount(within) - (examined - before)
   }
-  return { ...list, errors: [...errors.values()].sort((one, other) => other.count - one.count) }
+  return { ...list, errors: counts.errors, groups: counts.groups, letters, ends: nexts }
 }
 
-function countError(errors: Map<string, DeadLetterError>, { topic, group, error }: DeadLetter, timeMs: number): void {
-  const example = String(error)
-  const pattern = errorPattern(example)
-  const key = JSON.stringify([topic, group, pattern])
-  const known = errors.get(key)
-  if (known !== undefined)
-    Object.assign(known, { example, count: known.count + 1, lastMs: Math.max(known.lastMs, timeMs) })
-  else if (errors.size < ERRORS_MAX)
-    errors.set(key, { pattern, example, topic, group, count: 1, firstMs: timeMs, lastMs: timeMs })
+const offsetCount = (spans: readonly number[]): number =>
+  spans.reduce((sum, offset, index) => sum + (index % 2 === 0 ? -offset : offset), 0)
+
+type GroupCount = DeadLetterList['groups'][number]
+
+const mostFrequentFirst = (one: { count: number }, other: { count: number }): number => other.count - one.count
+
+/** Counts letters by group and by error. A pattern is counted from its first letter on or not at all, so every count is exact. */
+class LetterCounts {
+  readonly #groups = new Map<string, GroupCount & { patterns: number }>()
+  readonly #errors = new Map<string, DeadLetterError>()
+
+  add({ topic, group, error }: DeadLetter, timeMs: number): void {
+    const groupKey = JSON.stringify([topic, group])
+    const own = this.#groups.get(groupKey) ?? { topic, group, count: 0, patterns: 0 }
+    this.#groups.set(groupKey, own)
+    own.count++
+    const example = String(error)
+    const pattern = errorPattern(example)
+    const key = `${groupKey}${pattern}`
+    const known = this.#errors.get(key)
+    if (known !== undefined)
+      Object.assign(known, { example, count: known.count + 1, lastMs: Math.max(known.lastMs, timeMs) })
+    else if (own.patterns++ < ERRORS_MAX && this.#errors.size < PATTERNS_MAX)
+      this.#errors.set(key, { pattern, example, topic, group, count: 1, firstMs: timeMs, lastMs: timeMs })
+  }
+
+  get errors(): DeadLetterError[] {
+    return [...this.#errors.values()].sort(mostFrequentFirst).slice(0, ERRORS_MAX)
+  }
+
+  get groups(): GroupCount[] {
+    return Array.from(this.#groups.values(), ({ patterns: _patterns, ...group }) => group).sort(mostFrequentFirst)
+  }
 }

@@ -156,7 +156,10 @@ export class LetterRun {
         if (chosen.length >= Math.min(atOnce, limit - this.done) || bytes >= BYTES_AT_ONCE) await commit()
       }
     }
-    if (chosen.length + skipped > 0) await commit()
+    if (chosen.length + skipped === 0) return
+    // The remaining offsets have no record, and must not count as pending.
+    position = to
+    await commit()
   }
 
   async #commit(
