@@ -265,7 +265,7 @@ export async function runLossStory(seed: number): Promise<void> {
     const copy = world.copyLog()
     await world.pass(world.below(30))
     world.refusing.clear()
-    if (round === seed % 6) world.jump(oneOf(world.random, LEAPS_MS))
+    if (round === seed % 8) world.jump(oneOf(world.random, LEAPS_MS))
     await disturb(world.below(8))
     world.loseTail(copy, isKnown)
     await disturb(world.below(3))

@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import {
   encodeBatch,
   type History,
+  PoolGauges,
   producerIdOf,
   stampBatch,
   type TopicConfig,
@@ -75,6 +76,7 @@ export class ScheduleWorld {
   readonly damaged = new Set<number>()
   /** The error messages that the scheduler has reported. */
   readonly failures: string[] = []
+  readonly pools = new PoolGauges((message) => this.failures.push(message))
   readonly writers = { open: 0, openMax: 0 }
   batches: StoredBatch[] = []
   scheduler!: Scheduler
@@ -210,6 +212,7 @@ export class ScheduleWorld {
       clock: { dateMs: this.dateMs, after: this.clock.after },
       sooner: () => SLACK_BYTES,
       writersMax: this.#writersMax,
+      pools: this.pools,
       onFailed: (_what, { message }) => void this.failures.push(message),
       configOf: ({ topic }) =>
         this.#call(() => {

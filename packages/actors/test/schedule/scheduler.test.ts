@@ -1,5 +1,8 @@
+import { SCHEDULE_CANCELS_MAX } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
+import { encodeEntry } from '#actors/log/schedule/schedule-format.js'
 import { ScheduleState } from '#actors/log/schedule/schedule-state.js'
+import type { ItemOutcome } from '#actors/log/shared/schedule.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { clientOf, ScheduleWorld, SLACK_BYTES } from './schedule-world.js'
 
@@ -198,10 +201,36 @@ describe('the scheduler', () => {
       state.apply({ type: 'request', target, client, request: 0, dateMs, dueMs: [], cancels: [], bytes: 0 }, client)
     for (let client = 0; client < 100_000; client++) request(client, client)
     expect(state.receipts.size).toBe(100_000)
-    expect([state.hasRoomFor('a 1 0', 100_000), state.hasRoomFor('new', 100_000)]).toEqual([true, false])
-    expect(state.hasRoomFor('new', 3_600_000)).toBe(true)
+    expect([state.hasRoomFor('a 1 0', 100_000), state.hasRoomFor('a 1 new', 100_000)]).toEqual([true, false])
+    expect(state.hasRoomFor('other 1 new', 100_000)).toBe(true)
+    expect(state.hasRoomFor('a 1 new', 3_600_000)).toBe(true)
     request(100_000, 3_600_000)
-    expect(state.receipts.size).toBe(10_000)
+    expect([state.receipts.size, state.receiptCount]).toEqual([10_000, 10_000])
+  })
+
+  test.each([48, 200])(
+    'admits no more of the largest receipts than fit into a checkpoint (names of %i characters)',
+    (length) => {
+      const state = new ScheduleState()
+      const [client, dateMs] = [Number.MAX_SAFE_INTEGER, Date.UTC(2030, 0)]
+      const target = { topic: 'a'.repeat(length), createdMs: dateMs }
+      const outcomes = Array<ItemOutcome>(3).fill([4095, 'replaced', dateMs])
+      const jobs = { names: [], recurring: [], replaced: [], outcomes }
+      const request = { type: 'request', target, request: client, dateMs, bytes: 0, jobs } as const
+      const cancels = Array(SCHEDULE_CANCELS_MAX).fill(0)
+      for (let at = 0; at < 100; at++) state.apply({ ...request, client: client - at, dueMs: [], cancels }, client)
+      const [begin] = state.checkpoint()
+      const bytesEach = encodeEntry({ ...begin, at: 0, checkpoint: null }).length / state.receiptCount
+      expect(110_000 * bytesEach).toBeLessThan(62 * 2 ** 20)
+    },
+  )
+
+  test('counts its clients in a pool, also after a restart', async () => {
+    const world = worldWith('a')
+    for (let client = 0; client < 3; client++) await world.settled(clientOf(world, 'a')([['x', 0, 5000]]))
+    world.restart()
+    await world.pass(1000)
+    expect(world.pools.usage()).toEqual([{ pool: 'schedule_clients', used: 3, max: 100_000 }])
   })
 
   test('stores a request again if its entry was written but its first item was lost', async () => {

@@ -81,7 +81,10 @@ export function deliveryTests(host: Host): void {
     const topic = await walrus.topic<number>('marked', { codec: 'json' })
     await topic.producer().append(1)
     await topic.consumer('stopped', { follow: false }).each(() => {})
-    await topic.producer({ producerId: 'idle' }).resume()
+    {
+      await using idle = topic.producer({ producerId: 'idle' })
+      await idle.ready()
+    }
     await topic.consumer('each', { follow: false }).each(() => {})
     {
       await using consumer = topic.consumer('loop', { follow: false })

@@ -1,5 +1,13 @@
 import type { Attendance, DistantMember } from '@walrus-log/actors'
-import { type Cursors, CursorTable, consumerFenced, cursorEnd, type Ends, WalrusError } from '@walrus-log/core'
+import {
+  type Cursors,
+  CursorTable,
+  consumerFenced,
+  cursorEnd,
+  type Ends,
+  PoolGauges,
+  WalrusError,
+} from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
 import { Heartbeats } from '#cluster/client/heartbeats.js'
 import { ATTEND_MS, GroupCoordinator } from '#cluster/groups/coordinator.js'
@@ -82,6 +90,28 @@ class Group {
 const partitionsOf = ({ told }: Member): number[] | undefined => told?.shares.map(({ partition }) => partition)
 
 describe('a group coordinator', () => {
+  test('warns of a group that takes most memberships, and keeps room for other groups', async () => {
+    const warnings: string[] = []
+    const coordinator = new GroupCoordinator({
+      machine: { after: () => ({ cancel() {} }) },
+      // No grant ever ends, so that the members cost no rebalances.
+      cursors: { table: new CursorTable(), write: () => new Promise(() => {}), catchUp: async () => {} },
+      claimed: Promise.resolve(),
+      endsOf: async () => ENDS,
+      pools: new PoolGauges((message) => warnings.push(message)),
+    })
+    const refused: number[] = []
+    const attend = (id: number, group: string): void =>
+      void coordinator.attend({ ...NEWCOMER, id, group, shares: [] }, 1).catch(() => refused.push(id))
+    for (let id = 0; id < 10_000; id++) attend(id, 'leaky')
+    await turn()
+    attend(10_000, 'leaky')
+    attend(10_001, 'other')
+    await turn()
+    expect(refused).toEqual([10_000])
+    expect(warnings).toEqual([expect.stringContaining("group 'leaky' of topic 't', with 8000")])
+  })
+
   test.each([
     [{ offset: 9 }, 5],
     [{ offset: 2, marks: { end: 9, open: [2, 3], retries: [], failed: 0, dead: 0 } }, 2],

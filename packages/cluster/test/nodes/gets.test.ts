@@ -89,6 +89,26 @@ test('a coordinator that loses its lease while shortening the cursor log leaves 
   await expect(commit()).rejects.toThrow('; retry')
 })
 
+test('grants alone make a coordinator shorten the cursor log', async () => {
+  const forgotten: number[] = []
+  const replica = {
+    ask: {
+      status: async () => ({ isHolding: true, lease: 1, first: 0, committed: 0, next: 0 }),
+      with: () => ({ append: async () => true }),
+    },
+    tell: { forget: (before: number) => forgotten.push(before) },
+  } as unknown as ActorRef<ReplicaProtocol>
+  const cursors = await CoordinatorCursors.open(
+    { ...thisMachine, sooner: () => 0 },
+    replica,
+    1,
+    async () => () => false,
+  )
+  await cursors.write([{ ...KEY, generation: 1, offset: 0 }])
+  await cursors.catchUp()
+  expect(forgotten).toEqual([0])
+})
+
 /** A node's `Gets`, whose requests are answered by the test. */
 function beginGets() {
   const asked: { request: number; count: number; answer: (values: string[] | null | Error) => Promise<void> }[] = []

@@ -1,7 +1,7 @@
 // Operations on consumer groups.
 
 import type { DeadLetterList, GroupDescription, Topic, Walrus } from '@walrus-log/actors'
-import { systemErrorCode } from '@walrus-log/core'
+import { pushAll, systemErrorCode } from '@walrus-log/core'
 import * as z from '../schema.js'
 import { holdsLetters, lettersOfGroup, type PendingLetters } from './letters.js'
 import { existingTopic, flag, operation, optionalText, optionalWhole, text, time, whole } from './operation.js'
@@ -20,8 +20,8 @@ const target = z
 export const GROUP_OPERATIONS = {
   groups: operation({ prefersWriter: true }, { topic: optionalText }, async ({ walrus, signal }, { topic }) => {
     const groups: GroupDescription[] = []
-    if (topic !== undefined) groups.push(...(await (await existingTopic(walrus, topic)).groups({ signal })))
-    else await forEachTopic(walrus, async (each) => void groups.push(...(await each.groups({ signal }))))
+    if (topic !== undefined) pushAll(groups, await (await existingTopic(walrus, topic)).groups({ signal }))
+    else await forEachTopic(walrus, async (each) => void pushAll(groups, await each.groups({ signal })))
     return withLetters(walrus, groups, signal)
   }),
   group: operation(

@@ -3,6 +3,7 @@
 // The caller reads the group's cursors, chooses new ones, and sends both. The change applies only if no partition was granted in between,
 // so a repeated or delayed request cannot undo the group's later progress.
 
+import { pushAll } from '../arrays.js'
 import { WalrusError } from '../errors.js'
 import type { TopicOwner } from '../log/topics/topic-store.js'
 import { type CursorEntry, type CursorKey, type CursorTable, isPaused, pauseKey, REDRIVE_GROUP } from './cursor.js'
@@ -60,7 +61,7 @@ export function changedCursors(table: CursorTable, change: GroupChange): Omit<Cu
     return { ...key, ...cursor, generation: table.generationOf(key) + 1 }
   })
   const isDeletion = cursors.some(({ offset }) => offset === null)
-  if (isDeletion) entries.push(...deletedOutputs(table, change))
+  if (isDeletion) pushAll(entries, deletedOutputs(table, change))
   return isDeletion && isPaused(table, change) ? [...entries, pauseEntry(table, change, false)] : entries
 }
 

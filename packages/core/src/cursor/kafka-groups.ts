@@ -3,6 +3,7 @@
 //
 // Invariant: a group never has both a Kafka claim and native members in the same topic.
 
+import { pushAll } from '../arrays.js'
 import { WalrusError } from '../errors.js'
 import type { TopicOwner } from '../log/topics/topic-store.js'
 import { shown } from '../shown.js'
@@ -328,7 +329,7 @@ export class KafkaGroups implements KafkaGroupCalls {
   #delete(group: string, cursors: readonly CursorEntry[]): NewEntry[] {
     const entries = cursors.map((cursor) => this.#entryOf(group, { ...cursor, offset: NO_CURSOR, metadata: '' }))
     for (const key of new Map(cursors.map((cursor) => [cursor.topic, cursor])).values())
-      entries.push(...deletedOutputs(this.#options.log.table, key))
+      pushAll(entries, deletedOutputs(this.#options.log.table, key))
     if (this.#hasRecord(group)) entries.push(groupDataEntry(group, 'record', null))
     return [...entries, ...this.#setClaim(group), ...this.#usage.delete(group)]
   }
@@ -342,7 +343,7 @@ export class KafkaGroups implements KafkaGroupCalls {
         const isKafkas = this.#usage.topicsOf(group) !== undefined || this.#hasRecord(group)
         if (!isKafkas || this.#hasMembers(group)) continue
         const sinceMs = this.#usage.idleSinceMs(group)
-        if (sinceMs === undefined || sinceMs > dateMs) entries.push(...this.#usage.noteIdle(group, dateMs))
+        if (sinceMs === undefined || sinceMs > dateMs) pushAll(entries, this.#usage.noteIdle(group, dateMs))
         else if (dateMs - sinceMs >= retentionMs) due.push(group)
       }
       return [entries, due]

@@ -50,6 +50,8 @@ export interface DeliveryCounts {
 
 /** Limit on the keys, headers and values buffered for one partition. One record may exceed it. */
 export const OPEN_BYTES_MAX = 16 * 1024 * 1024
+/** A consumer buffers as much as this many full partitions. Beyond that, only partitions below an equal share of that total are read. */
+const FULL_PARTITIONS_MAX = 64
 /** Records are prefetched in groups of this size, to spread the latency and promise overhead of a read over many records. */
 const READ_AHEAD = 1024
 /** The delay between background commits, per unhandled record in the last commit. This limits cursor writes to about 1 MB/s. */
@@ -89,6 +91,9 @@ export class RetryScheduler<Item> {
   readonly #guard: CrashGuard<Item> | undefined
   #isPaused = false
   #arrivals = 0
+  /** The sums of the partitions' `loaded` and `bytes`. */
+  #loaded = 0
+  #loadedBytes = 0
   #started = 0
   #ended = 0
   #begun = 0
@@ -177,6 +182,8 @@ export class RetryScheduler<Item> {
     if (open.drain !== undefined) this.#park(open)
     else this.drain(partition)
     open.isGone = true
+    this.#loaded -= open.loaded
+    this.#loadedBytes -= open.bytes
     this.#guard?.revoke(open)
     this.#draining.delete(open)
     this.#partitions.delete(partition)
@@ -199,13 +206,27 @@ export class RetryScheduler<Item> {
 
   /** Whether the partition's next record may be offered. Records listed in the cursor's marks already count towards the limit. */
   hasRoom(open: OpenRecords<Item>): boolean {
-    return !open.isHalted && open.bytes < this.#openBytesMax && (open.count < this.#openMax || open.hasUnread)
+    if (open.isHalted || open.bytes >= this.#openBytesMax || (open.count >= this.#openMax && !open.hasUnread))
+      return false
+    const { size } = this.#partitions
+    if (size <= FULL_PARTITIONS_MAX) return true
+    return (
+      Math.min(this.#loaded, open.loaded * size) < FULL_PARTITIONS_MAX * this.#openMax &&
+      Math.min(this.#loadedBytes, open.bytes * size) < FULL_PARTITIONS_MAX * this.#openBytesMax
+    )
+  }
+
+  /** One partition's share of the bytes that the consumer may buffer. */
+  get shareBytes(): number {
+    return this.#openBytesMax * Math.min(FULL_PARTITIONS_MAX / this.#partitions.size, 1)
   }
 
   /** Adds the partition's next record. `key` is used only with order 'key'. */
   offer(open: OpenRecords<Item>, offset: number, key: string | undefined, item: Item, bytes: number): void {
     const delivery = open.read(offset, item, bytes)
     if (delivery === undefined) return
+    this.#loaded++
+    this.#loadedBytes += bytes
     delivery.arrival = this.#arrivals++
     delivery.key = this.#order === 'key' ? key : this.#order === 'partition' ? '' : undefined
     if (delivery.key !== undefined) {
@@ -281,6 +302,8 @@ export class RetryScheduler<Item> {
 
   #free(delivery: Delivery<Item>): void {
     const { of, key, follower } = delivery
+    this.#loaded--
+    this.#loadedBytes -= delivery.bytes
     delivery.follower = undefined
     if (key === undefined) return
     if (follower === undefined) of.lastOfKey.delete(key)

@@ -32,6 +32,24 @@ describe('the retry scheduler', () => {
     if (counts.seeds >= SEEDS) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(kinds))
   })
 
+  it.each([
+    ['records', { openMax: 8 }],
+    ['bytes', { openBytesMax: 8 }],
+  ])('buffers a bounded number of %s in many partitions, and leaves each its share', (_what, limits) => {
+    const deliveries = deliveriesOf(0, limits)
+    for (let partition = 1; partition < 256; partition++) deliveries.assign(partition, 1, { offset: 0 })
+    const fill = (partition: number): number => {
+      const open = deliveries.of(partition)
+      while (deliveries.hasRoom(open)) deliveries.offer(open, open.wanted, undefined, 0, 1)
+      return open.loaded
+    }
+    const loaded = Array.from({ length: 256 }, (_, partition) => fill(partition))
+    expect(loaded).toEqual([...Array(64).fill(8), ...Array(192).fill(2)])
+    for (let partition = 0; partition < 8; partition++) deliveries.revoke(partition)
+    for (let delivery = deliveries.start(); delivery; delivery = deliveries.start()) deliveries.handled(delivery)
+    expect(Array.from({ length: 65 }, (_, index) => fill(8 + index))).toEqual([...Array(64).fill(8), 3])
+  })
+
   it('starts new records even while other records keep failing', () => {
     const deliveries = deliveriesOf(6, {})
     const begun: number[] = []

@@ -181,3 +181,17 @@ describe('a consumer’s progress', () => {
     expect(progress.isInFlight()).toBe(false)
   })
 })
+
+it.each([0, 1])(
+  'a revoked partition counts as lost only if records were handed out, not for skipped offsets (%i)',
+  (count) => {
+    const progress = new ConsumerProgress('manual')
+    progress.assign(0, 1, 0)
+    progress.passTo(0, 1)
+    progress.handOut(0, 1 + count, count)
+    progress.handle()
+    progress.passTo(0, 3)
+    progress.revoke(0)
+    expect(progress.takeLost()).toBe(count > 0)
+  },
+)

@@ -213,7 +213,11 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
     return awaitEnd(closing, options)
   }
 
-  /** Called when the log closes in this thread. */
+  /**
+   * Called when the log closes in this thread.
+   *
+   * @internal @released
+   */
   end(): Promise<void> {
     return this.#calls.end()
   }
@@ -235,6 +239,11 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
     }
   }
 
+  /**
+   * Called when the group's assignment or state has changed.
+   *
+   * @internal @released
+   */
   notice(): void {
     this.#session.notice()
     this.#calls.onChange()

@@ -132,6 +132,8 @@ export class Scheduler {
         const { targets, progress } = store.state
         for (const { target } of new Map<string, { target: ScheduleTarget }>([...progress, ...targets]).values())
           this.#deliveryOf(store, target).check()
+        if ([...targets.values()].some(({ names, recurring }) => names.sizeMax + recurring.size > 0))
+          this.#port.onJobsFound?.()
         store.maintain()
       },
       (error) => this.#failed(error),

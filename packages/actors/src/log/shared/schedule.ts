@@ -207,6 +207,8 @@ export interface SchedulerPort {
   /** The maximum number of open writers, if they hold resources. Idle writers are closed to stay within it. */
   readonly writersMax?: number | undefined
   readonly pools?: PoolGauges | undefined
+  /** Called if the log has pending records with ids or recurring records when it is opened. 0.5.0 did not record that feature. */
+  onJobsFound?(): void
   /** Reports a failure of background work. */
   onFailed(what: string, error: Error): void
   /** Lets simulations lower the byte thresholds for checkpoints and trims; see a node's `Machine.sooner`. */

@@ -63,7 +63,7 @@ export interface GroupDescription {
   group: string
   /** The group's consumers in this process, or in all clients of a cluster. Always empty in a read-only log. */
   members: GroupMember[]
-  /** Acknowledged records that the group has not committed, in all partitions. */
+  /** Acknowledged records that the group has not committed, in all partitions. An upper bound if there are offsets without a record among them. */
   lag: number
   /** The age of the oldest uncommitted record, by its timestamp. Omitted if the caller may not read that record, or if reading takes over 5 s. */
   lagSeconds?: number | undefined

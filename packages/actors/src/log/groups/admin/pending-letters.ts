@@ -69,7 +69,7 @@ export function spansWithin(spans: readonly number[], from: number, to: number):
   const within: number[] = []
   for (let index = 0; index < spans.length; index += 2) {
     const span = [Math.max(spans[index], from), Math.min(spans[index + 1], to)]
-    if (span[0] < span[1]) within.push(...span)
+    if (span[0] < span[1]) within.push(span[0], span[1])
   }
   return within
 }

@@ -144,7 +144,11 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     if (member.failure !== undefined) throw member.failure
     const { topic, createdMs, shares } = member.state
     // This process may first learn of new partitions from the coordinator.
-    await this.#options.grow(topic, createdMs, Math.max(0, ...(shares ?? []).map(({ partition }) => partition + 1)))
+    await this.#options.grow(
+      topic,
+      createdMs,
+      (shares ?? []).reduce((count, { partition }) => Math.max(count, partition + 1), 0),
+    )
     return [...(shares ?? [])]
   }
 

@@ -1,7 +1,7 @@
 // Prefetch for `consumer.each`: reads records from the consumer's partitions in turn, and offers them to its
 // `RetryScheduler`.
 
-import { OPEN_BYTES_MAX, type OpenRecords, type RetryScheduler } from '@walrus-log/core'
+import type { OpenRecords, RetryScheduler } from '@walrus-log/core'
 import type { LogRecord } from '../../read/batch.js'
 import type { AssignedPartition } from '../assigned-partition.js'
 
@@ -61,8 +61,9 @@ export class Prefetcher {
       offered += storedBytes
     }
     // Copy the open records out of their batches. Otherwise a few long-waiting records could pin a thousand times their own size in memory.
-    if (offered >= OPEN_BYTES_MAX) open.replaceItems((record) => record.alone())
-    this.#offered.set(open, offered >= OPEN_BYTES_MAX ? 0 : offered)
+    const isCopyDue = offered >= deliveries.shareBytes
+    if (isCopyDue) open.replaceItems((record) => record.alone())
+    this.#offered.set(open, isCopyDue ? 0 : offered)
     return count
   }
 }
