@@ -32,6 +32,8 @@ interface Lookup {
   answer: Promise<(Leadership | null)[]>
 }
 
+const nameOf = ({ topic, createdMs }: PartitionRef): string => `${topic} ${createdMs}`
+
 /** A topic's leaders are fetched once. After that, only partitions whose calls fail are looked up, in one call per event loop turn. */
 export class LeaderCache {
   readonly #machine: Pick<Machine, 'soon'>
@@ -50,10 +52,15 @@ export class LeaderCache {
     return this.#topicOf(ref).partitions[ref.partition]
   }
 
+  /** Drops a deleted topic. Calls in flight keep their leaders through their refs. */
+  forget(ref: PartitionRef): void {
+    this.#topics.delete(nameOf(ref))
+  }
+
   #topicOf(ref: PartitionRef): KnownTopic {
     let topic = this.#byRef.get(ref)
     if (topic !== undefined) return topic
-    const name = `${ref.topic} ${ref.createdMs}`
+    const name = nameOf(ref)
     topic = this.#topics.get(name) ?? { partitions: [], asking: undefined }
     this.#topics.set(name, topic)
     this.#byRef.set(ref, topic)

@@ -19,7 +19,7 @@ const RETRY_MS = 1000
 /** Removes the files of deleted topics, even those deleted while the node was down. Topics unknown to the metadata are left alone. */
 export class DeletedTopics {
   readonly #options: DeletedTopicsOptions
-  /** The last removal attempt for each topic name. */
+  /** The last removal attempt for each topic name, until it has succeeded. */
   readonly #removals = new Map<string, Promise<void>>()
   /** Removals run one at a time, because each also finishes any interrupted ones. */
   readonly #inOrder = inOrder()
@@ -36,13 +36,17 @@ export class DeletedTopics {
       this.#inOrder(() => this.#remove(topic)),
     )
     this.#removals.set(topic, removal)
-    removal.catch((error) => {
-      if (this.#isClosed) return
-      onRemovalFailed(topic, error)
-      machine.after(RETRY_MS, () => {
-        if (this.#removals.get(topic) === removal) this.remove(topic)
-      })
-    })
+    const isLast = (): boolean => this.#removals.get(topic) === removal
+    removal.then(
+      () => isLast() && this.#removals.delete(topic),
+      (error) => {
+        if (this.#isClosed) return
+        onRemovalFailed(topic, error)
+        machine.after(RETRY_MS, () => {
+          if (isLast()) this.remove(topic)
+        })
+      },
+    )
   }
 
   /** Resolves once a new topic can use the name. Rejects if the last attempt failed. */
