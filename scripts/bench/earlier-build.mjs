@@ -12,6 +12,7 @@ export const RELEASES = {
   '0.2.0': '260a7582185b840def4a762010452ad14cca9f79',
   '0.3.0': 'a2c354036e465832b421188b456eef537ba163e2',
   '0.4.0': 'cdc0ea13a4a3cc6250ba03f937fbf43a3ce7edab',
+  '0.5.0': '30244e9d60e4736ba4481a0ca8726b905a0e0aed',
 }
 
 export const [LAST_RELEASE] = Object.keys(RELEASES).slice(-1)

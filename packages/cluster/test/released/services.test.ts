@@ -26,7 +26,17 @@ import { FOLDERS } from './folders.js'
 // | `seats`    | entities: `old` of version 1, `a` with an overdue reminder, `b` with a pending one, and `deleted` |
 // | `clicks`   | on the host: a Kafka group at offset 7 |
 // | `cold`     | in the bucket: 0 to 39, in segments that were offloaded from the disk |
-const RELEASES = ['0.4.0']
+//
+// From 0.5.0 on, the three JSON files also have `stages`, with a position in `audit`:
+//
+// | topic         | state |
+// | ------------- | ----- |
+// | `orders`      | 0 to 19, from transactions |
+// | `audit`       | 0 to 19 from the same transactions, and one record after the position; a paused group |
+// | `invoices`    | the output of the stage `billing`, in which orders 3 and 4 failed |
+// | `orders.dead` | a pending dead letter for order 3, and a discarded one for order 4 |
+// | `jobs`        | a pending record with the id `digest:1`, and a recurring one |
+const RELEASES = ['0.4.0', '0.5.0']
 const SENSORS = Array.from({ length: 12 }, (_, n) => `sensor-${n}`)
 const NUMBERS = numbers(0, 40)
 
@@ -49,7 +59,33 @@ async function closedAtEnd(opening: Promise<Walrus>): Promise<Walrus> {
 
 const valuesIn = async (walrus: Walrus, name: string) => valuesOf(await walrus.topic(name, { create: false }))
 
-async function expectService(walrus: Walrus, pendingId: string): Promise<void> {
+interface Saved {
+  id: string
+  stages?: { position: string }
+}
+
+async function expectStages(walrus: Walrus, position: string): Promise<void> {
+  const [orders, audit, invoices, dead, jobs] = await Promise.all(
+    ['orders', 'audit', 'invoices', 'orders.dead', 'jobs'].map((name) => walrus.topic(name, { create: false })),
+  )
+  expect(await valuesOf(orders)).toEqual(numbers(0, 20))
+  await walrus.transaction((tx) => tx.append(orders, 20))
+  await orders.consumer('billing', { follow: false }).transform(({ value }, tx) => tx.append(invoices, value))
+  expect(await valuesOf(invoices)).toEqual([0, 1, 2, ...numbers(0, 21).slice(5)])
+  expect(await dead.deadLetters()).toMatchObject({ count: 1 })
+  expect(await audit.groups()).toMatchObject([{ group: 'archive', isPaused: true }])
+
+  expect(await jobs.schedule('other', { id: 'digest:1', afterMs: 1 })).toMatchObject({ status: 'kept' })
+  const { records } = await jobs.scheduled({ recurring: true })
+  expect(records).toMatchObject([{ id: 'yearly', cron: '0 0 1 1 *', timeZone: 'Europe/Berlin' }])
+
+  const rest: unknown[] = []
+  for await (const batch of audit.read({ positions: [position] })) for (const { value } of batch) rest.push(value)
+  expect(rest).toEqual(['after the position'])
+}
+
+async function expectService(walrus: Walrus, { id: pendingId, stages }: Saved): Promise<void> {
+  if (stages !== undefined) await expectStages(walrus, stages.position)
   for (const name of SENSORS) expect(await valuesIn(walrus, name), name).toEqual(NUMBERS)
 
   await expect.poll(() => valuesIn(walrus, 'mails')).toEqual(['first', 'due'])
@@ -85,7 +121,7 @@ describe.each(RELEASES)('a service whose data was written by release %s', (relea
   test('resumes on a host that was killed, and keeps its Kafka offsets', async () => {
     const { inside, readJson } = unpack()
     const walrus = await closedAtEnd(Walrus.open(inside('host')))
-    await expectService(walrus, readJson('host.json').id)
+    await expectService(walrus, readJson('host.json'))
 
     const listener = await listenKafka(walrus, { port: 0 })
     onTestFinished(() => listener.close())
@@ -98,7 +134,7 @@ describe.each(RELEASES)('a service whose data was written by release %s', (relea
 
   test('resumes in a secured cluster that was killed, and keeps its tokens and rights', async () => {
     const { inside, readJson } = unpack()
-    const { id, tokens } = readJson('nodes.json')
+    const { tokens, ...saved } = readJson('nodes.json')
     const nodes = new NodeProcesses()
     const ports = [await freePorts(), await freePorts(), await freePorts()]
     const peers = ports.map(({ raftPort }) => raftPort)
@@ -109,7 +145,7 @@ describe.each(RELEASES)('a service whose data was written by release %s', (relea
       }),
     )
     const connect = (token: string) => closedAtEnd(Cluster.connect(nodes.addresses(), { token, timeoutMs: 120_000 }))
-    await expectService(await connect(tokens.all), id)
+    await expectService(await connect(tokens.all), saved)
 
     const reader = await connect(tokens.reader)
     expect(await valuesIn(reader, SENSORS[0])).toEqual(NUMBERS)
@@ -127,6 +163,6 @@ describe.each(RELEASES)('a service whose data was written by release %s', (relea
 
     const walrus = await closedAtEnd(Walrus.open(inside('restored'), { store }))
     expect(await valuesIn(walrus, 'cold')).toEqual(NUMBERS)
-    await expectService(walrus, readJson('bucket.json').id)
+    await expectService(walrus, readJson('bucket.json'))
   })
 })

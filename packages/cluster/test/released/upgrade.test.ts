@@ -32,6 +32,7 @@ const RECORDS_BETWEEN = 30
 const LAG_MAX = 60
 const COUNTERS = 8
 const DELAY_MS = 200
+const TICK_MS = 500
 const DAY_MS = 86_400_000
 
 interface Build {
@@ -257,38 +258,67 @@ async function startKafkaGroup(kafka: Kafka, walrus: Walrus, name: string): Prom
   }
 }
 
-/** Checks that a partly upgraded cluster rejects the requests that an older coordinator would ignore. */
-async function startTooEarly(walrus: Walrus): Promise<Workload> {
-  const letters = await walrus.topic<number>('letters', { codec: 'json' })
-  const headers = { 'walrus-dead-letter': { topic: 'letters', partition: 0, group: 'held' } }
-  await letters.producer().appendBatch(numbers(10_002), { headers })
-  await letters.consumer('held', { from: 'end', follow: false }).each(() => {})
-  const expectRefusals = async (): Promise<void> => {
-    const refusal = {
-      code: 'UNKNOWN_MESSAGE',
-      message: expect.stringMatching(/all nodes (to )?run .* version of walrus/),
+/** Appends 0, 1, 2 … in transactions, and copies them with a stage. Each number must reach the output exactly once. */
+async function startStage(walrus: Walrus, name: string): Promise<Workload> {
+  const input = await walrus.topic<number>(`${name}.input`, { codec: 'json' })
+  const output = await walrus.topic<number>(`${name}.output`, { codec: 'json' })
+  const consumer = input.consumer('stage')
+  let appended = 0
+  let handled = 0
+  let isOver = false
+  const append = async (): Promise<void> => {
+    for (; !isOver; await sleep(PAUSE_MS)) {
+      if (appended - handled >= LAG_MAX) continue
+      const value = appended++
+      await walrus.transaction((tx) => tx.append(input, value))
     }
-    await expect(walrus.transaction((tx) => tx.append(letters, -1))).rejects.toMatchObject(refusal)
-    await expect(letters.consumer('stage').transform(() => {})).rejects.toMatchObject(refusal)
-    // An older node would ignore these options, and append the record once.
-    for (const options of [{ id: 'job', at: 0 }, { cron: '@daily' }])
-      await expect(letters.schedule(-1, options)).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE' })
   }
-  await expectRefusals()
-  let restarts = 0
+  const copying = consumer.transform(
+    ({ value }, tx) => {
+      handled = value! + 1
+      tx.append(output, value!)
+    },
+    { order: 'partition' },
+  )
+  const running = Promise.all([append(), copying])
+  const untilCopied = (count: number): Promise<unknown> =>
+    Promise.race([
+      running,
+      until(`${name}'s stage has copied ${count}`, async () => (await readAll(output)).length >= count),
+    ])
   return {
-    name: 'the early requests',
+    name: `the ${name} stage`,
+    more: () => untilCopied(appended + 1),
+    async end() {
+      isOver = true
+      await untilCopied(appended)
+      await step('close the stage', consumer.close())
+      await step('finish the last calls', running)
+      expect([await readAll(input), await readAll(output)], name).toEqual([numbers(appended), numbers(appended)])
+      await step('close the client', walrus.close())
+    },
+  }
+}
+
+/** Runs a recurring record, none of whose occurrences may be skipped or repeated. A pending record must keep its id across builds. */
+async function startJobs(walrus: Walrus, name: string): Promise<Workload> {
+  const topic = await walrus.topic<string>(`${name}.jobs`, { codec: 'json' })
+  await topic.schedule('tick', { id: 'tick', everyMs: TICK_MS, missed: 'each' })
+  const declare = () => step('schedule with an id', topic.schedule('later', { id: 'later', afterMs: DAY_MS }))
+  await declare()
+  return {
+    name: `the ${name} jobs`,
     async more() {
-      if (++restarts > 5 || restarts % 2 === 1) return
-      await expectRefusals()
-      await expect(letters.pauseGroup('held')).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE' })
-      await expect(letters.discard({ offset: 10_001 })).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE' })
+      const { length } = await readAll(topic)
+      await until(`the job of ${name} recurs`, async () => (await readAll(topic)).length > length)
+      expect(await declare(), name).toMatchObject({ status: 'kept' })
     },
     async end() {
-      // By now the nodes have been rolled back, so they all run the earlier build again.
-      await expect(letters.pauseGroup('held')).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE' })
-      expect(await letters.discard({ offset: 10_000 })).toMatchObject({ discarded: 1 })
-      expect(await letters.deadLetters({ limit: 0 })).toMatchObject({ count: 10_001 })
+      expect(await step('unschedule', topic.unschedule('tick')), name).toBe(true)
+      const times: number[] = []
+      for await (const batch of topic.read())
+        for (const { headers } of batch) times.push(Number(headers!['walrus-due']))
+      expect(times, name).toEqual(numbers(times.length).map((count) => times[0] + count * TICK_MS))
       await step('close the client', walrus.close())
     },
   }
@@ -344,7 +374,7 @@ async function startNodes(
 }
 
 upgradeTest(
-  'no records are lost or duplicated during a rolling upgrade and rollback of three nodes under load',
+  'no records are lost or duplicated during a rolling upgrade and rollback of three nodes under load, with transactions and jobs',
   async (nodes) => {
     const { earlier, run, upgradeAndRollBack } = await startNodes(nodes, () => ({}))
     const topic = 'flights'
@@ -355,8 +385,11 @@ upgradeTest(
     const programs = [
       await step('start the earlier program', startProgram(earlier, await connect(earlier, nodes), 'earlier')),
       await step('start the present program', startProgram(present, await connect(present, nodes), 'present')),
-      await step('start the early requests', startTooEarly(await connect(present, nodes))),
     ]
+    for (const [name, build] of Object.entries({ earlier, present })) {
+      programs.push(await step(`start the ${name} stage`, startStage(await connect(build, nodes), name)))
+      programs.push(await step(`start the ${name} jobs`, startJobs(await connect(build, nodes), name)))
+    }
     await upgradeAndRollBack([{ name: 'the text clients', more: () => load.more(RECORDS_BETWEEN) }, ...programs])
     for (const { name, end } of programs) await step(`end ${name}`, end())
     await step('end the text clients', load.stop())
