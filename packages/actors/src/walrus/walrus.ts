@@ -249,10 +249,18 @@ export abstract class Walrus {
 
   abstract [Symbol.asyncDispose](): Promise<void>
 
-  /** Releases the resources of an attached thread that ends without `close`. Records in flight are left as they are. */
+  /**
+   * Releases the resources of an attached thread that ends without `close`. Records in flight are left as they are.
+   *
+   * @internal @released
+   */
   abstract leave(): void
 
-  /** Waits for the outcome of this thread's pending records, and keeps the process alive until then. */
+  /**
+   * Waits for the outcome of this thread's pending records, and keeps the process alive until then.
+   *
+   * @internal @released
+   */
   abstract settle(): void
 }
 

@@ -21,6 +21,8 @@ export async function use(walrus: Walrus, system: TestSystem) {
   topic.producer().endBatch
   walrus.handle().buffers
   system.kernel
+  walrus.leave()
+  walrus.settle()
   new ActorSystem()
   wrapRemote(await walrus.actors(), await walrus.spawn(defineActor<{ ping(): void }>(() => ({ ping() {} }))))
 }
@@ -60,6 +62,6 @@ test('a program cannot use internal members, and stripping them from the declara
 test('editors mark helper types, previously released internal members and old names as deprecated', () => {
   const deprecated = editor.getSuggestionDiagnostics(file).filter(({ reportsDeprecated }) => reportsDeprecated)
   expect(new Set(deprecated.map(textOf))).toEqual(
-    new Set([...PLUMBING, 'copies', 'copiesWanted', 'holder', 'buffers', 'kernel']),
+    new Set([...PLUMBING, 'copies', 'copiesWanted', 'holder', 'buffers', 'kernel', 'leave', 'settle']),
   )
 })
