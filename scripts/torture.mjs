@@ -49,6 +49,7 @@ const files = values.exhaustive
       'packages/cluster/test/raft/simulation/simulation.test.ts',
       'packages/cluster/test/replication/partition.test.ts',
       'packages/cluster/test/world/world.test.ts',
+      'packages/cluster/test/world/older-builds.test.ts',
       'packages/cluster/test/programs/programs.test.ts',
       'packages/cluster/test/programs/group-admin.test.ts',
       'packages/cluster/test/kafka/cursors.test.ts',

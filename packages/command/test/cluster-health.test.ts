@@ -32,6 +32,13 @@ test('while a replica lags, the cluster is degraded and the other replicas may n
   expect(exitCodeOfHealth(healthOf(status))).toBe(3)
 })
 
+test('a node that is refused for its release degrades the cluster, and the features that it lacks are named', () => {
+  const status = cluster(['up', 'up', 'gone'])
+  status.nodes[2].missingFeatures = ['jobs', 'transactions']
+  expect(healthOf(status).lacks).toEqual([expect.stringMatching(/^node 3 is refused .* \(jobs, transactions\)$/)])
+  expect(exitCodeOfHealth(healthOf(status))).toBe(3)
+})
+
 test('while a node is down, the others are also needed for the metadata', () => {
   const status = cluster(['up', 'up', 'gone'])
   expect(neededFor(status)).toEqual([['the metadata', 'trips/0'], ['the metadata', 'trips/0'], []])

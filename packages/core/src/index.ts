@@ -1,4 +1,5 @@
 export { unlessAborted, whenAborted } from './abort-calls.js'
+export { maxOf, minOf, pushAll } from './arrays.js'
 export { backoffMs } from './backoff.js'
 export {
   type BackupOptions,
@@ -341,8 +342,8 @@ export { WatermarkSlot, WatermarkWriter, watermarkImageBytes } from './log/water
 export { forgetWatermark, loadWatermarks, openWatermarks, type WatermarkEntry } from './log/watermarks/watermarks.js'
 export { OpenRequests } from './open-requests.js'
 export { ownWords } from './own-words.js'
-export { processWarning } from './process-warning.js'
 export { type Pool, type PoolGauge, PoolGauges, type PoolUsage } from './pool-gauges.js'
+export { processWarning } from './process-warning.js'
 export {
   isAbortSignal,
   isDate,

@@ -1,9 +1,10 @@
-// Mutation rules for metadata pruning, wrong data directories and nearly full disks.
+// Mutation rules for metadata pruning, older builds, wrong data directories and nearly full disks.
 
 import { foundIn } from './world-rule.mjs'
 
 const pruning = foundIn('operations/pruning')
 const directories = foundIn('operations/wrong-directories')
+const olderBuilds = foundIn('world/older-builds')
 
 export const NODE_RULES = [
   pruning('a proposal made before pruning', 'a proposal made before pruning is rejected', [
@@ -20,6 +21,16 @@ export const NODE_RULES = [
     'replication/truncation',
     '«epochLast > 0» &&',
     'false',
+  ]),
+  olderBuilds('under faults', 'a node that lacks a feature in use is refused', [
+    'node/membership/membership',
+    '«this.#checkFeatures(hello)» ??',
+    'undefined',
+  ]),
+  olderBuilds('delays the first use', 'a feature is first used only when all nodes support it', [
+    'metadata/features',
+    '«older.length === 0»',
+    'true',
   ]),
   directories('copy of a node', 'a directory with an older stamp is refused', [
     'node/membership/node-admission',

@@ -9,9 +9,7 @@ import {
   SCHEDULE_TOPIC_REQUEST,
   STAGING_TOPIC,
   STAGING_TOPIC_REQUEST,
-  WalrusError,
 } from '@walrus-log/core'
-import { featureRefusal } from '../metadata/features.js'
 import type { ClusterStatus } from '../net/calls/node-calls.js'
 import type { Needs } from './part.js'
 
@@ -31,10 +29,7 @@ export async function useFeature(
 ): Promise<void> {
   if (catalog.features.has(feature)) return
   const { topic } = FEATURES[feature]
-  await topics.open(topic, { ...REQUESTS[topic], features: [feature] }, majority.signal, undefined, () => {
-    const refusal = featureRefusal(catalog, feature)
-    if (refusal !== undefined) throw new WalrusError('UNKNOWN_MESSAGE', refusal)
-  })
+  await topics.open(topic, { ...REQUESTS[topic], features: [feature] }, majority.signal)
 }
 
 /** Adds the features in use to a status, and marks the nodes that are refused for lacking some. */

@@ -5,6 +5,7 @@ import {
   changedTopicConfig,
   checkNewTopicName,
   checkTopicRequest,
+  type Feature,
   isDeepEqual,
   newTopicConfig,
   pushAll,
@@ -20,6 +21,7 @@ import {
   type Catalog,
   type DeletedEntry,
   deletedKey,
+  featuresOfTopic,
   type LeaseEntry,
   leaseKey,
   type NodeEntry,
@@ -34,6 +36,7 @@ import {
   topicKey,
   trimmedKey,
 } from '../metadata/catalog.js'
+import { featureRefusal } from '../metadata/features.js'
 import { FORMER_CURSORS_TOPIC, isOwnTopic } from '../metadata/own-topics.js'
 
 export const CURSORS_PARTITION = partitionKey(CURSOR_TOPIC, 0)
@@ -245,12 +248,19 @@ export class Topics {
     return true
   }
 
-  /** Creates or changes the topic, with a first lease for each new partition. Has no effect if a concurrent change wins. */
+  /**
+   * Creates or changes the topic, with a first lease for each new partition. Has no effect if a concurrent change wins.
+   * Throws `UNKNOWN_MESSAGE` if the change is the first use of a feature that a member lacks.
+   */
   async #set(topic: string, entry: TopicEntry, signal: AbortSignal | undefined): Promise<void> {
     const set: [string, unknown][] = [[topicKey(topic), entry]]
     const before = this.#catalog.topics.get(topic)?.partitions ?? 0
     const isGrowing = before > 0 && entry.partitions > before
-    if (isGrowing) this.#requireUpgraded(topic)
+    const firstUses = featuresOfTopic(topic, entry).filter((feature) => !this.#catalog.features.has(feature))
+    for (const feature of firstUses) {
+      const refusal = featureRefusal(this.#catalog, feature as Feature)
+      if (refusal !== undefined) throw new WalrusError('UNKNOWN_MESSAGE', refusal)
+    }
     if (before === 0) {
       // The cluster needs its internal topics, even if an earlier version let other topics take conflicting names.
       if (!isOwnTopic(topic)) checkNewTopicName(topic, this.#catalog.topics.keys())
@@ -275,21 +285,13 @@ export class Topics {
     const expected = set.map(([key]): [string, number] => [key, registers.versionOf(key)])
     if (isCompacted) expected.push([STORE_KEY, registers.versionOf(STORE_KEY)])
     // Guard on every node's entry. A node that is rolled back in the meantime rewrites its entry, which makes this change fail.
-    for (const key of isGrowing ? [...this.#catalog.nodes.keys()].map(nodeKey) : [])
+    for (const key of firstUses.length > 0 ? [...this.#catalog.nodes.keys()].map(nodeKey) : [])
       expected.push([key, registers.versionOf(key)])
     try {
       await this.#metadata.change({ expected, set }, signal)
     } finally {
       this.#creating.delete(topic)
     }
-  }
-
-  /** Throws unless all nodes are upgraded. An older node cannot start a replica whose files record a different partition count. */
-  #requireUpgraded(topic: string): void {
-    const older = [...this.#catalog.nodes].filter(([, { canAddPartitions }]) => !canAddPartitions).map(([id]) => id)
-    if (older.length === 0) return
-    const message = `partitions cannot be added to ${topic} while older versions of walrus are in the cluster; upgrade or remove node ${older.join(' and ')}`
-    throw new WalrusError('UNKNOWN_MESSAGE', message)
   }
 
   /**

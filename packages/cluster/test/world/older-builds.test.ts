@@ -1,0 +1,99 @@
+import { CURSOR_TOPIC, FEATURES_OF_0_5, type RecordedFeature, readWholeFile } from '@walrus-log/core'
+import { expect, test } from 'vitest'
+import { topicKey } from '#cluster/metadata/catalog.js'
+import { featuresOfGreeting } from '#cluster/metadata/features.js'
+import { useFeature } from '#cluster/node/features.js'
+import { readIdentity, writeIdentity } from '#cluster/node/membership/identity.js'
+import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
+import { OlderBuildStory, withOlderBuilds } from './older-build-story.js'
+import { quietCluster } from './quiet-cluster.js'
+import { maybeSecured, runStory } from './run-story.js'
+import type { World, WorldNode } from './world.js'
+
+const use = (world: World, { node }: WorldNode, feature: RecordedFeature): Promise<void> =>
+  world.settled(`${feature} are used`, useFeature(node!.parts, feature))
+
+async function restart(world: World, node: WorldNode): Promise<void> {
+  world.kill(node, false)
+  world.start(node)
+  await world.pass(5000)
+}
+
+test('nodes that return with an older build, under faults, never serve without a feature in use', {
+  timeout: 0,
+}, async () => {
+  const { failed, counts } = await runSeeds(
+    { from: 1, seeds: 8, only: 'older-builds' },
+    async (seed, counts, trace) => {
+      await runStory((say) => maybeSecured(seed, new OlderBuildStory(seed, say)), counts, trace)
+    },
+  )
+  expect(failed).toEqual([])
+  if (counts.seeds >= 8) expect(counts.faults.get('(older builds refused)')).toBeGreaterThan(0)
+})
+
+test('an older node delays the first use of a feature, and is refused afterwards without holding anything up', () =>
+  withOlderBuilds(async (older) => {
+    const { world, lines, requireNew, requireWell, statusAt } = await quietCluster(3)
+    const [first, , last] = world.nodes
+    older.add(last.id)
+    await restart(world, last)
+    for (const feature of ['transactions', 'jobs', 'paused-groups'] as const) {
+      const message = expect.stringMatching(/need all nodes to run walrus 0.5.0 or later; upgrade or remove node 3$/)
+      await expect(use(world, first, feature)).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE', message })
+    }
+    await use(world, first, 'deleted-groups')
+    expect(await statusAt(first)).toMatchObject({ features: ['deleted-groups'] })
+
+    older.clear()
+    await restart(world, last)
+    await use(world, first, 'transactions')
+    older.add(last.id)
+    await restart(world, last)
+    expect(last.node).toBeUndefined()
+    expect(lines.join('\n')).toMatch(/node 3: .* the release of node 3 lacks \(transactions\); upgrade it/)
+    expect((await statusAt(first)).nodes[2]).toMatchObject({ state: 'gone', missingFeatures: ['transactions'] })
+    await use(world, first, 'transactions')
+    await requireNew(first)
+
+    older.clear()
+    await restart(world, last)
+    await requireWell()
+    expect((await statusAt(first)).nodes[2]).not.toHaveProperty('missingFeatures')
+  }))
+
+test('a node ends when its cluster begins to use a feature of a later release, and does not start again', async () => {
+  const { world, lines } = await quietCluster(1)
+  const [node] = world.nodes
+  const { catalog, metadata } = node.node!.parts
+  const [key, entry] = [topicKey(CURSOR_TOPIC), catalog.topics.get(CURSOR_TOPIC)!]
+  const later = { ...entry, settings: { ...entry.settings, features: ['teleports'] } }
+  metadata.change({ expected: [[key, metadata.registers.versionOf(key)]], set: [[key, later]] }).catch(() => {})
+  await world.pass(5000)
+  const endings = lines.filter((line) => / node 1 ends: FORMAT_VERSION.* this release lacks \(teleports\)/.test(line))
+  expect(endings.length).toBeGreaterThan(1)
+  expect(node.node).toBeUndefined()
+})
+
+test('node.json stops exactly the releases that lack a feature in use, by the note that they already check', () => {
+  const disk = new SimulatedDisk()
+  disk.makeDirectory('/node')
+  const identity = { node: 1, disk: 'a', cluster: 'c', isFounder: true, generation: 1, places: {}, excluded: '' }
+  const noteFor = (...features: string[]): string => {
+    writeIdentity(disk, '/node', { ...identity, features })
+    expect(readIdentity(disk, '/node')).toEqual({ ...identity, features })
+    return JSON.parse(Buffer.from(readWholeFile(disk, '/node/node.json')).toString()).excluded
+  }
+  expect(noteFor('scheduling')).toBe('')
+  // 0.5.0 starts in spite of this text, and of no other but the one for an object store.
+  expect(noteFor('scheduling', 'jobs')).toBe(
+    "this node's cluster has pruned its metadata, which this release cannot read; run the newer release again",
+  )
+  expect(noteFor('jobs', 'teleports')).toMatch(/uses features that this release lacks/)
+})
+
+test('the greetings of 0.5.0 and 0.3.0 imply their features', () => {
+  expect(featuresOfGreeting({ wantsRoutes: true, canPrune: true })).toEqual(FEATURES_OF_0_5)
+  expect(featuresOfGreeting({})).toEqual([])
+})
