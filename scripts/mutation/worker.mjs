@@ -61,6 +61,7 @@ async function testRunner() {
 const STORIES = {
   world: ['cluster/test/world/world-story.ts', 'WorldStory'],
   programs: ['cluster/test/programs/programs.ts', 'WorldStory'],
+  limits: ['cluster/test/programs/limits-story.ts', 'LimitsStory'],
   securing: ['cluster/test/world/securing-story.ts', 'SecuringStory'],
   bank: ['cluster/test/applications/bank-story.ts', 'BankStory'],
   transactions: ['cluster/test/applications/transactions/transaction-story.ts', 'TransactionStory'],

@@ -1,12 +1,24 @@
 // Mutation rules for dialling and node links.
 
-import { foundIn } from './world-rule.mjs'
+import { foundIn, rule } from './world-rule.mjs'
 
 const inNodes = foundIn('security/secure-links', 'links: ')
 const inClients = foundIn('security/dialling', 'links: ')
 
-/** @type {import('./world-rule.mjs').WorldRule[]} */
+/** @import { Place, WorldRule } from './world-rule.mjs' */
+/** @param {string} name @param {...Place} places @returns {WorldRule} */
+const atLimits = (name, ...places) => ({ ...rule(`limits: ${name}`, ...places), story: 'limits' })
+/** @type {Place} */
+const NO_PACKING = ['net/calls/packed-batches', '«batches.length > LISTED_BATCHES_MAX»', 'false']
+/** @type {Place} */
+const NO_SIZE_CHECK = ['net/wire/binary-protocol', '«canUnpack(body)»', 'true']
+
+/** @type {WorldRule[]} */
 export const LINK_RULES = [
+  atLimits('a long list of batches is packed', NO_PACKING),
+  atLimits('a call that a node cannot unpack is not sent', NO_SIZE_CHECK),
+  // With both, the transaction is sent again for ever.
+  atLimits('a transaction of many batches ends', NO_PACKING, NO_SIZE_CHECK),
   inNodes('cannot open a node link', 'only a certificate from the derived CA identifies a node', [
     'net/link-listener',
     "«peer.kind !== 'node'»",

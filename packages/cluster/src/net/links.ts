@@ -6,7 +6,6 @@ import type { AdmissionReport } from './access/admission.js'
 import { nameOf } from './addresses.js'
 import type { NodeCalls } from './calls/node-calls.js'
 import { notAnswered, OpenCalls } from './calls/open-calls.js'
-import { unpackArguments } from './calls/packed-batches.js'
 import { callOnce } from './calls/single-call.js'
 import type { Connection } from './connection.js'
 import { Dialler } from './dialler.js'
@@ -233,8 +232,7 @@ export class Links {
   #answer(link: Link, call: CallMessage): void {
     const [, , name] = call
     const methods = {
-      [name]: (...args: readonly unknown[]) =>
-        name === 'probe' ? null : this.#options.answer(name, unpackArguments(name, args)),
+      [name]: (...args: readonly unknown[]) => (name === 'probe' ? null : this.#options.answer(name, args)),
     }
     answerCall(methods, call, (answer) => void link.send({ to: 'asker', answer }))
   }

@@ -10,13 +10,13 @@ import type { KafkaNode } from './kafka/kafka-node.js'
 import type { KafkaListener } from './kafka/listener.js'
 import type { Needs, Part } from './part.js'
 
-interface ClientPortOptions extends Needs<'security'> {
+interface ClientPortOptions extends Needs<'security' | 'pools'> {
   text: TextHandler
   connections: ClientConnections
 }
 
 /** Serves the text and binary protocols. */
-export function clientPortOf({ machine, settings, security, text, connections }: ClientPortOptions) {
+export function clientPortOf({ machine, settings, security, pools, text, connections }: ClientPortOptions) {
   let listener: ClientListener | undefined
   let closed: Promise<void> | undefined
   return {
@@ -26,6 +26,7 @@ export function clientPortOf({ machine, settings, security, text, connections }:
         host: settings.clientHost,
         port: settings.clientPort,
         handler: text,
+        pools,
         onFull: (areAllTaken) => settings.onEvent?.({ type: 'connections', areAllTaken }),
         authenticator: security.ports.authenticator,
         tls: security.ports.tls,

@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import { setMaxListeners } from 'node:events'
 import type { Socket } from 'node:net'
-import { encodeError, isWalrusError, type Timer, WalrusError } from '@walrus-log/core'
+import { encodeError, isWalrusError, type PoolGauge, type Timer, WalrusError } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import { GREETING_BYTES_MAX, type Incoming } from '../net/access/admission.js'
 import { authorize } from '../net/access/authorizer.js'
@@ -32,6 +32,7 @@ export interface ConnectionLimits {
 export interface WaitingEntries {
   bytes: number
   bytesMax: number
+  gauge?: PoolGauge | undefined
 }
 
 export interface ConnectionOptions {
@@ -76,6 +77,9 @@ const errorFrame = (message: string): Buffer => frameOf(`ERR ${message.replace(/
  * read only while there is room for more requests, so a slow client slows only itself.
  */
 export class TextServerConnection {
+  readonly address: string
+  /** This connection's part of `WaitingEntries`. */
+  putBytes = 0
   readonly #machine: Machine
   readonly #incoming: Incoming
   readonly #socket: Socket
@@ -109,6 +113,7 @@ export class TextServerConnection {
   constructor(incoming: Incoming, { machine, handler, authenticator, limits, waiting }: ConnectionOptions) {
     const { socket } = incoming
     this.#machine = machine
+    this.address = incoming.address
     this.#incoming = incoming
     this.#socket = socket
     this.#authenticator = authenticator
@@ -293,10 +298,13 @@ export class TextServerConnection {
       throw new WalrusError('RESOURCE_EXHAUSTED', message)
     }
     waiting.bytes += payload.length
+    this.putBytes += payload.length
+    waiting.gauge?.check()
     try {
       await this.#handler.put(topic, payload, signal)
     } finally {
       waiting.bytes -= payload.length
+      this.putBytes -= payload.length
     }
   }
 

@@ -7,12 +7,12 @@ import { acceptsWithoutToken } from '../net/access/client-authentication.js'
 import { openPort } from '../net/open-port.js'
 import { frameOf } from '../net/wire/frame-reader.js'
 import type { Authenticator } from '../security/authenticator.js'
-import { type ConnectionLimits, TextServerConnection } from './connection.js'
+import { type ConnectionLimits, TextServerConnection, type WaitingEntries } from './connection.js'
 import type { TextHandler } from './handler.js'
 
 export interface ListenerOptions
   extends Partial<ConnectionLimits>,
-    Pick<AdmissionOptions, 'tls' | 'onFull' | 'onRefusal'> {
+    Pick<AdmissionOptions, 'tls' | 'onFull' | 'onRefusal' | 'pools'> {
   machine: NodeMachine
   host: string
   /** 0 selects any free port. */
@@ -41,11 +41,19 @@ export const CONNECTIONS_MAX = 1000
 
 /** Serves the text protocol (docs/reference/text-protocol.md). Resolves when clients can connect. */
 export async function startListener(options: ListenerOptions): Promise<ClientListener> {
-  const { machine, host, port, handler, other, authenticator, tls, onFull, onRefusal } = options
+  const { machine, host, port, handler, other, authenticator, tls, onFull, onRefusal, pools } = options
   const { connectionsMax = CONNECTIONS_MAX, waitingBytesMax = 256 * 1024 * 1024 } = options
   const { requestsMax = 4096, bytesMax = 4 * 1024 * 1024 } = options
-  const waiting = { bytes: 0, bytesMax: waitingBytesMax }
   const connections = new Set<TextServerConnection>()
+  const waiting: WaitingEntries = { bytes: 0, bytesMax: waitingBytesMax }
+  waiting.gauge = pools?.add({
+    name: 'put_bytes',
+    what: 'bytes for PUT requests that wait to be stored',
+    max: waitingBytesMax,
+    used: () => waiting.bytes,
+    users: () => [...connections].map(({ address, putBytes }) => [`address ${address}`, putBytes]),
+    remedy: "check 'walrus cluster status' for a slow partition, or spread the clients over the nodes",
+  })
   /** The sockets of the `other` protocol. */
   const others = new Set<Socket>()
   const serve = (incoming: Incoming): void => {
@@ -72,6 +80,7 @@ export async function startListener(options: ListenerOptions): Promise<ClientLis
     tls,
     onFull,
     onRefusal,
+    pools,
     maySilentStay: () => handler !== undefined && acceptsWithoutToken(authenticator, undefined),
     fullFarewell: frameOf(
       `ERR RESOURCE_EXHAUSTED: this node has reached its limit of ${connectionsMax} connections; close some, or try another node`,
@@ -85,6 +94,7 @@ export async function startListener(options: ListenerOptions): Promise<ClientLis
     async close() {
       const closed = opened.close()
       admission.close()
+      waiting.gauge?.remove()
       for (const socket of others) socket.destroy()
       for (const connection of connections) connection.close()
       await closed

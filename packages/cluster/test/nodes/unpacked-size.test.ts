@@ -117,13 +117,10 @@ test('the longest list of batches that is not packed fits in a message', () => {
   expect(sizeOf(args)).toBeLessThan(UNPACKED_BYTES_MAX - MIB)
 })
 
-test.each([
-  ['transact', (batches: unknown) => [{ name: 'n', batches }]],
-  ['kafkaStage', (batches: unknown) => [{ name: 'n' }, 0, batches, true]],
-])('more batches of %s are packed, and reach the handler unchanged', (name, argumentsOf) => {
-  const args = argumentsOf(batchesOf(LISTED_BATCHES_MAX + 1, 'topic'))
+test('more batches are packed, and reach the handler unchanged', () => {
+  const args = [{ name: 'n', batches: batchesOf(LISTED_BATCHES_MAX + 1, 'topic') }]
   const { connections, answer, send } = connect()
-  send(encodeMessage({ to: 'answerer', call: ['call', 1, name, packArguments(name, args)] }))
+  send(encodeMessage({ to: 'answerer', call: ['call', 1, 'transact', packArguments('transact', args)] }))
   expect(isDeepStrictEqual((answer.mock.lastCall as unknown[])[1], args)).toBe(true)
   expect(connections.bytes).toBeGreaterThan(5 * MIB)
 })

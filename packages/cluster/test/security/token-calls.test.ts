@@ -1,3 +1,4 @@
+import { PoolGauges } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { runNodeCall } from '#cluster/net/calls/node-calls.js'
 import { TokenApi } from '#cluster/node/api/tokens.js'
@@ -18,6 +19,7 @@ function begin() {
   const told: (number | 'threads')[] = []
   const clock = { nowMs: 1000 }
   const refreshTokens = async (id: number) => (id === 2 ? Promise.reject(new Error('down')) : told.push(id))
+  const warnings: string[] = []
   const { methods } = new TokenApi({
     machine: { dateMs: () => clock.nowMs },
     metadata,
@@ -25,10 +27,11 @@ function begin() {
     catalog: { nodes: new Map([1, 2, 3].map((id) => [id, {} as never])) },
     links: { to: (id) => ({ refreshTokens: () => refreshTokens(id) }) as never },
     node: 1,
+    pools: new PoolGauges((message) => warnings.push(message)),
     published: async () => void told.push('threads'),
   })
   const tried = (name: keyof typeof methods, ...args: unknown[]) => outcomeOf(() => runNodeCall(methods, name, args))
-  return { metadata, methods, tried, told, clock }
+  return { metadata, methods, tried, told, clock, warnings }
 }
 
 test('a token is listed without its hashes', async () => {
@@ -112,8 +115,18 @@ test('the number of names and the number of tokens are limited, and expired toke
   const create = (isAgain: boolean) => tried('createToken', 'billing', newToken({ isAgain, lifetimeMs: 10 }))
   for (let made = 0; made < TOKENS_MAX; made++) expect(await create(made > 0)).toBe('done')
   expect(await create(true)).toBe('RESOURCE_EXHAUSTED')
-  for (let name = 1; name < NAMES_MAX; name++) metadata.registers.apply({ set: [[tokenKey(`n${name}`), {}]] })
+  for (let name = 1; name < NAMES_MAX; name++)
+    metadata.registers.apply({ set: [[tokenKey(`n${name}`), { tokens: [] }]] })
   expect(await tried('createToken', 'other', newToken())).toBe('RESOURCE_EXHAUSTED')
   clock.nowMs += 10
   expect(await create(true)).toBe('done')
+})
+
+test('names that fill 80 % of their limit cause one warning, which names the most common kind', async () => {
+  const { metadata, methods, warnings } = begin()
+  const entry = { rights: RIGHTS, createdMs: 0, tokens: [] }
+  for (let name = 1; name < 0.8 * NAMES_MAX; name++)
+    metadata.registers.apply({ set: [[tokenKey(`deploy-${name}`), entry]] })
+  for (const name of ['billing', 'search']) await methods.createToken(name, newToken({ keys: null }))
+  expect(warnings).toEqual([expect.stringMatching(/^800 of 1000 token names .* the names 'deploy\*', with 799;/)])
 })

@@ -1,3 +1,4 @@
+import { PoolGauges } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { HANDSHAKE_BYTES_MAX } from '#cluster/net/access/admission.js'
 import { type RefusalNotice, Refusals } from '#cluster/net/access/refusals.js'
@@ -131,6 +132,22 @@ test('a port at its connection limit keeps its authenticated clients, and never 
   expect(without.texts).toEqual([expect.stringMatching(/^ERR RESOURCE_EXHAUSTED/)])
   expect(known.map(({ isClosed }) => isClosed)).toEqual([false, false])
   expect(listener.report().refusals.full).toBe(2)
+})
+
+test('an address that fills the port is named in a warning, and leaves a reserve for other addresses', async () => {
+  const warnings: string[] = []
+  const pools = new PoolGauges((message) => warnings.push(message))
+  const { world, access, secure } = await portScene({ connectionsMax: 20, pools })
+  const token = access.create('app', {})
+  const leaking = world.program()
+  const connect = async (count: number, from?: typeof leaking): Promise<number> => {
+    const clients = Array.from({ length: count }, () => secure([greeting({ token })], from))
+    await world.pass(500)
+    return clients.filter(({ isClosed }) => !isClosed).length
+  }
+  expect([await connect(25, leaking), await connect(3), await connect(1, leaking)]).toEqual([20, 2, 0])
+  expect(warnings).toEqual([expect.stringContaining(`the largest user is address ${addressOf(leaking.host)}, with 16`)])
+  expect(pools.usage()).toContainEqual({ pool: 'client_connections', used: 22, max: 20 })
 })
 
 test('each refusal is counted, and logged once a minute for a bounded number of addresses', () => {

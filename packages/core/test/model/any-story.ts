@@ -1,7 +1,8 @@
+import { BLOCK_BYTES_MAX, INDEX_INTERVAL_BYTES, SEGMENT_BYTES_MIN } from '#core/limits.js'
 import { fc } from '../support/property.js'
 import type { Random } from '../support/random.js'
 import type { Fault } from '../support/simulated-disk.js'
-import { type Action, GROUPS, KEYS, NAMES, perform, TIMES } from './commands.js'
+import { type Action, EXTREME_TIMES, GROUPS, KEYS, NAMES, perform, TIMES } from './commands.js'
 import type { LogInUse } from './log-in-use.js'
 import type { Model } from './model.js'
 
@@ -31,11 +32,37 @@ export const anyTopic = fc.record({
   segmentEntries: fc.integer({ min: 2, max: 15 }),
 })
 
+const extremes = (batches: fc.Arbitrary<number>, records: fc.Arbitrary<number>, bytes: fc.Arbitrary<number>) =>
+  fc.record({
+    type: type('append extremes'),
+    topic,
+    batches,
+    records,
+    bytes,
+    time: fc.nat(EXTREME_TIMES.length - 1),
+    stepMs: fc.constantFrom(2 ** 31 - 1, -(2 ** 31), 1),
+  })
+const few = fc.integer({ min: 1, max: 3 })
+const around = (size: number) => fc.integer({ min: size - 200, max: size + 8 })
+
+/** Many batches, batches with more records or bytes than a segment, and records of the size of a segment, an index interval and a block. */
+const AT_LIMITS: fc.Arbitrary<Action>[] = [
+  extremes(fc.integer({ min: 20, max: 60 }), fc.constant(1), fc.nat(8)),
+  extremes(few, fc.integer({ min: 100, max: 400 }), fc.nat(8)),
+  extremes(
+    fc.constant(1),
+    few,
+    fc.oneof(around(SEGMENT_BYTES_MIN), around(INDEX_INTERVAL_BYTES), around(BLOCK_BYTES_MAX)),
+  ),
+  extremes(few, few, fc.nat(300)),
+  fc.record({ type: type('read by time'), topic, time: fc.constantFrom(...EXTREME_TIMES) }),
+].flatMap((arbitrary) => Array(4).fill(arbitrary))
+
 /**
  * Generates a list of actions. `random` disables some kinds of action and makes others more likely. Without this, a story would almost
  * never trigger a bug that needs five actions of one kind in a row, or the absence of another kind.
  */
-export function anyStory(random: Random): fc.Arbitrary<Iterable<fc.Command<Model, LogInUse>>> {
+export function anyStory(random: Random, isAtLimits = false): fc.Arbitrary<Iterable<fc.Command<Model, LogInUse>>> {
   const part = fc.nat(1000)
   const mode = fc.constantFrom('strict' as const, 'tail' as const)
   const name = fc.nat(NAMES.length - 1)
@@ -126,11 +153,10 @@ export function anyStory(random: Random): fc.Arbitrary<Iterable<fc.Command<Model
     const times = chance < 0.5 ? 0 : chance < 0.8 ? weight : 4 * weight
     return Array<typeof arbitrary>(times).fill(arbitrary)
   })
+  const appends = isAtLimits ? AT_LIMITS : Array<typeof append>(10).fill(append)
   return fc.commands(
-    [...Array<typeof append>(10).fill(append), ...chosen].map((arbitrary) =>
-      arbitrary.map((action) => new Step(action)),
-    ),
-    { maxCommands: 70, size: 'max' },
+    [...appends, ...chosen].map((arbitrary) => arbitrary.map((action) => new Step(action))),
+    { maxCommands: isAtLimits ? 30 : 70, size: 'max' },
   )
 }
 

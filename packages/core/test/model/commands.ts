@@ -16,6 +16,16 @@ export type Action =
   | { type: 'delete'; topic: number }
   /** With `key`, the records cycle through a few keys, and are tombstones if `bytes` is 0. */
   | { type: 'append'; topic: number; records: number; bytes: number; time: number; key?: number }
+  /** Appends `batches` batches. The records of each are `stepMs` apart in turns, and the batches begin at the extreme times in turn. */
+  | {
+      type: 'append extremes'
+      topic: number
+      batches: number
+      records: number
+      bytes: number
+      time: number
+      stepMs: number
+    }
   /** Sends a named producer's next batch, or retries an earlier one. */
   | { type: 'send'; topic: number; name: number; records: number; again?: number; isOld?: boolean; hasHole?: boolean }
   | { type: 'open name'; topic: number; name: number }
@@ -66,6 +76,8 @@ export const KEYS = 3
 export const GROUPS = ['billing', 'search']
 /** The upper bound of generated timestamps. It is earlier than any time that the log's own clock returns. */
 export const TIMES = 1000
+/** The ends of the range of timestamps, and the values at which 32-bit arithmetic fails. */
+export const EXTREME_TIMES = [0, 8.64e15, 2 ** 31, 1, 2 ** 32, 2 ** 31 - 1, 8.64e15 - 2 ** 31]
 
 /** Performs an action, or does nothing if the action does not apply to the current state. */
 export function perform(action: Action, log: LogInUse): void {
@@ -129,6 +141,15 @@ function performFallibly(action: Fallible, log: LogInUse): void {
       const records = recordsOf(log, action.records, action.bytes, action.time, action.key)
       return partition.append(encoded(records, { producerId: 7, producerEpoch: 1, sequenceFirst: 0 }), records)
     }
+    case 'append extremes':
+      for (let batch = 0; batch < action.batches; batch++) {
+        const first = EXTREME_TIMES[(action.time + batch) % EXTREME_TIMES.length]
+        const other = Math.min(Math.max(first + action.stepMs, 0), 8.64e15)
+        const records = recordsOf(log, action.records, action.bytes, 0, batch)
+        for (const [index, record] of records.entries()) record.timestamp = index % 2 === 0 ? first : other
+        partition.append(encoded(records, { producerId: 7, producerEpoch: 1, sequenceFirst: 0 }), records)
+      }
+      return
     case 'send':
       return send(log, topic, partition, action)
     case 'open name':

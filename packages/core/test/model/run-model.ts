@@ -25,27 +25,31 @@ export interface ModelCounts {
 }
 
 /** Runs the story for `seed`. If it fails, throws with the shortest failing story that shrinking finds. */
-export function modelOnce(seed: number, counts: ModelCounts, trace?: (line: string) => void): void {
+export function modelOnce(seed: number, counts: ModelCounts, trace?: (line: string) => void, isAtLimits = false): void {
   const setting = fc.record({
     seed: fc.noShrink(fc.integer()),
     kinds: fc.double({ min: 0, max: 1, noNaN: true }),
     first: anyTopic,
   })
-  const property = fc.property(setting, anyStory(randomOf(seed)), ({ seed: diskSeed, kinds, first }, story) => {
-    const disk = new SimulatedDisk(randomOf(diskSeed))
-    disk.trace = trace
-    // Some stories have only crashes, and others have every kind of fault.
-    const random = randomOf(diskSeed + 1)
-    for (const [fault, rate] of FAULT_RATES) if (random() < kinds) disk.rates.set(fault, rate * random())
-    const log = new LogInUse(disk, random)
-    try {
-      perform(first, log)
-      fc.modelRun(() => ({ model: log.model, real: log }), story)
-      end(log)
-    } finally {
-      count(log, counts)
-    }
-  })
+  const property = fc.property(
+    setting,
+    anyStory(randomOf(seed), isAtLimits),
+    ({ seed: diskSeed, kinds, first }, story) => {
+      const disk = new SimulatedDisk(randomOf(diskSeed))
+      disk.trace = trace
+      // Some stories have only crashes, and others have every kind of fault.
+      const random = randomOf(diskSeed + 1)
+      for (const [fault, rate] of FAULT_RATES) if (random() < kinds) disk.rates.set(fault, rate * random())
+      const log = new LogInUse(disk, random)
+      try {
+        perform(first, log)
+        fc.modelRun(() => ({ model: log.model, real: log }), story)
+        end(log)
+      } finally {
+        count(log, counts)
+      }
+    },
+  )
   fc.assert(property, { seed, numRuns: 1, endOnFailure: process.env['WALRUS_FIRST_FAILURE'] === '1' })
 }
 

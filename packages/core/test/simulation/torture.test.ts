@@ -21,6 +21,13 @@ describe('a log under power failures, I/O errors, full disks and bit rot', () =>
     if (counts.seeds >= SEEDS) expect([...counts.faults.keys()]).toContain('page dropped')
   })
 
+  it('keeps them with extreme sizes, counts and timestamps', { timeout: 0 }, async () => {
+    const { failed } = await runSeeds({ from: 1, seeds: 10, only: 'core' }, (seed, counts, trace) =>
+      modelOnce(seed, counts, trace, true),
+    )
+    expect(failed).toEqual([])
+  })
+
   it('can be backed up after a power failure moved its first offset back', () => {
     const counts: TortureCounts = { seeds: 0, actions: 0, recoveries: 0, faults: new Map() }
     modelOnce(24_421, counts)

@@ -8,6 +8,7 @@ import {
   FailureWarnings,
   isError,
   isPromise,
+  processWarning,
   shown,
   threadNotStarted,
   WalrusError,
@@ -88,6 +89,7 @@ function startListener(data: ListenerData): StartedThread {
 /** Passes an event or a request from the listener thread to the application's hook. */
 async function serve(thread: StartedThread, hooks: Hooks, message: FromListener): Promise<void> {
   if (message.type === 'refused') report(hooks, message)
+  else if (message.type === 'pool-filling') processWarning(message.message, 'WALRUS_POOL')
   else if (message.type === 'error') report(hooks, { type: 'error', error: asError(decodeError(message.error)) })
   else if (message.type === 'authorize') {
     const { cell, principal, operation, resource } = message

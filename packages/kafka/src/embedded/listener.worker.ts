@@ -3,7 +3,7 @@
 import { hostname } from 'node:os'
 import { RawLog } from '@walrus-log/actors/internal/log/raw/raw-log.js'
 import { THREAD_STOPPED, threadData, threadPort } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
-import { encodeError, isError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { encodeError, isError, PoolGauges, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { startHandlers } from '../server/handlers.js'
 import { KafkaServer, listen } from '../server/index.js'
 import { EmbeddedBackend } from './embedded-backend.js'
@@ -28,10 +28,11 @@ async function serve({ handle, settings }: ListenerData, opened: { close(): unkn
   const { clock } = backend
   const store = await openGroupStore(log.client, backend.brokerId)
   opened.push(store)
-  const started = startHandlers(backend, store, { offsetsRetentionMs: settings.offsetsRetentionMs, onError })
+  const pools = new PoolGauges((message) => post({ type: 'pool-filling', message }))
+  const started = startHandlers(backend, store, { offsetsRetentionMs: settings.offsetsRetentionMs, onError, pools })
   opened.push(started)
   const hooks = new RemoteHooks(port, clock.nowMs)
-  const listening = await listen(new KafkaServer({ handlers: started.handlers, clock, onError }), {
+  const listening = await listen(new KafkaServer({ handlers: started.handlers, clock, onError, pools }), {
     host: settings.host,
     port: settings.port,
     clock,

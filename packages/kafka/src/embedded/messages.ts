@@ -24,6 +24,7 @@ export type FromListener =
   | { type: 'listening'; host: string; port: number; bound: number }
   | { type: 'not-started' | 'error'; error: EncodedError }
   | KafkaRefusedEvent
+  | { type: 'pool-filling'; message: string }
   | { type: 'authenticate'; id: number; user: string; password: string }
   | { type: 'authorize'; cell: Int32Array; principal: string; operation: KafkaOperation; resource: KafkaResource }
 

@@ -1,6 +1,6 @@
 // The group coordinator of one listener. It caches the groups of the current term, and drops them when the term ends.
 
-import { GROUP_ID_BYTES_MAX } from '@walrus-log/core'
+import { GROUP_ID_BYTES_MAX, type PoolGauge, type PoolGauges } from '@walrus-log/core'
 import type { Backend } from '../backend.js'
 import type { GroupListing, GroupStore, GroupTerm } from '../group-store.js'
 import { ErrorCode } from '../wire/index.js'
@@ -50,6 +50,7 @@ export class GroupCoordinator {
   readonly #findRedriven: FindRedriven | undefined
   #current: { tenure: Tenure; isReady: Promise<boolean> } | undefined
   #reload: { cancel(): void } | undefined
+  #gauges: PoolGauge[] = []
   #isClosed = false
 
   /** `onError` receives the failures of background work. */
@@ -65,9 +66,36 @@ export class GroupCoordinator {
     this.backend = backend
   }
 
+  /** Adds the limits to the pools. Empty groups do not count, because new groups replace them. */
+  measure(pools: PoolGauges): void {
+    const groups = () => [...(this.#current?.tenure.groups ?? [])]
+    const topicsOf = ({ group }: DurableGroup) =>
+      new Set(group?.claims().flatMap((member) => member.map(({ topic }) => topic)))
+    this.#gauges = [
+      pools.add({
+        name: 'kafka_groups',
+        what: 'Kafka groups',
+        max: GROUPS_MAX,
+        used: () => this.#current?.tenure.groups.size ?? 0,
+        users: () =>
+          groups().flatMap(([, durable]) => [...topicsOf(durable)].map((topic) => [`topic '${topic}'`, 1] as const)),
+        remedy: 'close the consumers that are no longer needed',
+      }),
+      pools.add({
+        name: 'kafka_group_bytes',
+        what: 'bytes for the members of Kafka groups',
+        max: COORDINATOR_BYTES_MAX,
+        used: () => this.#current?.tenure.bytes ?? 0,
+        users: () => groups().map(([id, { group }]) => [`group '${id}'`, group?.bytes ?? 0]),
+        remedy: 'close the consumers that are no longer needed, or subscribe to fewer topics',
+      }),
+    ]
+  }
+
   /** Answers waiting requests with NOT_COORDINATOR, and cancels all timers. The groups stay stored. */
   close(): void {
     this.#isClosed = true
+    for (const gauge of this.#gauges) gauge.remove()
     this.#resign()
   }
 
@@ -152,6 +180,7 @@ export class GroupCoordinator {
   /** Whether the group may grow by `bytes`, or be created if it is new. Call it from one of the group's steps. */
   async hasRoom({ group }: DurableGroup, bytes: number): Promise<boolean> {
     const tenure = this.#current?.tenure
+    for (const gauge of this.#gauges) gauge.check()
     if (tenure === undefined || (bytes > 0 && tenure.bytes + bytes > COORDINATOR_BYTES_MAX)) return false
     if (group !== undefined) return true
     for (let attempt = 0; attempt < EVICTION_ATTEMPTS_MAX && tenure.recorded.size >= GROUPS_MAX; attempt++) {

@@ -1,3 +1,4 @@
+import type { PoolGauges } from '@walrus-log/core'
 import { adminHandlers } from '../admin/index.js'
 import type { Backend } from '../backend.js'
 import type { GroupStore } from '../group-store.js'
@@ -18,17 +19,19 @@ export interface HandlerOptions {
   offsetsRetentionMs?: number | undefined
   /** Receives the failures of background work, which is then retried. */
   onError?: (error: unknown) => void
+  pools?: PoolGauges | undefined
 }
 
 /** The handlers of all APIs, for one listener. */
 export function startHandlers(
   backend: Backend,
   store: GroupStore,
-  { offsetsRetentionMs, onError = () => {} }: HandlerOptions = {},
+  { offsetsRetentionMs, onError = () => {}, pools }: HandlerOptions = {},
 ): StartedHandlers {
   const coordinator = new GroupCoordinator(store, backend, onError, (group, cursor) =>
     findRedriven(backend, group, cursor),
   )
+  if (pools !== undefined) coordinator.measure(pools)
   const stopExpiry =
     offsetsRetentionMs === undefined ? undefined : startExpiry(coordinator, offsetsRetentionMs, onError)
   return {

@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto'
-import type { Clock } from '@walrus-log/core'
+import type { Clock, PoolGauge, PoolGauges } from '@walrus-log/core'
 import type { Handlers } from '../wire/index.js'
 import { Budget, UnreadAnswers } from './budget.js'
 import { type ClientSocket, Connection, type ConnectionOptions } from './connection.js'
@@ -12,12 +12,15 @@ export interface ServerOptions {
   handlers: Handlers
   clock: Pick<Clock, 'nowMs' | 'after' | 'randomBytes'>
   limits?: Partial<Limits> | undefined
+  pools?: PoolGauges | undefined
   /** Called when a handler throws, which is a bug. The connection is closed. */
   onError(error: unknown): void
 }
 
 const NONCE_BYTES = 18
 const SALT_BYTES = 16
+/** If one address has most of a full listener's connections, other addresses may exceed the limit by this share. */
+const RESERVE_RATIO = 0.1
 
 /** Serves Kafka's protocol on the sockets that it is given. It opens none itself, so it also runs on a simulated network. */
 export class KafkaServer {
@@ -25,11 +28,20 @@ export class KafkaServer {
   readonly #options: ConnectionOptions
   /** Oldest first. */
   readonly #connections = new Set<Connection>()
+  readonly #gauge: PoolGauge | undefined
   #closed: Promise<void> | undefined
   #onEmpty: (() => void) | undefined
 
-  constructor({ handlers, clock, limits, onError }: ServerOptions) {
+  constructor({ handlers, clock, limits, pools, onError }: ServerOptions) {
     this.limits = { ...DEFAULT_LIMITS, ...limits }
+    this.#gauge = pools?.add({
+      name: 'kafka_connections',
+      what: 'Kafka connections',
+      max: this.limits.connectionsMax,
+      used: () => this.#connections.size,
+      users: () => [...this.#connections].map(({ clientHost }) => [`address ${clientHost}`, 1]),
+      remedy: 'let each process share one producer, and close the clients that it no longer needs',
+    })
     this.#options = {
       handlers,
       clock,
@@ -60,14 +72,30 @@ export class KafkaServer {
     const connection = new Connection(this.#options, socket, security)
     this.#connections.add(connection)
     connection.start()
-    if (this.#connections.size <= this.limits.connectionsMax) return
+    this.#gauge?.check()
+    if (this.#hasRoomFor(connection)) return
     const evicted = [...this.#connections].find((other) => !other.hasSession) ?? connection
     evicted.refuse('full', `the listener has reached its limit of ${this.limits.connectionsMax} connections`)
+  }
+
+  #hasRoomFor({ clientHost }: Connection): boolean {
+    const { connectionsMax } = this.limits
+    const excess = this.#connections.size - connectionsMax
+    if (excess <= 0 || excess > connectionsMax * RESERVE_RATIO) return excess <= 0
+    const counts = new Map<string, number>()
+    for (const other of this.#connections) {
+      if (!other.hasSession || other.clientHost === clientHost) continue
+      const count = (counts.get(other.clientHost) ?? 0) + 1
+      if (2 * count > connectionsMax) return true
+      counts.set(other.clientHost, count)
+    }
+    return false
   }
 
   /** Closes all connections. Running Produce requests are answered first, within `closeMs`. */
   close(): Promise<void> {
     this.#closed ??= new Promise((resolve) => {
+      this.#gauge?.remove()
       this.#onEmpty = resolve
       if (this.#connections.size === 0) resolve()
       for (const connection of this.#connections) connection.close()

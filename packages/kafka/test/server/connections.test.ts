@@ -262,6 +262,17 @@ describe('limits', () => {
     expect(clients.map((client) => client.isClosed)).toEqual([false, true, false, true])
     expect(rig.reasons).toEqual(['full', 'full'])
   })
+
+  it('an address that fills the listener is named in a warning, and leaves a reserve for other addresses', async () => {
+    const rig = new Rig({}, { connectionsMax: 20 })
+    const connect = async (count: number, address: string): Promise<number> => {
+      for (let made = 0; made < count; made++) rig.socket(undefined, address)
+      await settled()
+      return rig.server.connectionCount
+    }
+    expect([await connect(25, '10.0.0.1'), await connect(3, '10.0.0.2')]).toEqual([20, 22])
+    expect(rig.warnings).toEqual([expect.stringContaining('the largest user is address 10.0.0.1, with 16')])
+  })
 })
 
 describe('closing the server', () => {

@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { Duplex } from 'node:stream'
+import { PoolGauges } from '@walrus-log/core'
 import { KafkaServer, type Limits, NO_SECURITY, type RefusalReason, type Security } from '#kafka/server/index.js'
 import type { Context, Handlers } from '#kafka/wire/index.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
@@ -53,10 +54,18 @@ export class Rig {
   readonly clock = Object.assign(new VirtualClock(), { randomBytes })
   readonly server: KafkaServer
   readonly errors: unknown[] = []
+  readonly warnings: string[] = []
   readonly refusals: { reason: RefusalReason; message: string }[] = []
 
   constructor(handlers: Handlers, limits?: Partial<Limits>) {
-    this.server = new KafkaServer({ handlers, limits, clock: this.clock, onError: (error) => this.errors.push(error) })
+    const pools = new PoolGauges((message) => this.warnings.push(message))
+    this.server = new KafkaServer({
+      handlers,
+      limits,
+      pools,
+      clock: this.clock,
+      onError: (error) => this.errors.push(error),
+    })
   }
 
   /** Advances the clock, letting the sockets settle before and after. */
@@ -71,11 +80,11 @@ export class Rig {
   }
 
   /** The client's end of a new connection. */
-  socket(security: Security = NO_SECURITY): MemorySocket {
+  socket(security: Security = NO_SECURITY, remoteAddress?: string): MemorySocket {
     const [clientEnd, serverEnd] = [new MemorySocket(), new MemorySocket()]
     clientEnd.peer = serverEnd
     serverEnd.peer = clientEnd
-    this.server.accept(serverEnd, {
+    this.server.accept(Object.assign(serverEnd, { remoteAddress }), {
       ...security,
       onRefused: (reason, message) => this.refusals.push({ reason, message }),
     })

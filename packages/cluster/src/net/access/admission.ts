@@ -1,7 +1,7 @@
 // Manages every listener's connections until they are authenticated: detects TLS, and limits the resources that each may use.
 
 import type { Socket } from 'node:net'
-import type { Timer } from '@walrus-log/core'
+import type { PoolGauge, PoolGauges, Timer } from '@walrus-log/core'
 import type { NodeMachine } from '../../machine.js'
 import { PLAIN_HOSTS_MAX } from '../../security/status.js'
 import { mayBeTls, type TlsPeer, type TlsServerSettings } from '../../tls.js'
@@ -29,10 +29,14 @@ const HEAD_BYTES = 4
 /** How long a refused connection stays open so that the client can read the reason, and how many may stay open at once. */
 const FAREWELL_MS = 1000
 const FAREWELLS_MAX = 100
+/** If one address has most of a full port's connections, other addresses may exceed the limit by this share. */
+const RESERVE_RATIO = 0.1
 
 export interface AdmissionOptions {
   machine: Pick<NodeMachine, 'nowMs' | 'after' | 'soon' | 'tls'>
   connectionsMax: number
+  /** Set on the main client port, whose connections are the pool `client_connections`. */
+  pools?: PoolGauges | undefined
   /** Serves a connection whose first bytes have arrived, and calls `admit` or `refuse` on it. The socket is resumed when this returns. */
   serve: (incoming: Incoming) => void
   /** Returns the current TLS settings. Without settings, every connection is served as plain. */
@@ -96,8 +100,8 @@ const NO_BYTES = Buffer.alloc(0)
  * Each port has one instance. At the connection limit, the oldest unauthenticated connection of the address that has the most is closed,
  * even if it has only just arrived.
  *
- * Invariants: `#queued` ⊆ `#unauthenticated` ⊆ `#connections`, and `#connections.size <= connectionsMax` between events. `#leaving` is
- * disjoint from all three.
+ * Invariants: `#queued` ⊆ `#unauthenticated` ⊆ `#connections`, and `#connections.size` is at most `connectionsMax` plus the reserve
+ * between events. `#leaving` is disjoint from all three.
  */
 export class Admission {
   readonly #options: AdmissionOptions
@@ -109,11 +113,20 @@ export class Admission {
   /** The rate limiter's state: past handshakes have used up the allowance until this time. */
   #usedUntilMs = Number.NEGATIVE_INFINITY
   #nextTurn: Timer | undefined
+  readonly #gauge: PoolGauge | undefined
   #isFull = false
 
   constructor(options: AdmissionOptions) {
     this.#options = options
     this.#refusals = new Refusals(options.machine, options.onRefusal)
+    this.#gauge = options.pools?.add({
+      name: 'client_connections',
+      what: 'client connections',
+      max: options.connectionsMax,
+      used: () => this.#connections.size,
+      users: () => [...this.#connections].map(({ address }) => [`address ${address}`, 1]),
+      remedy: 'let each process share one client, and close the clients that it no longer needs',
+    })
   }
 
   accept(tcp: Socket): void {
@@ -135,8 +148,24 @@ export class Admission {
     this.#unauthenticated.add(connection)
     this.#checkAfter(connection, AUTHENTICATE_MS)
     this.#readEarly(connection, () => this.#onFirstBytes(connection))
-    if (this.#connections.size > this.#options.connectionsMax) this.#evict(this.#unauthenticated.oldestOfLongest()!)
+    if (!this.#hasRoomFor(connection)) this.#evict(this.#unauthenticated.oldestOfLongest()!)
+    this.#gauge?.check()
     this.#reportFull()
+  }
+
+  /** The reserve keeps an application that leaks connections from locking out other applications and the operator. */
+  #hasRoomFor({ address }: Connection): boolean {
+    const { connectionsMax } = this.#options
+    const excess = this.#connections.size - connectionsMax
+    if (excess <= 0 || excess > connectionsMax * RESERVE_RATIO) return excess <= 0
+    const counts = new Map<string, number>()
+    for (const other of this.#connections) {
+      if (other.stage !== 'admitted' || other.address === address) continue
+      const count = (counts.get(other.address) ?? 0) + 1
+      if (2 * count > connectionsMax) return true
+      counts.set(other.address, count)
+    }
+    return false
   }
 
   report(): AdmissionReport {
@@ -152,6 +181,7 @@ export class Admission {
   /** Closes all connections except the admitted ones, which their protocols close. */
   close(): void {
     this.#nextTurn?.cancel()
+    this.#gauge?.remove()
     for (const connection of [...this.#connections, ...this.#leaving]) {
       connection.isEndedHere = true
       if (connection.stage !== 'admitted') this.#destroy(connection)

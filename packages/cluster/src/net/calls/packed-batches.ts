@@ -18,9 +18,8 @@ interface PackedBatches {
   packed: Uint8Array
 }
 
-/** Applies `convert` to the batches of the calls that have them. */
+/** Applies `convert` to the batches of a `transact`. Those of a `kafkaStage` are always few enough. */
 function withBatches(name: string, args: readonly unknown[], convert: (batches: unknown) => unknown) {
-  if (name === 'kafkaStage' && args.length > 2) return args.with(2, convert(args[2]))
   if (name !== 'transact' || typeof args[0] !== 'object' || args[0] === null) return args
   return args.with(0, { ...args[0], batches: convert((args[0] as { batches?: unknown }).batches) })
 }
@@ -32,12 +31,12 @@ export function packArguments(name: string, args: readonly unknown[]): readonly 
 }
 
 /** The arguments are untrusted, and the result must still be validated. `onBytes` receives the memory that the unpacked batches take. */
-export function unpackArguments(name: string, args: readonly unknown[], onBytes?: (bytes: number) => void) {
+export function unpackArguments(name: string, args: readonly unknown[], onBytes: (bytes: number) => void) {
   return withBatches(name, args, (given) => {
     const { topics, packed } = (given ?? {}) as Partial<PackedBatches>
     if (!Array.isArray(topics) || !isUint8Array(packed)) return given
     const batches = unpack({ topics, packed })
-    onBytes?.(batches.length * BATCH_MEMORY_BYTES)
+    onBytes(batches.length * BATCH_MEMORY_BYTES)
     return batches
   })
 }

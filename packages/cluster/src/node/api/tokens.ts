@@ -1,6 +1,6 @@
 // Answers the calls that create, list, grant and revoke tokens. Only callers with the secret reach this code.
 
-import { isDeepEqual, WalrusError } from '@walrus-log/core'
+import { isDeepEqual, type PoolGauge, type PoolGauges, WalrusError } from '@walrus-log/core'
 import type { Metadata } from '../../controller/metadata.js'
 import type { Machine } from '../../machine.js'
 import type { Catalog } from '../../metadata/catalog.js'
@@ -28,6 +28,7 @@ export interface TokenApiOptions {
   catalog: Pick<Catalog, 'nodes'>
   links: Pick<Links, 'to'>
   node: number
+  pools: PoolGauges
   /** Resolves once this node's threads have received the tokens that are currently in the node's registers. */
   published: () => Promise<void>
 }
@@ -37,9 +38,26 @@ const SPREAD_MS = 2000
 
 export class TokenApi {
   readonly #options: TokenApiOptions
+  readonly #gauge: PoolGauge
 
   constructor(options: TokenApiOptions) {
+    const { machine, metadata, pools } = options
+    const hasExpired = ({ tokens }: TokenEntry): boolean =>
+      tokens.length > 0 && tokens.every(({ expiresMs }) => expiresMs !== null && expiresMs <= machine.dateMs())
     this.#options = options
+    this.#gauge = pools.add({
+      name: 'token_names',
+      what: 'token names',
+      max: NAMES_MAX,
+      used: () => tokenEntries(metadata.registers).length,
+      // A name that is created for each deployment ends with a number or a hash.
+      users: () =>
+        tokenEntries(metadata.registers).map(([name, entry]) => [
+          hasExpired(entry) ? 'the names whose tokens have expired' : `the names '${name.replace(/[\d_.-].*/, '')}*'`,
+          1,
+        ]),
+      remedy: "find unused names with 'walrus token list', and revoke them",
+    })
   }
 
   readonly methods = {
@@ -109,6 +127,7 @@ export class TokenApi {
         throw new WalrusError('UNKNOWN_OUTCOME', message, { cause })
       })
     }
+    this.#gauge.check()
     await this.#spread()
     return null
   }
