@@ -31,7 +31,7 @@ afterEach(async () => {
 async function receiptFor(order) {
   const orders = await walrus.topic('orders', { codec: 'json' })
   const receipts = (await walrus.topic('receipts', { codec: 'json' })).consumer('test')
-  await orders.producer().append(order, { key: 'ada' })
+  await orders.append(order, { key: 'ada' })
   const stop = await startReceipts(kafka)
   try {
     for await (const { value } of receipts) return value

@@ -40,7 +40,7 @@ test.skipIf(!hasPython)('Python maps keys to the same partitions as Node, and de
   const copy = copied(import.meta.url)
   await using node = await Cluster.join({ dataDir: join(copy, 'data'), raftPort: 0, clientPort: 0 })
   const keyed = await node.topic('keyed', { codec: 'utf8', partitions: 3 })
-  await keyed.producer().append('z', { key: 'z', headers: { at: new Date(0), trace: undefined } })
+  await keyed.append('z', { key: 'z', headers: { at: new Date(0), trace: undefined } })
   const python = async (...words: string[]) => (await promisify(execFile)('python3', words, { cwd: copy })).stdout
   const lines = (await python('main.py', node.addresses.client, 'keyed', ...'abcdefgh')).trim().split('\n')
   const records = lines.map((line) => JSON.parse(line))

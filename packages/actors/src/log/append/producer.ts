@@ -431,7 +431,11 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     return this.#closing
   }
 
-  /** Whether any sent record is neither acknowledged nor rejected yet. */
+  /**
+   * Whether any sent record is neither acknowledged nor rejected yet.
+   *
+   * @internal @released
+   */
   get hasUnsettled(): boolean {
     return this.#records.hasQueuedAppends || this.#lanes.hasUnsettled
   }
