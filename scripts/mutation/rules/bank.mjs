@@ -16,7 +16,7 @@ export const BANK_RULES = [
     ['log/schedule/delivery', '«nextMs > this.#port.clock.dateMs()»', 'nextMs > this.#port.clock.dateMs() + 100'],
     ['log/schedule/delivery', 'firstDue(«nowMs»', '1e15'],
   ),
-  oracleRule('an occurrence is not skipped', ['log/schedule/occurrences', "«repeat.missed === 'each'»", 'false']),
+  oracleRule('an occurrence is not skipped', ['runtime/calendar', "«recurrence.missed === 'each'»", 'false']),
   oracleRule('a job that is declared again keeps its times', [
     'log/schedule/request-plan',
     '«isSameSchedule(before, repeat)»',

@@ -11,6 +11,7 @@ const SEEDS = 'appends each record once'
 const LOSSES = 'despite lost tails'
 const MODEL = 'follow the model'
 const JOB_LOSSES = 'after lost tails'
+const CALENDAR = 'runtime/calendar'
 const PLAN = 'log/schedule/request-plan'
 const STATE = 'log/schedule/schedule-state'
 const OCCURRENCES = 'log/schedule/occurrences'
@@ -124,11 +125,12 @@ export const SCHEDULING_RULES = [
   jobs(MODEL, 'the same schedule keeps its times', [PLAN, '«isSameSchedule(before, repeat)»', 'false']),
   jobs(MODEL, 'an overdue occurrence survives a new schedule', [PLAN, 'added.dueMs = «isOverdue»', 'false']),
   jobs(MODEL, 'a replacement keeps the last occurrence', [PLAN, '«old?.lastMs ?? NEVER_MS»', 'NEVER_MS']),
-  jobs(MODEL, 'each missed occurrence runs', [OCCURRENCES, "«repeat.missed === 'each'»", 'false']),
+  jobs(MODEL, 'each missed occurrence runs', [CALENDAR, "«recurrence.missed === 'each'»", 'false']),
+  jobs('declared in 1970', 'catching up has a bound', [CALENDAR, '&& «mayCatchUp(recurrence, dueMs, nowMs)»', 'true']),
   jobs(MODEL, 'a checkpoint includes the ids', [STATE, '«pending.names.load(viewOf(part.slots))»', 'undefined']),
   jobs(JOB_LOSSES, 'a lost occurrence is found in its topic', [
     RECONCILE,
-    '«this.#recurring(occurrence.job, occurrence.dueMs, timestampMs)»',
+    '«this.#recurring(occurrence, timestampMs)»',
     'undefined',
   ]),
   jobs('a manual run that', 'a manual run is not an occurrence', [RECONCILE, 'if («occurrence.isManual»)', 'false']),

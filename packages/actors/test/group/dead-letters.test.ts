@@ -180,6 +180,15 @@ describe('dead letters', () => {
     expect(seen).toEqual([true, false])
   })
 
+  test('cannot hold a record of the largest size, which stays unhandled and is named in the error', async () => {
+    const topic = await logOf().topic<Uint8Array>(newName(), { codec: 'bytes' })
+    await topic.producer().append(new Uint8Array(64 * 2 ** 20 - 32))
+    const fail = () => Promise.reject(new Error('failed'))
+    const running = topic.consumer('g', { follow: false }).each(fail, { deadLetters: `${topic.name}.dead` })
+    await expect(running).rejects.toMatchObject({ code: 'RECORD_TOO_LARGE', offset: 0, cause: { message: 'failed' } })
+    expect((await topic.stats()).groups).toMatchObject([{ lag: 1 }])
+  })
+
   test('are found even if compaction has removed earlier offsets', async () => {
     const { letters, put, redriven } = await scene({ segmentEntries: 1, durability: 'disk' })
     for (const key of 'aabacd') await put([{ key }])

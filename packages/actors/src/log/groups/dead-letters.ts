@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import { type Codec, isError, ownWords, systemErrorCode } from '@walrus-log/core'
+import { type Codec, isError, ownWords, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { OwnProducer } from '../append/own-producer.js'
 import { Producer } from '../append/producer.js'
 import type { LogClient } from '../client/log-client.js'
@@ -30,9 +30,6 @@ export interface DeadLetter {
 }
 
 const ERROR_LENGTH_MAX = 2000
-/** A long message is cut to leave room for its code and causes, but not below this length. */
-const MESSAGE_LENGTH_MIN = 500
-const CAUSES_MAX = 8
 /** The maximum number of attempts to write a dead letter. Retries are needed if its topic is deleted during the write. */
 const PUT_ATTEMPTS_MAX = 3
 
@@ -119,6 +116,7 @@ export class DeadLetters {
         await appendDurably(this.#client, await producer, bytes, { key, headers })
         return
       } catch (refusal) {
+        if (systemErrorCode(refusal) === 'RECORD_TOO_LARGE') throw letterTooLarge(record, why.topic, error)
         const isDeleted = systemErrorCode(refusal) === 'UNKNOWN_TOPIC'
         if (!isDeleted || this.#isClosed || attempt === PUT_ATTEMPTS_MAX) throw refusal
         if (producer === this.#producer) void this.#closeProducer()
@@ -139,6 +137,11 @@ export class DeadLetters {
   }
 }
 
+function letterTooLarge({ partition, offset }: LogRecord<unknown>, topic: string, cause: unknown): WalrusError {
+  const message = `the record at offset ${offset} of partition ${partition} of ${topic} has failed, and with the header of a dead letter it would exceed the limit of a record; make the handler accept or skip it`
+  return new WalrusError('RECORD_TOO_LARGE', message, { topic, partition, offset, cause })
+}
+
 /** The headers of a record's dead letter. */
 export function letterHeaders(
   record: LogRecord<unknown>,
@@ -151,6 +154,10 @@ export function letterHeaders(
   const { [REDRIVEN_HEADER]: _earlier, ...own } = record.headers ?? {}
   return { ...own, [DEAD_LETTER_HEADER]: letter }
 }
+
+/** A long message is cut to leave room for its code and causes, but not below this length. */
+const MESSAGE_LENGTH_MIN = 500
+const CAUSES_MAX = 8
 
 /** Formats an error with its code and causes. An `AggregateError`, or an error of `fetch`, is meaningless without them. */
 export function errorText(error: unknown): string {

@@ -2,6 +2,7 @@ import { ring } from '../../../runtime/lanes/doorbell.js'
 import {
   LANE_CLIENT_AT,
   LANE_HEAD_AT,
+  LANE_MOVING_AT,
   LANE_PARTITION_AT,
   LANE_SETTLED_AT,
   LANE_TAIL_AT,
@@ -29,7 +30,9 @@ export async function lanesSettled(memory: SharedMemory, client: number, place: 
     const at = laneAt(lane)
     if (words[at + LANE_CLIENT_AT] !== client || words[at + LANE_PARTITION_AT] !== place.slot) continue
     const tail = Atomics.load(words, at + LANE_TAIL_AT)
-    const isTaken = (): boolean => ((Atomics.load(words, at + LANE_HEAD_AT) - tail) | 0) >= 0
+    // The writer moves the head before it stores the count of written batches, so wait until it has done both.
+    const isTaken = (): boolean =>
+      ((Atomics.load(words, at + LANE_HEAD_AT) - tail) | 0) >= 0 && Atomics.load(words, at + LANE_MOVING_AT) === 0
     if (!isTaken()) {
       Atomics.or(words, writerAt(place.writer) + WRITER_READY_AT + (lane >>> 5), 1 << (lane & 31))
       ring(words, writerAt(place.writer) + WRITER_DOORBELL_AT)

@@ -1,5 +1,6 @@
 import { threadId } from 'node:worker_threads'
 import {
+  commitsMax,
   cursorWithin,
   type GroupCursors,
   groupsOf,
@@ -35,6 +36,8 @@ export class ReadOnlyGroups {
   readonly #client: LogClient
   readonly #shares = new Map<number, { place: TopicPlace; shares: Share[] }>()
   #log: CursorLog | undefined
+  /** At this offset the table is read anew, which drops the deleted groups and topics that the writer has forgotten. */
+  #rereadAt = 0
   #members = 0
 
   constructor(host: ReadOnlyGroupHost, client: LogClient) {
@@ -123,7 +126,10 @@ export class ReadOnlyGroups {
       await this.#host.refresh()
       try {
         await log?.catchUp()
-        this.#log = log
+        if (log === undefined) return undefined
+        const end = highWatermark(this.#client, log.place.partitions[0])
+        if (isNew) this.#rereadAt = end + commitsMax(log.table)
+        this.#log = end < this.#rereadAt ? log : undefined
         return log
       } catch (error) {
         // The writer has compacted the log. Read it again from its new start, which still has all cursors.
