@@ -52,6 +52,11 @@ groups:
         for: 15m
         annotations:
           summary: "Consumers of {{ $labels.topic }} lag by {{ $value }} records, and the lag is growing."
+      - alert: WalrusTransactionsStalled
+        expr: max by (job, topic) (walrus_transactions_stalled_seconds) > 60
+        for: 2m
+        annotations:
+          summary: "Committed transactions cannot be appended to {{ $labels.topic }}, and their groups wait. Make its partitions writable again, or delete it."
       - alert: WalrusCertificateExpires
         expr: walrus_tls_expiry_seconds < 14 * 86400
         for: 15m

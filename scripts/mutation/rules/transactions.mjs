@@ -6,7 +6,9 @@ import { foundIn, rule } from './world-rule.mjs'
 const inSeeds = (name, ...places) => ({ ...rule(`transactions, ${name}`, ...places), story: 'transactions' })
 const inStory = foundIn('applications/transactions/stories', 'transactions, ')
 const inLimits = foundIn('@actors/transaction/ledger-limits', 'transactions, ')
+const inShapes = foundIn('@actors/transaction/shapes', 'transactions, ')
 
+const CLIENT = 'log/transaction/transaction-client'
 const COORDINATOR = 'log/transaction/coordinator'
 const LEDGER = 'log/transaction/ledger'
 const APPLIER = 'log/transaction/applier'
@@ -27,6 +29,16 @@ export const TRANSACTION_RULES = [
     'log/host/forwarding-host',
     '«this.#starts === starts»',
     'true',
+  ]),
+  inShapes('recovery takes', 'rule 1: recovery takes a transaction of very many batches', [
+    LEDGER,
+    '«pushAll»(dues,',
+    '((list, items) => list.push(...items))',
+  ]),
+  inSeeds('rule 1: a transaction of very many batches reaches the coordinator', [
+    'net/calls/packed-batches',
+    '«batches.length > LISTED_BATCHES_MAX»',
+    'false',
   ]),
   inSeeds('rule 2: the cursors are part of the commit', [LEDGER, '[...«cursors», ...outputEntries', '[]']),
   inLimits('one atomic write', 'rule 2: a large commit is not torn', [
@@ -76,7 +88,13 @@ export const TRANSACTION_RULES = [
   ]),
   inSeeds('rule 9: a value that is still needed is not trimmed', [
     STAGING,
-    '«this.#needed.values().next().value?.offset»',
+    '«this.#needed.keys().next().value?.offset»',
+    'undefined',
+  ]),
+  inSeeds('rule 9: stuck values are copied forward', [STAGING, '«!this.#isCopying» &&', 'false']),
+  inShapes('recovery takes', 'rule 9: a copy replaces its original only once it is durable', [
+    STAGING,
+    'await «this.#append(copy, batch)»',
     'undefined',
   ]),
   inSeeds('rule 9: an idle staging topic is trimmed', [LEDGER, '«this.#staging.trim()»', 'undefined']),
@@ -94,5 +112,15 @@ export const TRANSACTION_RULES = [
     LEDGER,
     '«name.group === group»',
     'name.applying.size > 0',
+  ]),
+  inSeeds('rule 11: the commits to one topic do not take the senders of the others', [
+    CLIENT,
+    'const topics = «[...new Set(batches.map(({ topic }) => topic))]»',
+    '[]',
+  ]),
+  inSeeds('rule 11: a commit that is aborted before it is sent is dropped', [
+    CLIENT,
+    'this.#commit(records, «signal»)',
+    'undefined',
   ]),
 ]

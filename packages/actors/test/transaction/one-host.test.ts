@@ -84,6 +84,17 @@ describe('walrus.transaction', () => {
     expect([a, a.toSorted((one, other) => one - other)]).toEqual([b, numbers])
   })
 
+  test('transactions and stages that follow each other share one sender', async () => {
+    const walrus = await openLog()
+    const [inputs, outputs] = await Promise.all(['inputs', 'outputs'].map((name) => walrus.topic(name, JSON_TOPIC)))
+    for (let round = 0; round < 5; round++) {
+      await walrus.transaction((tx) => tx.append(inputs, round))
+      await inputs.consumer('copy', { follow: false }).transform(({ value }, tx) => tx.append(outputs, value))
+    }
+    expect(await valuesOf(outputs)).toEqual([0, 1, 2, 3, 4])
+    expect((await walrus.inspect()).log?.pools).toContainEqual({ pool: 'transaction_senders', used: 1, max: 100_000 })
+  })
+
   test('the staging topic is trimmed as transactions are applied', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)

@@ -55,6 +55,7 @@ export async function measureNode(measured: Measured): Promise<Metric[]> {
     ofKafka,
     ofSecurity,
     ofGroups,
+    ofTransactions,
     ofRaft,
     ofMembers,
     ofDisk,
@@ -198,6 +199,13 @@ async function ofGroups({ groups }: Measured): Promise<Metric[]> {
     each('walrus_group_retrying_records', 'Records that wait for a retry', 'retrying'),
     each('walrus_group_failed_tries_total', 'Failed delivery attempts', 'failed'),
     each('walrus_group_dead_letters_total', 'Records that went to the dead letters', 'deadLetters'),
+  ]
+}
+
+async function ofTransactions({ groups }: Measured): Promise<Metric[]> {
+  const values = Array.from(await groups.stalledMs(), ([topic, ms]) => ({ labels: { topic }, value: ms / 1000 }))
+  return [
+    metric('walrus_transactions_stalled_seconds', 'Seconds that committed records have waited for a topic', values),
   ]
 }
 

@@ -29,6 +29,9 @@ const REFUSALS: Record<TransactionRefusal, ErrorCode> = {
   busy: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
 }
 
+/** The states that Kafka knows. Some never occur here. */
+const STATES = /^(Empty|Ongoing|(Prepare|Complete)(Commit|Abort)|Dead|PrepareEpochFence)$/
+
 /** A result, a refusal or an error code. */
 type Answer<Result> = Result | TransactionRefusal | number
 
@@ -60,6 +63,15 @@ function isStillOwner(group: Group | undefined, { member, cursors }: KafkaOffset
   return !others.some(({ topic, partitions }) => partitions.some((partition) => own.has(textOf({ topic, partition }))))
 }
 
+/** Leaves out the topics that the client may not describe. */
+function topicsOf(partitions: Exclude<Added, { group: string }>, context: Context) {
+  const topics = new Map<string, number[]>()
+  for (const { topic, partition } of partitions)
+    if (topics.get(topic)?.push(partition) === undefined) topics.set(topic, [partition])
+  const visible = [...topics].filter(([topic]) => context.may('describe', 'topic', topic))
+  return visible.map(([topic, partitions]) => ({ topic, partitions }))
+}
+
 export function transactionHandlers(
   backend: Backend,
   groups: GroupCoordinator,
@@ -83,6 +95,15 @@ export function transactionHandlers(
       await store.requireTransactions?.()
       const term = await store.term()
       return term === undefined ? ErrorCode.NOT_COORDINATOR : await use(term)
+    } catch (error) {
+      return failure(error)
+    }
+  }
+
+  /** Unlike `call`, this works in a cluster that cannot run transactions yet, and finds none. */
+  async function describe(ids: string[] | null) {
+    try {
+      return (await (await store.term())?.transactions.describe(ids)) ?? ErrorCode.NOT_COORDINATOR
     } catch (error) {
       return failure(error)
     }
@@ -186,6 +207,48 @@ export function transactionHandlers(
       const end = (term: GroupTerm): Promise<Answer<ProducerEpoch>> =>
         committed ? commit(term, sender, context.version) : term.transactions.end(sender, 'abort', null, raisesEpoch)
       return epochAnswer(idError(context, id) || (await call(end)), context.version >= FIRST_WITH_FENCED.others)
+    },
+
+    async ListTransactions({ stateFilters, producerIdFilters, durationFilter }, context) {
+      const [states, producerIds] = [new Set(stateFilters), new Set(producerIdFilters)]
+      const unknownStateFilters = [...states].filter((state) => !STATES.test(state))
+      // Clients ask every broker, and retry if one responds with COORDINATOR_LOAD_IN_PROGRESS.
+      const all = await describe(null)
+      if (typeof all === 'number') {
+        const coordinator = await store.locate().catch(() => undefined)
+        const isElsewhere = coordinator !== undefined && coordinator !== backend.brokerId
+        return isElsewhere ? { unknownStateFilters } : { errorCode: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS }
+      }
+      const transactionStates = all
+        .filter(({ state }) => states.size === 0 || states.has(state))
+        .filter(({ producerId }) => producerIds.size === 0 || producerIds.has(producerId))
+        .filter(({ startMs }) => durationFilter < 0 || (startMs >= 0 && clock.dateMs() - startMs > durationFilter))
+        .filter(({ name }) => context.may('describe', 'group', name))
+        .map(({ name, producerId, state }) => ({ transactionalId: name, producerId, transactionState: state }))
+      return { unknownStateFilters, transactionStates }
+    },
+
+    async DescribeTransactions({ transactionalIds }, context) {
+      const ids = [...new Set(transactionalIds)]
+      const permitted = new Set(ids.filter((id) => context.may('describe', 'group', id)))
+      const answer = permitted.size === 0 ? [] : await describe([...permitted])
+      const known = new Map(typeof answer === 'number' ? [] : answer.map((state) => [state.name, state]))
+      const missing = typeof answer === 'number' ? answer : ErrorCode.TRANSACTIONAL_ID_NOT_FOUND
+      const transactionStates = ids.map((transactionalId) => {
+        const found = known.get(transactionalId)
+        const errorCode = permitted.has(transactionalId) ? missing : ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+        if (found === undefined) return { transactionalId, errorCode }
+        return {
+          transactionalId,
+          transactionState: found.state,
+          transactionTimeoutMs: found.timeoutMs,
+          transactionStartTimeMs: found.startMs,
+          producerId: found.producerId,
+          producerEpoch: found.epoch,
+          topics: topicsOf(found.partitions, context),
+        }
+      })
+      return { transactionStates }
     },
   }
 }

@@ -61,4 +61,36 @@ export const TRANSACTION_APIS = {
       topics: ['[]', { name: 'string', partitions: ['[]', { partitionIndex: 'int32', errorCode: 'int16' }] }],
     },
   },
+  DescribeTransactions: {
+    key: 65,
+    versions: [0, 0],
+    flexibleFrom: 0,
+    request: { transactionalIds: 'string[]' },
+    response: {
+      throttleTimeMs: 'int32',
+      transactionStates: [
+        '[]',
+        {
+          errorCode: 'int16',
+          transactionalId: 'string',
+          transactionState: 'string',
+          transactionTimeoutMs: 'int32',
+          transactionStartTimeMs: 'int64',
+          ...producer,
+          topics: ['[]', { topic: 'string', partitions: 'int32[]' }],
+        },
+      ],
+    },
+  },
+  ListTransactions: {
+    key: 66,
+    versions: [0, 1],
+    flexibleFrom: 0,
+    request: { stateFilters: 'string[]', producerIdFilters: 'int64[]', durationFilter: 'int64 1+ =-1' },
+    response: {
+      ...outcome,
+      unknownStateFilters: 'string[]',
+      transactionStates: ['[]', { transactionalId: 'string', producerId: 'int64', transactionState: 'string' }],
+    },
+  },
 } as const satisfies Record<string, Api>

@@ -18,6 +18,7 @@ import {
 } from '#kafka/wire/index.js'
 import { encodeBatch } from '../support/batches.js'
 import { errorName, type KafkaClient, versionsOf } from '../support/client.js'
+import { Transactor } from '../support/transactions.js'
 import { type ServedLog, serveLog } from './served-log.js'
 
 interface Target {
@@ -76,6 +77,8 @@ const CASES: { [Name in ApiName]: Case<Name>[] } = {
     },
   ],
   EndTxn: [{ needs: ['read transactional_id'], request: () => sender }],
+  DescribeTransactions: [{ needs: ['describe transactional_id'], request: () => ({ transactionalIds: [ID] }) }],
+  ListTransactions: [anyone],
   Produce: [
     {
       needs: ['write topic'],
@@ -342,4 +345,14 @@ it('permission on a group does not reveal which topics the group has offsets in'
   const client = connectAs((_operation, { type }) => type === 'group')
   const { groups } = await client.send('OffsetFetch', { groups: [{ groupId: present.groupId, topics: null }] })
   expect(groups).toEqual([{ groupId: present.groupId, errorCode: 0, topics: [] }])
+})
+
+it('transactions are listed only with the right to their id, and show only the topics that the client may describe', async () => {
+  const producer = new Transactor((...args) => owner.send(...args), ID)
+  expect([await producer.init(), await producer.addPartitions({ [present.topic]: [0] })]).toEqual(['NONE', ['NONE']])
+  const [withId, withTopic] = ['group', 'topic'].map((wanted) => connectAs((_operation, { type }) => type === wanted))
+  expect((await withTopic.send('ListTransactions', {})).transactionStates).toEqual([])
+  expect((await withId.send('ListTransactions', {})).transactionStates).toMatchObject([{ transactionalId: ID }])
+  const { transactionStates } = await withId.send('DescribeTransactions', { transactionalIds: [ID] })
+  expect(transactionStates).toMatchObject([{ transactionState: 'Ongoing', topics: [] }])
 })

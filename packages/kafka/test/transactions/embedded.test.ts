@@ -319,3 +319,30 @@ test('a batch that reuses only some sequences of a staged batch is not acknowled
   await producer.produce('a', ['1', '2', '3'])
   expect(await reuser.produce('a', ['other'])).toBe('OUT_OF_ORDER_SEQUENCE_NUMBER')
 })
+
+test('ListTransactions and DescribeTransactions show the state of each transactional id', async () => {
+  const { send, started } = await serve(await openLog())
+  const list = async (request = {}) =>
+    (await send('ListTransactions', request)).transactionStates
+      .map(({ transactionalId, transactionState }) => `${transactionalId} ${transactionState}`)
+      .sort()
+  expect(await list()).toEqual([])
+  const [open, committed, aborted] = await Promise.all(['open', 'committed', 'aborted', 'new'].map((id) => started(id)))
+  for (const producer of [open, committed, aborted]) await producer.produce('a', ['value'])
+  await Promise.all([committed.end(true), aborted.end(false)])
+  expect(await list()).toEqual(['aborted CompleteAbort', 'committed CompleteCommit', 'new Empty', 'open Ongoing'])
+  expect(await list({ stateFilters: ['Ongoing', 'Dead'] })).toEqual(['open Ongoing'])
+  expect(await list({ producerIdFilters: [aborted.producer.producerId] })).toEqual(['aborted CompleteAbort'])
+  expect(await list({ durationFilter: 3_600_000 })).toEqual([])
+  await expect.poll(() => list({ durationFilter: 0 })).toEqual(['open Ongoing'])
+  const unknown = await send('ListTransactions', { stateFilters: ['Open'] })
+  expect(unknown).toMatchObject({ unknownStateFilters: ['Open'], transactionStates: [] })
+  const { transactionStates } = await send('DescribeTransactions', {
+    transactionalIds: ['open', 'committed', 'absent'],
+  })
+  expect(transactionStates).toMatchObject([
+    { errorCode: 0, ...open.producer, transactionTimeoutMs: 600_000, topics: [{ topic: 'a', partitions: [0] }] },
+    { errorCode: 0, transactionState: 'CompleteCommit', transactionStartTimeMs: -1, topics: [] },
+    { errorCode: 105, transactionalId: 'absent' },
+  ])
+})

@@ -54,7 +54,13 @@ async function start() {
   }
   const options = { log, nativeMembers: () => [], deadKeys: async () => () => false, ownerOf: async () => undefined }
   const groups = new KafkaGroups(options)
-  const { kafka } = new TransactionCoordinator({ port, log, writes: groups.writes, kafka: groups })
+  const { kafka } = new TransactionCoordinator({
+    port,
+    log,
+    writes: groups.writes,
+    kafka: groups,
+    limits: { batches: 10_000 },
+  })
   const init = async (sender = NEW) => ({ ...sender, ...((await kafka.init(sender, 3_600_000)) as object) })
   return { clock, counts, table, kafka, init, port, log }
 }
@@ -97,6 +103,16 @@ test('a transaction holds at most 1 GiB of records and 4 MiB of offsets', async 
   while ((await kafka.produce(sender, sequence, batch, true)) === sequence && sequence < 200) sequence++
   expect([sequence, await kafka.produce(sender, sequence, batch, true)]).toEqual([127, 'size'])
   expect(await kafka.end(sender, 'abort', null, true)).toMatchObject({ epoch: 1 })
+})
+
+test('a transaction of very many batches leaves room for the others', async () => {
+  const { kafka, init } = await start()
+  const [large, small] = [await init(), await init({ ...NEW, name: 'small' })]
+  const [batch] = batchOf('a')
+  const batches = new Array<TargetedRecords>(9).fill(batch)
+  for (let count = 0; count < 1000; count++) await kafka.produce(large, 9 * count, batches, true)
+  await expect(kafka.produce(large, 9000, [batch], true)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
+  expect(await kafka.produce(small, 0, [batch], true)).toBe(0)
 })
 
 test("a transaction waits for the object store from its first use of a 'store' topic on", async () => {

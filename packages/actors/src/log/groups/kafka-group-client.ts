@@ -44,6 +44,7 @@ export async function connectKafkaGroups(client: LogClient): Promise<KafkaGroupC
         committers: transact('committers'),
         end: transact('end'),
         unstable: transact('unstable'),
+        describe: transact('describe'),
       },
     },
     close: async () => {

@@ -9,6 +9,7 @@ import type { TopicPlace } from '../client/place.js'
 import { decodeRefusal } from '../lanes/outcome.js'
 import { LEVEL_DISK } from '../shared/durability.js'
 import { thisMachine } from '../shared/machine.js'
+import { poolsOf } from '../shared/pools.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import type {
   PartitionWriter,
@@ -65,6 +66,7 @@ function portOf(host: HostServices, writers: Writers): TransactionPort {
   return {
     clock: { ...thisClock, nowMs: thisMachine.nowMs, randomBytes },
     hasRemoteClients: false,
+    pools: poolsOf(memory),
     openStaging: () => openStaging(host, writers),
     openWriter: async (target) => writers.open(await openTarget(host, target), target.partition),
     async configOf(target) {

@@ -8,7 +8,9 @@ import {
   type KafkaCursor,
   type KafkaGroupCalls,
   type PartitionKey,
+  type PoolGauges,
   type TopicConfig,
+  TRANSACTION_BATCHES_MAX,
   TRANSACTION_BYTES_MAX,
   WalrusError,
 } from '@walrus-log/core'
@@ -71,6 +73,17 @@ export interface KafkaOffsets {
   member: { memberId: string; instanceId: string | null; generation: number }
   /** The coordinator adds `generation`: that of the group's cursor when the offset was staged. */
   cursors: (KafkaCursor & { generation?: number })[]
+}
+
+/** What the coordinator knows of a transactional id. */
+export interface KafkaTransactionState extends KafkaSender {
+  /** As Kafka names it. `PrepareCommit` lasts until the committed records are appended. */
+  state: 'Empty' | 'Ongoing' | 'PrepareCommit' | 'CompleteCommit' | 'CompleteAbort'
+  timeoutMs: number
+  /** When the open transaction began, or -1. */
+  startMs: number
+  /** The partitions of the open transaction. */
+  partitions: Pick<PartitionKey, 'topic' | 'partition'>[]
 }
 
 /**
@@ -137,6 +150,8 @@ export interface KafkaTransactionCalls {
   ): Promise<ProducerEpoch | TransactionRefusal>
   /** The partitions in which open transactions have offsets of the group. Resolves once the group's committed records can be read. */
   unstable(group: string): Promise<PartitionKey[]>
+  /** Describes those of the transactional ids that are known, or with null all ids. */
+  describe(ids: readonly string[] | null): Promise<KafkaTransactionState[]>
 }
 
 /** The calls of a Kafka listener to one coordinator. */
@@ -172,6 +187,7 @@ export interface TransactionPort {
   readonly clock: Pick<Clock, 'nowMs' | 'dateMs' | 'after' | 'randomBytes'>
   /** Whether native clients can outlive the coordinator, and repeat their requests to its successor. */
   readonly hasRemoteClients: boolean
+  readonly pools?: PoolGauges
   /** Creates the topic if necessary. */
   openStaging(): Promise<StagingLog>
   openWriter(target: PartitionKey): Promise<PartitionWriter>
@@ -189,6 +205,11 @@ export interface TransactionPort {
 
 export function tooLargeError(): WalrusError {
   const message = `a transaction can hold at most ${TRANSACTION_BYTES_MAX} bytes of records; split it, or store large values elsewhere`
+  return new WalrusError('RECORD_TOO_LARGE', message)
+}
+
+export function tooManyBatchesError(): WalrusError {
+  const message = `a transaction in a cluster can hold at most ${TRANSACTION_BATCHES_MAX} batches, and each partition or jump of 24 days in its timestamps begins one; sort the records by time, or split the transaction`
   return new WalrusError('RECORD_TOO_LARGE', message)
 }
 

@@ -3,7 +3,7 @@
 // Each batch's sequence was fixed by its commit, so appending it again changes nothing, and the partition's last sequence tells which
 // batches it has. Invariants: `#queue` is in sequence order; `#appliedTo <= #sequenceNext`.
 
-import { backoffMs, type PartitionKey, type Timer, WalrusError } from '@walrus-log/core'
+import { backoffMs, type PartitionKey, STAGING_TOPIC, type Timer, WalrusError } from '@walrus-log/core'
 import type { EncodedRecords, PartitionWriter, TransactionPort } from '../shared/transactions.js'
 import { type Item, type Part, ROUND_BYTES, type Staging } from './staging.js'
 
@@ -11,6 +11,10 @@ const RETRY_MS_MIN = 20
 const RETRY_MS_MAX = 1000
 /** After this many failures in a row, callers stop waiting. The applier keeps trying. */
 const FAILURES_MAX = 3
+/** Appends that have failed for this long are reported, whatever the cause. A failover takes a few seconds. */
+const STALLED_MS = 30_000
+/** What a batch adds to the size of a round besides its records, so that a round has at most a few thousand. */
+const BATCH_COST_BYTES = 1024
 
 /** A batch of a transaction whose commit has been decided. */
 export interface Due {
@@ -43,6 +47,9 @@ export class Applier {
   #sequenceNext = 0
   #appliedTo = 0
   #failures = 0
+  /** When the queue got its first batch, or a round last succeeded. */
+  #progressMs = 0
+  #isStallReported = false
   #isRunning = false
   #retry: Timer | undefined
   #end: Error | undefined
@@ -53,7 +60,7 @@ export class Applier {
     this.#staging = staging
   }
 
-  /** The first sequence that no commit has reserved. Valid once `open` has resolved. */
+  /** The first sequence that no commit has reserved. Valid once `admit` has resolved. */
   get sequenceNext(): number {
     return this.#sequenceNext
   }
@@ -62,7 +69,18 @@ export class Applier {
     return this.#queue.length === 0
   }
 
-  open(): Promise<OpenWriter> {
+  /** For how long batches have waited without any being appended. */
+  get stalledMs(): number {
+    return this.isIdle ? 0 : this.#port.clock.nowMs() - this.#progressMs
+  }
+
+  /** Resolves if a commit may add batches. While appends keep failing, the next attempt decides, so that no backlog builds up. */
+  async admit(): Promise<void> {
+    await this.#opened()
+    if (this.#failures >= FAILURES_MAX) await this.applied(endOf(this.#queue[0]))
+  }
+
+  #opened(): Promise<OpenWriter> {
     this.#writer ??= this.#open().catch((error) => {
       this.#writer = undefined
       throw error
@@ -80,13 +98,19 @@ export class Applier {
 
   /** Reserves the batch's sequences. Call `wake` once its commit is durable. */
   add(due: Due): void {
+    if (this.isIdle) this.#progressMs = this.#port.clock.nowMs()
     this.#queue.push(due)
     this.#sequenceNext = Math.max(this.#sequenceNext, endOf(due))
   }
 
+  /** Whether the partition has the sequences below `end`. */
+  has(end: number): boolean {
+    return this.isIdle || end <= this.#appliedTo
+  }
+
   /** Resolves once the partition has the sequences below `end`: by default, those of all batches so far. Rejects if appends keep failing. */
   applied(end = this.#sequenceNext): Promise<void> | undefined {
-    if (this.isIdle || end <= this.#appliedTo) return undefined
+    if (this.has(end)) return undefined
     if (this.#end !== undefined) return Promise.reject(this.#end)
     return new Promise((resolve, reject) => this.#waits.push({ end, resolve, reject }))
   }
@@ -106,18 +130,20 @@ export class Applier {
   }
 
   async #round(): Promise<void> {
-    const open = await this.open()
+    const open = await this.#opened()
     let count = 0
     for (let bytes = 0; this.#queue[count]?.commit.isDurable && bytes < ROUND_BYTES; count++)
-      bytes += this.#queue[count].part.length
+      bytes += this.#queue[count].part.length + BATCH_COST_BYTES
     if (open.writer !== undefined) await this.#append(open, this.#queue.slice(0, count))
     if (this.#end !== undefined) return
     this.#failures = 0
+    this.#progressMs = this.#port.clock.nowMs()
+    this.#isStallReported = false
     for (const due of this.#queue.splice(0, count)) {
       this.#appliedTo = Math.max(this.#appliedTo, endOf(due))
       if (--due.item.partsLeft === 0) this.#staging.release(due.item)
     }
-    const isDone = ({ end }: Wait): boolean => this.isIdle || end <= this.#appliedTo
+    const isDone = ({ end }: Wait): boolean => this.has(end)
     for (const wait of this.#waits) if (isDone(wait)) wait.resolve()
     this.#waits = this.#waits.filter((wait) => !isDone(wait))
   }
@@ -126,9 +152,11 @@ export class Applier {
     const batches: EncodedRecords[] = []
     let next = open.sequenceNext
     let lost = 0
+    let loaded: { item: Item; recordsOf(part: Part): EncodedRecords } | undefined
     for (const due of dues) {
       if (due.sequence < next) continue
-      const batch = await this.#staging.load(due.item, due.part)
+      if (loaded?.item !== due.item) loaded = { item: due.item, recordsOf: await this.#staging.load(due.item) }
+      const batch = loaded.recordsOf(due.part)
       // A rescue or a repair has removed records from this partition or from the staging topic. Use up their sequences.
       if (due.sequence > next) batches.push({ ...batch, records: new Uint8Array(), recordCount: due.sequence - next })
       lost += due.sequence - next
@@ -154,8 +182,16 @@ export class Applier {
       this.wake()
     })
     if (this.#failures < FAILURES_MAX) return
-    this.#port.onFailed(this.#task, cause)
+    if (this.stalledMs >= STALLED_MS) this.#reportStall(cause)
+    else this.#port.onFailed(this.#task, cause)
     this.#reject(new WalrusError('ASK_TIMEOUT', `${this.#task} keeps failing (${cause.message}); retry`, { cause }))
+  }
+
+  #reportStall(cause: Error): void {
+    if (this.#isStallReported) return
+    this.#isStallReported = true
+    const message = `they have waited in ${STAGING_TOPIC} for ${STALLED_MS / 1000} s (${cause.message}); make the partition writable again, or delete its topic`
+    this.#port.onFailed(this.#task, new WalrusError('UNKNOWN_OUTCOME', message, { cause }))
   }
 
   #reject(error: Error): void {

@@ -11,6 +11,7 @@ import {
   type PartitionKey,
   type Timer,
   type TopicConfig,
+  TRANSACTION_BATCHES_MAX,
   TRANSACTION_BYTES_MAX,
   WalrusError,
 } from '@walrus-log/core'
@@ -22,6 +23,7 @@ import {
   type TransactionReply,
   type TransactionRequest,
   tooLargeError,
+  tooManyBatchesError,
 } from '../shared/transactions.js'
 import { KafkaTransactions } from './kafka-transactions.js'
 import { Ledger, type LedgerOptions, type Name, storedNames } from './ledger.js'
@@ -41,7 +43,11 @@ export class TransactionCoordinator {
   readonly #options: TransactionCoordinatorOptions
   /** The groups whose cursors transactions may have moved. The grants of other groups do not depend on the ledger. */
   readonly #groups = new Set<string>()
+  /** The names that only clients of earlier processes have used. */
+  readonly #orphans = new Set<string>()
   #ledger: Promise<Ledger> | undefined
+  /** What `#ledger` has last resolved to. */
+  #lastLedger: Ledger | undefined
   #wasUsed: boolean
   #failures = 0
   #reopen: Timer | undefined
@@ -66,16 +72,20 @@ export class TransactionCoordinator {
     })
     this.#wasUsed = log.table.has(groupDataKey('', 'transaction'))
     if (!this.#wasUsed) return
-    for (const [, { plan }] of storedNames(log.table)) if (plan?.group !== undefined) this.#groups.add(plan.group)
+    for (const [name, { plan }] of storedNames(log.table)) {
+      if (plan?.group !== undefined) this.#groups.add(plan.group)
+      if (!port.hasRemoteClients) this.#orphans.add(name)
+    }
     this.#open().catch(reported)
   }
 
   #open(): Promise<Ledger> {
     if (this.#isClosed) return Promise.reject(closedError())
-    this.#ledger ??= Ledger.open(this.#options, (error) => this.#failed(error)).then(
+    this.#ledger ??= Ledger.open(this.#options, this.#orphans, (error) => this.#failed(error)).then(
       (ledger) => {
         this.#failures = 0
         this.#wasUsed = true
+        this.#lastLedger = ledger
         this.kafka.recover(ledger)
         return ledger
       },
@@ -104,6 +114,7 @@ export class TransactionCoordinator {
     const { port } = this.#options
     const { source, batches } = request
     if (batches.reduce((bytes, { records }) => bytes + records.length, 0) > TRANSACTION_BYTES_MAX) throw tooLargeError()
+    if (port.hasRemoteClients && batches.length > TRANSACTION_BATCHES_MAX) throw tooManyBatchesError()
     const cursors = cursorsOf(request)
     // A refused first transaction must not even create the staging topic.
     if (!this.#wasUsed) await checkTargets(port, batches)
@@ -156,7 +167,7 @@ export class TransactionCoordinator {
 
   async #stage(ledger: Ledger, name: Name, { batches }: TransactionRequest): Promise<void> {
     const { port } = this.#options
-    ledger.requireRoom(name)
+    if (name.stored === undefined) await ledger.admit(name)
     if (batches.length === 0) return
     await checkTargets(port, batches)
     await ledger.openTargets(batches)
@@ -190,6 +201,11 @@ export class TransactionCoordinator {
   /** Resolves when the committed records of this topic, or of all topics, are appended, or when that keeps failing. */
   async drained(topic?: string): Promise<void> {
     await this.#ledger?.then((ledger) => ledger.drained(topic), reported)
+  }
+
+  /** See `Ledger.stalledMs`. */
+  stalledMs(): Map<string, number> {
+    return this.#lastLedger?.stalledMs() ?? new Map()
   }
 
   close(): void {

@@ -17,6 +17,7 @@ import {
   type KafkaOffsets,
   type KafkaSender,
   type KafkaTransactionCalls,
+  type KafkaTransactionState,
   type ProduceRefusal,
   type ProducerEpoch,
   type TargetedRecords,
@@ -24,7 +25,7 @@ import {
   type TransactionRefusal,
   targetText,
 } from '../shared/transactions.js'
-import type { Ledger, Name, StoredProducer } from './ledger.js'
+import { idOf, KAFKA_PREFIX, type Ledger, type Name, type StoredProducer } from './ledger.js'
 import type { Header } from './staging.js'
 
 const BYTES_MAX = 1024 * 1024 * 1024
@@ -64,7 +65,7 @@ export class KafkaTransactions implements KafkaTransactionCalls {
 
   /** Continues the open transactions of a ledger that has just been opened. */
   recover(ledger: Ledger): void {
-    for (const name of ledger.names) if (name.open.items.length > 0) this.#setTimer(ledger, name)
+    for (const name of ledger.kafkaNames) if (name.open.items.length > 0) this.#setTimer(ledger, name)
   }
 
   /** Resolves once the group's commits that have arrived are decided. */
@@ -74,7 +75,7 @@ export class KafkaTransactions implements KafkaTransactionCalls {
 
   async #use<Result>({ name }: KafkaSender, action: (ledger: Ledger, name: Name) => Promise<Result>): Promise<Result> {
     const ledger = await this.#options.open()
-    const result = await ledger.use(`kafka:${name}`, async (name) => {
+    const result = await ledger.use(KAFKA_PREFIX + name, async (name) => {
       // After a loss in the staging topic, a commit could silently omit acknowledged records. Values that were in the bucket have survived.
       const { lossId = ledger.lossId } = name.stored?.kafka ?? {}
       const mayBeIncomplete = lossId !== ledger.lossId && !waitsForStore(name)
@@ -99,7 +100,7 @@ export class KafkaTransactions implements KafkaTransactionCalls {
       const known = name.stored?.kafka
       const isRunning = known !== undefined && sender.producerId >= 0
       if (!isRunning || isSame(known, sender)) {
-        if (known === undefined) ledger.requireRoom(name)
+        if (known === undefined) await ledger.admit(name)
         const kafka = { ...this.#newEpoch(ledger, known), timeoutMs, outcome: null }
         await ledger.abort(name, { kafka: isRunning ? kafka : { ...kafka, last: null } })
       } else if (!isSame(known.last, sender)) return 'fenced'
@@ -241,10 +242,19 @@ export class KafkaTransactions implements KafkaTransactionCalls {
     const { open, wasUsed, confirm, settle } = this.#options
     if (!wasUsed()) return []
     await confirm()
-    const offsets = [...(await open()).names].filter((name) => name.open.items.length > 0).map(offsetsOf)
+    const offsets = [...(await open()).kafkaNames].filter((name) => name.open.items.length > 0).map(offsetsOf)
     const cursors = offsets.flatMap((each) => (each.group === group ? [...each.cursors.values()] : []))
     await settle(group)
     return cursors.map(({ topic, createdMs, partition }) => ({ topic, createdMs, partition }))
+  }
+
+  async describe(ids: readonly string[] | null): Promise<KafkaTransactionState[]> {
+    const { open, wasUsed, confirm } = this.#options
+    await confirm()
+    if (!wasUsed()) return []
+    const ledger = await open()
+    const names = ids?.map((id) => ledger.find(KAFKA_PREFIX + id)) ?? [...ledger.kafkaNames]
+    return names.filter((name) => name?.stored?.kafka !== undefined).map((name) => stateOf(name!))
   }
 
   async end(
@@ -392,6 +402,21 @@ const groupText = (group: string): string => `/${group}`
 const admitted = new WeakMap<Name['open'], Set<string>>()
 
 const admits = ({ open }: Name, key: string): boolean => open.items.length > 0 && (admitted.get(open)?.has(key) ?? true)
+
+const ENDED_STATES = { commit: 'CompleteCommit', abort: 'CompleteAbort' } as const
+
+function stateOf({ text, stored, open, isApplied }: Name): KafkaTransactionState {
+  const { producerId, epoch, timeoutMs, outcome } = stored!.kafka!
+  const keys = new Set(admitted.get(open))
+  for (const { target } of open.targets.values()) keys.add(partitionText(target))
+  const partitions = [...keys]
+    .map((key) => key.split('/'))
+    .flatMap(([topic, partition]) => (topic === '' ? [] : [{ topic, partition: Number(partition) }]))
+  const ended = outcome === null ? 'Empty' : ENDED_STATES[outcome]
+  const state = open.items.length > 0 ? 'Ongoing' : isApplied ? ended : 'PrepareCommit'
+  const startMs = open.items[0]?.header.dateMs ?? -1
+  return { name: idOf(text), producerId, epoch, state, timeoutMs, startMs, partitions }
+}
 
 /** The producer's next sequences after its open transaction. They continue after an abort too. */
 function sequencesOf({ stored, open }: Name): Record<string, number> {

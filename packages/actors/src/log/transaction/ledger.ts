@@ -17,6 +17,9 @@ import {
   type NewEntry,
   outputEntries,
   type PartitionKey,
+  type Pool,
+  type PoolGauge,
+  pushAll,
   type SharedWrites,
   type Timer,
   TRANSACTION_REPEAT_MS_MAX,
@@ -32,14 +35,22 @@ import {
 import { Applier, type Due } from './applier.js'
 import { type Header, type Item, Staging } from './staging.js'
 
-const NAMES_MAX = 100_000
-/** Bounds the memory for the headers of staged values. */
-const ITEMS_MAX = 1_000_000
+const LIMITS = {
+  /** Applies to native senders and to Kafka's transactional ids separately. */
+  names: 100_000,
+  /** Bounds the memory for the headers of Kafka's staged values. A native sender has at most two values, and is not refused. */
+  batches: 1_000_000,
+}
+/** The last tenth of the batches is reserved for transactions with fewer values than this. */
+const SMALL_ITEMS_MAX = 1000
 const NATIVE_EXPIRY_MS = 2 * TRANSACTION_REPEAT_MS_MAX
 /** Matches Kafka's `transactional.id.expiration.ms`. */
 const KAFKA_EXPIRY_MS = 7 * 86_400_000
 /** How often idle names are expired, and the staging topic is trimmed. */
 const SWEEP_MS = 60_000
+
+/** Precedes a transactional id in its name. */
+export const KAFKA_PREFIX = 'kafka:'
 
 /** What the cursor log has for one name, as JSON. */
 export interface Stored {
@@ -79,11 +90,18 @@ export class Name {
   users = 0
   /** Monotonic, so that a clock that jumps cannot expire a name whose client is still retrying. */
   usedMs: number
+  /** Whether its client has ended with an earlier process, so that no request can be repeated. */
+  isOrphan = false
 
   constructor(text: string, usedMs: number, stored?: Stored) {
     this.text = text
     this.usedMs = usedMs
     this.stored = stored
+  }
+
+  get isApplied(): boolean {
+    for (const [applier, end] of this.applying) if (!applier.has(end)) return false
+    return true
   }
 }
 
@@ -111,6 +129,8 @@ export interface LedgerOptions {
   log: Cursors
   /** Orders all commits, and Kafka's other writes to the cursor log. */
   writes: SharedWrites
+  /** For tests. */
+  limits?: Partial<typeof LIMITS>
 }
 
 /** Runs in order with the other decisions of `SharedWrites`. Returns the cursors to commit, or undefined to leave the transaction open. */
@@ -119,49 +139,97 @@ type Decide = () => NewEntry[] | undefined | Promise<NewEntry[] | undefined>
 export class Ledger {
   readonly lossId: number
   readonly #options: LedgerOptions
+  readonly #limits: typeof LIMITS
   readonly #staging: Staging
   readonly #onFailed: (error: Error) => void
-  readonly #names = new Map<string, Name>()
+  /** Each has its oldest name first. A transactional id moves to the end when it is used. */
+  readonly #names = { native: new Map<string, Name>(), kafka: new Map<string, Name>() }
   readonly #appliers = new Map<string, Applier>()
   /** The calls that wait for the staging topic. */
   readonly #waiting = new Set<(error: Error) => void>()
+  #gauges: PoolGauge[] = []
   #sweep: Timer | undefined
   #end: Error | undefined
 
   private constructor(options: LedgerOptions, log: StagingLog, onFailed: (error: Error) => void) {
     this.#options = options
+    this.#limits = { ...LIMITS, ...options.limits }
     this.lossId = log.lossId
     this.#onFailed = onFailed
     this.#staging = new Staging(log, options.port, (error) => this.#fail(error))
   }
 
   /** Reads both logs, and starts to apply what is missing. `onFailed` is called if the ledger ends by itself. */
-  static async open(options: LedgerOptions, onFailed: (error: Error) => void): Promise<Ledger> {
+  static async open(
+    options: LedgerOptions,
+    orphans: ReadonlySet<string>,
+    onFailed: (error: Error) => void,
+  ): Promise<Ledger> {
     const { port, log, writes } = options
     await log.catchUp()
     const ledger = new Ledger(options, await port.openStaging(), onFailed)
     // A deposed coordinator may have just fenced the staging topic, but it cannot write this entry, and therefore stages nothing.
     await writes.add(() => [[groupDataEntry('', 'transaction', Buffer.from('{}'))], null])
     await log.catchUp()
-    const usedMs = port.hasRemoteClients ? port.clock.nowMs() : Number.NEGATIVE_INFINITY
-    for (const [text, stored] of storedNames(log.table)) ledger.#names.set(text, new Name(text, usedMs, stored))
+    for (const [text, stored] of [...storedNames(log.table)].sort(
+      ([, one], [, other]) => one.dateMs! - other.dateMs!,
+    )) {
+      const name = new Name(text, port.clock.nowMs(), stored)
+      name.isOrphan = orphans.has(text)
+      ledger.#namesLike(text).set(text, name)
+    }
     await ledger.#recover()
     ledger.#expireNames()
+    if (!ledger.isOver) ledger.#gauges = ledger.#pools().flatMap((pool) => port.pools?.add(pool) ?? [])
     return ledger
+  }
+
+  #pools(): Pool[] {
+    const { native, kafka } = this.#names
+    const senders: Pool = {
+      name: 'transaction_senders',
+      what: 'senders of transactions',
+      max: this.#limits.names,
+      used: () => native.size,
+      users: () => Array.from(native.values(), ({ stored }) => [senderText(stored), 1]),
+      remedy: 'each counts for an hour after its last commit, so keep clients open for longer',
+    }
+    const ids: Pool = {
+      name: 'transactional_ids',
+      what: 'transactional ids of Kafka producers',
+      max: this.#limits.names,
+      used: () => kafka.size,
+      users: () => Array.from(kafka.keys(), (text) => [`'${idOf(text).replace(VARYING, '*')}'`, 1]),
+      remedy: 'at the limit, a new id replaces the finished one that has been idle longest',
+    }
+    const batches: Pool = {
+      name: 'transaction_batches',
+      what: 'batches of unfinished transactions',
+      max: this.#limits.batches,
+      used: () => this.#staging.neededBatches,
+      users: () => Array.from(this.#staging.batchesByName(), ([text, count]) => [this.#userText(text), count]),
+      remedy: 'commit more often, or send larger batches',
+    }
+    return [senders, ids, batches]
+  }
+
+  #userText(text: string): string {
+    return text.startsWith(KAFKA_PREFIX) ? `transactional id '${idOf(text)}'` : senderText(this.find(text)?.stored)
   }
 
   async #recover(): Promise<void> {
     const items = await this.#staging.recover(({ name, token }) => {
-      const { plan, kafka } = this.#names.get(name)?.stored ?? {}
+      const { plan, kafka } = this.find(name)?.stored ?? {}
       return token === plan?.token || token === kafka?.token
     })
     const dues: Due[] = []
     for (const item of items) {
-      const name = this.#names.get(item.header.name)!
+      const name = this.find(item.header.name)!
       const { plan } = name.stored!
-      if (item.header.token !== plan?.token) name.open.add(item)
+      item.isCommitted = item.header.token === plan?.token
+      if (plan === undefined || !item.isCommitted) name.open.add(item)
       else if (item.partsLeft === 0) this.#staging.release(item)
-      else dues.push(...this.#duesOf(name, plan, item, { isDurable: true }))
+      else pushAll(dues, this.#duesOf(name, plan, item, { isDurable: true }))
     }
     for (const due of dues.sort((one, other) => one.sequence - other.sequence)) this.#applier(due.part).add(due)
     for (const applier of this.#appliers.values()) applier.wake()
@@ -180,8 +248,29 @@ export class Ledger {
     return this.#end !== undefined
   }
 
-  get names(): Iterable<Name> {
-    return this.#names.values()
+  get kafkaNames(): Iterable<Name> {
+    return this.#names.kafka.values()
+  }
+
+  *#allNames(): Generator<Name> {
+    yield* this.#names.native.values()
+    yield* this.#names.kafka.values()
+  }
+
+  #namesLike(text: string): Map<string, Name> {
+    return text.startsWith(KAFKA_PREFIX) ? this.#names.kafka : this.#names.native
+  }
+
+  find(text: string): Name | undefined {
+    return this.#namesLike(text).get(text)
+  }
+
+  /** For each topic with committed records that are not appended, for how long one of its partitions has taken none. */
+  stalledMs(): Map<string, number> {
+    const stalled = new Map<string, number>()
+    for (const { target, isIdle, stalledMs } of this.#appliers.values())
+      if (!isIdle) stalled.set(target.topic, Math.max(stalledMs, stalled.get(target.topic) ?? 0))
+    return stalled
   }
 
   newToken(): string {
@@ -190,8 +279,11 @@ export class Ledger {
 
   /** Runs the action after the name's earlier actions. */
   use<Result>(text: string, action: (name: Name) => Promise<Result>): Promise<Result> {
-    const name = this.#names.get(text) ?? new Name(text, 0)
-    this.#names.set(text, name)
+    const names = this.#namesLike(text)
+    const name = names.get(text) ?? new Name(text, 0)
+    if (names === this.#names.kafka) names.delete(text)
+    names.set(text, name)
+    name.isOrphan = false
     name.usedMs = this.#options.port.clock.nowMs()
     return this.#inTurn(name, () => action(name))
   }
@@ -204,25 +296,41 @@ export class Ledger {
         return action()
       })
     } finally {
-      if (--name.users === 0 && name.stored === undefined) this.#names.delete(name.text)
+      for (const gauge of this.#gauges) gauge.check()
+      if (--name.users === 0 && name.stored === undefined) this.#namesLike(name.text).delete(name.text)
       this.#sweepLater()
     }
   }
 
-  /** Throws `RESOURCE_EXHAUSTED` if the ledger cannot hold another name or staged value. */
-  requireRoom({ stored }: Name): void {
-    if (this.#staging.neededCount >= ITEMS_MAX) {
-      const message = `transactions have ${ITEMS_MAX} batches that are not appended yet; retry when some have ended`
-      throw new WalrusError('RESOURCE_EXHAUSTED', message)
+  /** Throws `RESOURCE_EXHAUSTED` if a Kafka producer may not stage another value. */
+  requireRoom({ open }: Name): void {
+    const { neededBatches } = this.#staging
+    if (neededBatches < (open.items.length < SMALL_ITEMS_MAX ? 1 : 0.9) * this.#limits.batches) return
+    const message = `transactions have ${neededBatches} batches that are not appended yet; retry when some have ended`
+    throw new WalrusError('RESOURCE_EXHAUSTED', message)
+  }
+
+  /**
+   * Call before a name's first write. At the limit, it replaces the oldest finished name. A native name is kept while its client may repeat
+   * a request, because the repeat would commit again. Rejects with `RESOURCE_EXHAUSTED` if no name can be replaced.
+   */
+  async admit({ text }: Name): Promise<void> {
+    const names = this.#namesLike(text)
+    if (names.size <= this.#limits.names) return
+    const isKafka = names === this.#names.kafka
+    for (const name of names.values()) {
+      if (!isKafka && !name.isOrphan) continue
+      if (name.users === 0 && name.open.items.length === 0 && name.isApplied) return this.#remove(name, () => true)
     }
-    if (stored !== undefined || this.#names.size <= NAMES_MAX) return
-    const message = `${NAMES_MAX} clients and transactional ids have used transactions recently; reuse them, or retry when some have expired`
+    const message = isKafka
+      ? `${this.#limits.names} transactional ids have unfinished transactions; retry when some have ended`
+      : `${this.#limits.names} clients have used transactions within an hour; keep clients open for longer, or retry when some have expired`
     throw new WalrusError('RESOURCE_EXHAUSTED', message)
   }
 
   /** Opens the partitions' producers, so that an unavailable partition fails a transaction before it commits. */
   async openTargets(targets: readonly PartitionKey[]): Promise<void> {
-    await Promise.all(targets.map((target) => this.#applier(target).open()))
+    await Promise.all(targets.map((target) => this.#applier(target).admit()))
   }
 
   /** Adds a value to the name's open transaction. `name.open.staged` resolves when it is durable. */
@@ -270,6 +378,7 @@ export class Ledger {
     })
     if (!isCommitted) return false
     commit.isDurable = true
+    for (const item of items) item.isCommitted = true
     this.#endOpen(name, (item) => item.partsLeft === 0)
     for (const applier of name.applying.keys()) applier.wake()
     return true
@@ -321,7 +430,7 @@ export class Ledger {
 
   /** Resolves when the transactions that have moved the group's cursors are in their partitions. */
   async appliedFor(group: CursorKey['group']): Promise<void> {
-    const names = [...this.#names.values()].filter((name) => name.group === group)
+    const names = [...this.#allNames()].filter((name) => name.group === group)
     await Promise.all(names.map((name) => this.applied(name)))
   }
 
@@ -340,7 +449,8 @@ export class Ledger {
   }
 
   #sweepLater(): void {
-    if (this.isOver || (this.#names.size === 0 && this.#staging.isTrimmed)) return
+    const { native, kafka } = this.#names
+    if (this.isOver || (native.size + kafka.size === 0 && this.#staging.isTrimmed)) return
     this.#sweep ??= this.#options.port.clock.after(SWEEP_MS, () => {
       this.#sweep = undefined
       this.#staging.trim()
@@ -352,21 +462,25 @@ export class Ledger {
 
   #expireNames(): void {
     const { clock } = this.#options.port
-    const hasExpired = ({ stored, open, usedMs }: Name): boolean =>
-      stored !== undefined &&
-      open.items.length === 0 &&
-      clock.dateMs() - stored.dateMs! >= (stored.kafka === undefined ? NATIVE_EXPIRY_MS : KAFKA_EXPIRY_MS) &&
-      clock.nowMs() - usedMs >= NATIVE_EXPIRY_MS
-    for (const name of this.#names.values()) {
-      if (name.users > 0 || !hasExpired(name)) continue
-      const expire = async (): Promise<void> => {
-        await this.applied(name)
-        await this.#write(name, async () => (hasExpired(name) ? [undefined, []] : undefined))
-      }
-      // A failure only delays this until the next sweep.
-      this.#inTurn(name, expire).catch(() => {})
+    const hasExpired = ({ stored, open, usedMs, isOrphan }: Name): boolean => {
+      if (stored === undefined || open.items.length > 0) return false
+      const idleMs = clock.nowMs() - usedMs
+      // The entry may have been written while the clock was ahead.
+      const ageMs = Math.max(clock.dateMs() - stored.dateMs!, idleMs)
+      const expiryMs = stored.kafka === undefined ? NATIVE_EXPIRY_MS : KAFKA_EXPIRY_MS
+      return ageMs >= expiryMs && (isOrphan || idleMs >= NATIVE_EXPIRY_MS)
     }
+    // A failure only delays this until the next sweep.
+    for (const name of this.#allNames())
+      if (name.users === 0 && hasExpired(name)) this.#remove(name, hasExpired).catch(() => {})
     this.#sweepLater()
+  }
+
+  #remove(name: Name, isRemovable: (name: Name) => boolean): Promise<void> {
+    return this.#inTurn(name, async () => {
+      await this.applied(name)
+      await this.#write(name, async () => (isRemovable(name) ? [undefined, []] : undefined))
+    })
   }
 
   async #dropDeleted(): Promise<void> {
@@ -390,10 +504,24 @@ export class Ledger {
     this.#end ??= reason
     this.#sweep?.cancel()
     this.#staging.close()
-    for (const name of this.#names.values()) name.open.timer?.cancel()
+    for (const gauge of this.#gauges.splice(0)) gauge.remove()
+    for (const name of this.#allNames()) name.open.timer?.cancel()
     for (const applier of this.#appliers.values()) applier.close(reason)
     for (const reject of this.#waiting) reject(reason)
   }
+}
+
+export const idOf = (text: string): string => text.slice(KAFKA_PREFIX.length)
+
+/** The numbers and UUIDs by which one application's transactional ids differ. */
+const VARYING = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d+/g
+
+/** A native name is random, so this describes its last transaction. */
+function senderText(stored: Stored | undefined): string {
+  const { group, firsts = {} } = stored?.plan ?? {}
+  if (group !== undefined) return `group '${group}'`
+  const [target] = Object.keys(firsts)
+  return target === undefined ? 'a new sender' : `the writers of topic '${target.split('/')[0]}'`
 }
 
 /** Skips invalid entries. In a cluster without tokens, any client can append to the cursor log. */

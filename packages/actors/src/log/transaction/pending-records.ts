@@ -7,6 +7,7 @@ import {
   RECORD_HEADER_BYTES,
   RECORD_TIMESTAMP_DELTA_AT,
   Region,
+  TRANSACTION_BATCHES_MAX,
   TRANSACTION_BYTES_MAX,
   WalrusError,
   writeRecordHeader,
@@ -20,7 +21,7 @@ import { currentPartitions } from '../client/added-partitions.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { NO_RECORD_OPTIONS } from '../shared/options.js'
-import { ownedTargetError, type TargetedRecords, tooLargeError } from '../shared/transactions.js'
+import { ownedTargetError, type TargetedRecords, tooLargeError, tooManyBatchesError } from '../shared/transactions.js'
 import { CODECS, type PreparedValue, preparedBytes, putPrepared } from '../values/codec.js'
 import type { Transaction, TransactionRecordOptions } from './transaction-options.js'
 
@@ -122,6 +123,21 @@ interface Run extends TargetedRecords {
   at: number
 }
 
+/** Whether a record cannot join its partition's last batch. A record stores its timestamp as a 32-bit difference. */
+function beginsBatch(last: Pick<Run, 'length' | 'timestampFirst'> | undefined, timestamp: number): boolean {
+  if (last === undefined || last.length >= BATCH_BYTES) return true
+  const deltaMs = timestamp - last.timestampFirst
+  return deltaMs !== (deltaMs | 0)
+}
+
+/** How many batches the first `records` records form. */
+interface BatchCount {
+  readonly dateMs: number
+  readonly lastOfSlot: Map<number, Pick<Run, 'length' | 'timestampFirst'>>
+  records: number
+  batches: number
+}
+
 /** Records in their stored form and in call order, in one buffer. The arrays have an element for each record. */
 export class PendingRecords {
   bytes = 0
@@ -136,6 +152,15 @@ export class PendingRecords {
   readonly #ends: number[] = []
   /** The input partition whose record caused this one. */
   readonly #sources: (object | undefined)[] = []
+  readonly #batchesMax: number
+  /** Undefined until there are as many records as there may be batches. */
+  #counted: BatchCount | undefined
+  /** The topics of the records that `take` has moved here, and how many of these records have their own timestamp. */
+  readonly #taken = { places: new Set<TopicPlace>(), dated: 0 }
+
+  constructor({ isForwarded }: Pick<LogClient, 'isForwarded'>) {
+    this.#batchesMax = isForwarded ? TRANSACTION_BATCHES_MAX : Number.POSITIVE_INFINITY
+  }
 
   /** Throws `RECORD_TOO_LARGE`. */
   add(
@@ -152,6 +177,7 @@ export class PendingRecords {
     let limit = valueAt + (typeof value === 'string' ? 3 * value.length : (value?.length ?? 0))
     if (limit > this.#region.byteLength && value !== null) limit = valueAt + preparedBytes(value)
     if (limit > TRANSACTION_BYTES_MAX) throw tooLargeError()
+    if (this.#count >= this.#batchesMax) this.#requireBatchRoom(place.partitions[partition].slot, timestamp)
     const region = this.#reserve(align8(limit))
     const valueLength = value === null ? -1 : putPrepared(value, region, valueAt, limit)
     const at = writeRecordHeader(region, this.bytes, valueLength, key?.length ?? -1, headers?.length ?? -1, 0)
@@ -162,12 +188,43 @@ export class PendingRecords {
     this.#note(place, partition, timestamp, align8(valueEnd), undefined)
   }
 
+  /** Throws if a further record would begin one batch too many. */
+  #requireBatchRoom(slot: number, timestamp: number): void {
+    this.#counted ??= { dateMs: Date.now(), lastOfSlot: new Map(), records: 0, batches: 0 }
+    const counted = this.#counted
+    const { dateMs, lastOfSlot } = counted
+    for (; counted.records < this.#count; counted.records++) {
+      const index = counted.records
+      const { slot } = this.#places[index].partitions[this.#partitions[index]]
+      const timestampFirst = this.#timestamps[index] < 0 ? dateMs : this.#timestamps[index]
+      if (beginsBatch(lastOfSlot.get(slot), timestampFirst)) {
+        lastOfSlot.set(slot, { timestampFirst, length: 0 })
+        counted.batches++
+      }
+      lastOfSlot.get(slot)!.length += this.#ends[index] - this.#startOf(index)
+    }
+    if (counted.batches >= this.#batchesMax && beginsBatch(lastOfSlot.get(slot), timestamp < 0 ? dateMs : timestamp))
+      throw tooManyBatchesError()
+  }
+
+  /** Whether one commit can hold `other` and the records that this list has taken, or those of any of their sources. */
+  canTake(other: PendingRecords): boolean {
+    if (this.bytes + other.bytes > TRANSACTION_BYTES_MAX) return false
+    if (this.#count === 0 || this.#count + other.#count <= this.#batchesMax) return true
+    // A batch begins in each partition, after a full batch, and at most at a record with its own timestamp and at one after it.
+    let batches = TRANSACTION_BYTES_MAX / BATCH_BYTES + 2 * this.#taken.dated + 3 * other.#count
+    for (const { partitions } of this.#taken.places) batches += partitions.length
+    return batches <= this.#batchesMax
+  }
+
   /** Moves all records of `other` to the end of this list. */
   take(other: PendingRecords, source: object): void {
     const { bytes } = this
     copyWords(other.#region, 0, other.bytes, this.#reserve(bytes + other.bytes), bytes)
     for (let index = 0; index < other.#count; index++) {
       const end = bytes + other.#ends[index]
+      if (index === 0 || other.#places[index] !== other.#places[index - 1]) this.#taken.places.add(other.#places[index])
+      if (other.#timestamps[index] >= 0) this.#taken.dated++
       this.#note(other.#places[index], other.#partitions[index], other.#timestamps[index], end, source)
     }
     other.clear()
@@ -176,6 +233,10 @@ export class PendingRecords {
   clear(): void {
     this.bytes = 0
     this.#count = 0
+    this.#counted = undefined
+    this.#taken.dated = 0
+    // Clearing a set allocates, and this runs for each input of a stage.
+    if (this.#taken.places.size > 0) this.#taken.places.clear()
   }
 
   #note(place: TopicPlace, partition: number, timestamp: number, end: number, source: object | undefined): void {
@@ -212,8 +273,7 @@ export class PendingRecords {
       const { slot, partition } = partitions[this.#partitions[index]]
       const timestamp = this.#timestamps[index] < 0 ? dateMs : this.#timestamps[index]
       let run = lastOfSlot.get(slot)
-      const deltaMs = timestamp - (run?.timestampFirst ?? 0)
-      if (run === undefined || run.length >= BATCH_BYTES || deltaMs !== (deltaMs | 0)) {
+      if (run === undefined || beginsBatch(run, timestamp)) {
         run = emptyRun(config, partition, timestamp)
         runs.push(run)
         lastOfSlot.set(slot, run)

@@ -1,6 +1,7 @@
 // The staging topic, as one ledger uses it. Pure. The format of its values is in docs/internals/format.md.
 //
-// Invariants: `#needed` is in offset order; nothing at or after its first item is trimmed.
+// Invariants: `#needed` is in offset order; nothing at or after its first copy is trimmed; an item's `copy` is in `#needed` until the item
+// is released, and is replaced only by a durable one.
 
 import {
   align8,
@@ -16,7 +17,13 @@ import {
   WalrusError,
   writeRecordHeader,
 } from '@walrus-log/core'
-import type { EncodedRecords, KafkaOffsets, StagingLog, TransactionPort } from '../shared/transactions.js'
+import {
+  type EncodedRecords,
+  type KafkaOffsets,
+  type StagingLog,
+  type TransactionPort,
+  targetText,
+} from '../shared/transactions.js'
 import { visitValues } from '../shared/visit-values.js'
 
 const VERSION = 1
@@ -60,16 +67,25 @@ export interface Header {
 export interface Item {
   readonly header: Header
   readonly bytes: number
-  /** A lower bound until the value is durable. */
-  offset: number
+  copy: Copy
+  /** Whether its transaction's commit is durable. */
+  isCommitted: boolean
   /** How many of its parts are not applied yet. */
   partsLeft: number
   /** Undefined unless it is cached. */
   value: Uint8Array | undefined
 }
 
+/** Where the log has an item's value. */
+interface Copy {
+  /** A lower bound until the value is durable. */
+  offset: number
+  /** The total size of the values that the ledger has read or written before it. */
+  readonly position: number
+}
+
 interface Unwritten {
-  item: Item
+  copy: Copy
   batch: EncodedRecords
   resolve(): void
 }
@@ -78,18 +94,23 @@ export class Staging {
   readonly #log: StagingLog
   readonly #port: TransactionPort
   readonly #onFailed: (error: Error) => void
-  /** The items that are neither applied nor aborted. */
-  readonly #needed = new Set<Item>()
+  /** The copies of the items that are neither applied nor aborted. */
+  readonly #needed = new Map<Copy, Item>()
   readonly #unwritten: Unwritten[] = []
   /** The value that was read back last, since its parts are usually loaded together. */
   #lastRead: { item: Item; value: Promise<Uint8Array> } | undefined
   #idle: Timer | undefined
   #isWriting = false
+  #isCopying = false
+  #isClosed = false
   #sequence: number
   #next: number
   #trimmedTo: number
   #cachedBytes = 0
   #untrimmedBytes = 0
+  #neededBytes = 0
+  #neededBatches = 0
+  #positionNext = 0
 
   /** After `onFailed`, nothing more is written. */
   constructor(log: StagingLog, port: TransactionPort, onFailed: (error: Error) => void) {
@@ -101,36 +122,73 @@ export class Staging {
     this.#trimmedTo = log.first
   }
 
-  get neededCount(): number {
-    return this.#needed.size
+  /** How many batches the needed items have. An item without records counts as one. */
+  get neededBatches(): number {
+    return this.#neededBatches
+  }
+
+  /** The batches of each needed item, with its sender's name. */
+  *batchesByName(): Generator<[name: string, batches: number]> {
+    for (const { header } of this.#needed.values()) yield [header.name, batchCountOf(header)]
   }
 
   /** Reads the log, and returns the items for which `isNeeded` holds. */
   async recover(isNeeded: (header: Header) => boolean): Promise<Item[]> {
+    const found = new Map<string, Item>()
     for (let from = this.#log.first; from < this.#next; ) {
       const batches = await this.#log.read(from, READ_CHUNK_BYTES)
       from = visitValues(STAGING_TOPIC, batches, from, this.#next, (value, offset) => {
         const header = headerOf(value, offset)
-        this.#untrimmedBytes += value.length
-        if (isNeeded(header)) this.#needed.add(itemOf(header, value, offset))
+        const copy = this.#newCopy(offset, value.length)
+        if (!isNeeded(header)) return
+        // A value that was copied forward is there twice until the next trim.
+        const [first] = header.parts
+        const key = first === undefined ? String(offset) : `${header.token}/${targetText(first)}/${first.before}`
+        const earlier = found.get(key)
+        if (earlier !== undefined) this.#forget(earlier)
+        found.set(key, this.#newItem(header, value.length, copy))
       })
     }
-    return [...this.#needed]
+    return [...found.values()]
+  }
+
+  #newCopy(offset: number, bytes: number): Copy {
+    const copy = { offset, position: this.#positionNext }
+    this.#positionNext += bytes
+    this.#untrimmedBytes += bytes
+    return copy
+  }
+
+  #newItem(header: Header, bytes: number, copy: Copy): Item {
+    const item = { header, bytes, copy, isCommitted: false, partsLeft: header.parts.length, value: undefined }
+    this.#needed.set(copy, item)
+    this.#neededBytes += bytes
+    this.#neededBatches += batchCountOf(header)
+    return item
+  }
+
+  #forget(item: Item): void {
+    if (!this.#needed.delete(item.copy)) return
+    this.#neededBytes -= item.bytes
+    this.#neededBatches -= batchCountOf(item.header)
+    if (item.value !== undefined) this.#cachedBytes -= item.bytes
   }
 
   /** `durable` never rejects. Throws `INVALID_ARGUMENT` for malformed records, which their partition would refuse after the commit. */
   add(header: Header, bodies: readonly Uint8Array[]): { item: Item; durable: Promise<void> } {
     const { batch, value } = encode(header, bodies)
-    const item = itemOf(header, value, this.#next)
+    const item = this.#newItem(header, value.length, this.#newCopy(this.#next, value.length))
     if (this.#cachedBytes < this.#sooner(CACHE_BYTES)) {
       item.value = value
       this.#cachedBytes += item.bytes
     }
-    this.#untrimmedBytes += item.bytes
-    this.#needed.add(item)
-    const durable = new Promise<void>((resolve) => this.#unwritten.push({ item, batch, resolve }))
+    return { item, durable: this.#append(item.copy, batch) }
+  }
+
+  #append(copy: Copy, batch: EncodedRecords): Promise<void> {
+    const durable = new Promise<void>((resolve) => this.#unwritten.push({ copy, batch, resolve }))
     if (!this.#isWriting) this.#write().catch(this.#onFailed)
-    return { item, durable }
+    return durable
   }
 
   /** Writes one round at a time, so that the values stay in order and share their syncs. */
@@ -139,24 +197,30 @@ export class Staging {
     while (this.#unwritten.length > 0) {
       let count = 0
       for (let bytes = 0; count < this.#unwritten.length && bytes < ROUND_BYTES; count++)
-        bytes += this.#unwritten[count].item.bytes
+        bytes += this.#unwritten[count].batch.records.length
       const round = this.#unwritten.splice(0, count)
       const batches = round.map(({ batch }) => batch)
       const offsets = await this.#log.append(batches, this.#sequence)
       this.#sequence += count
-      for (const [index, { item, resolve }] of round.entries()) {
-        item.offset = offsets[index]
-        this.#next = item.offset + 1
+      for (const [index, { copy, resolve }] of round.entries()) {
+        copy.offset = offsets[index]
+        this.#next = copy.offset + 1
         resolve()
       }
     }
     this.#isWriting = false
   }
 
-  async load(item: Item, part: Part): Promise<EncodedRecords> {
-    const value = item.value ?? (await this.#readBack(item))
-    const from = align8(PREFIX_BYTES + wordOf(value, 1)) + part.position
-    return { ...part, records: value.subarray(from, from + part.length) }
+  /** Returns a function that returns the records of a part of the item. */
+  async load(item: Item): Promise<(part: Part) => EncodedRecords> {
+    const cached = item.value
+    const value = cached ?? (await this.#readBack(item))
+    const bodyAt = align8(PREFIX_BYTES + wordOf(value, 1))
+    return (part) => {
+      const records = value.subarray(bodyAt + part.position, bodyAt + part.position + part.length)
+      // Copy what was read back, or one round's small parts could keep thousands of large values in memory.
+      return { ...part, records: cached === undefined ? new Uint8Array(records) : records }
+    }
   }
 
   #readBack(item: Item): Promise<Uint8Array> {
@@ -168,7 +232,7 @@ export class Staging {
     return this.#lastRead.value
   }
 
-  async #read({ header, offset, bytes }: Item): Promise<Uint8Array> {
+  async #read({ header, copy: { offset }, bytes }: Item): Promise<Uint8Array> {
     let found: Uint8Array | undefined
     visitValues(STAGING_TOPIC, await this.#log.read(offset, bytes), offset, offset + 1, (value) => {
       if (headerOf(value, offset).token === header.token) found = value
@@ -179,7 +243,7 @@ export class Staging {
 
   /** Call when the item is applied or aborted. */
   release(item: Item): void {
-    if (this.#needed.delete(item) && item.value !== undefined) this.#cachedBytes -= item.bytes
+    this.#forget(item)
     item.value = undefined
     if (this.#lastRead?.item === item) this.#lastRead = undefined
     if (this.#needed.size === 0) this.#trimWhenIdle()
@@ -197,6 +261,7 @@ export class Staging {
   }
 
   close(): void {
+    this.#isClosed = true
     this.#idle?.cancel()
   }
 
@@ -205,8 +270,68 @@ export class Staging {
   }
 
   trim(): void {
-    const before = this.#needed.values().next().value?.offset ?? this.#next
-    if (before <= this.#trimmedTo) return
+    const before = this.#needed.keys().next().value?.offset ?? this.#next
+    if (before > this.#trimmedTo) this.#trimBefore(before)
+    else if (!this.#isCopying && this.#isSparse) this.#copyForward().catch(this.#onFailed)
+  }
+
+  /** Whether the oldest value keeps so many obsolete ones that copying the needed values writes less than it frees. */
+  get #isSparse(): boolean {
+    const keptBytes = this.#positionNext - (this.#needed.keys().next().value?.position ?? this.#positionNext)
+    return keptBytes >= 2 * this.#neededBytes + this.#sooner(TRIM_BYTES)
+  }
+
+  /**
+   * Appends the oldest values again, and trims the originals. It stops at a value of an open transaction, which its timeout will end. The
+   * order of those values matters to recovery, while committed ones are ordered by their sequences.
+   */
+  async #copyForward(): Promise<void> {
+    this.#isCopying = true
+    const end = this.#positionNext
+    for (let items = this.#oldestCommitted(end); items.length > 0; items = this.#oldestCommitted(end)) {
+      const copied: Promise<void>[] = []
+      for (const item of items) {
+        if (!this.#needed.has(item.copy)) continue
+        // The item may be applied and trimmed during the read.
+        const value = item.value ?? (await this.#read(item).catch((error) => this.#unlessReleased(item, error)))
+        if (this.#isClosed) return
+        if (value !== undefined) copied.push(this.#copy(item, value))
+      }
+      await Promise.all(copied)
+      if (this.#isClosed) return
+      this.trim()
+      if (!this.#isSparse) break
+    }
+    this.#isCopying = false
+  }
+
+  /** About one round of the committed items at the log's start, before the position `end`. */
+  #oldestCommitted(end: number): Item[] {
+    const items: Item[] = []
+    let bytes = 0
+    for (const [{ position }, item] of this.#needed) {
+      if (!item.isCommitted || position >= end || bytes >= ROUND_BYTES) break
+      items.push(item)
+      bytes += item.bytes
+    }
+    return items
+  }
+
+  #unlessReleased(item: Item, error: unknown): undefined {
+    if (this.#needed.has(item.copy)) throw error
+  }
+
+  async #copy(item: Item, value: Uint8Array): Promise<void> {
+    const { region, valueAt, batch } = batchFor(value.length, item.header.dateMs)
+    region.put(valueAt, value)
+    const copy = this.#newCopy(this.#next, item.bytes)
+    this.#needed.set(copy, item)
+    await this.#append(copy, batch)
+    if (this.#needed.delete(item.copy)) item.copy = copy
+    else this.#needed.delete(copy)
+  }
+
+  #trimBefore(before: number): void {
     this.#untrimmedBytes = 0
     this.#log.trim(before).then(
       () => {
@@ -225,16 +350,22 @@ export class Staging {
   }
 }
 
-function itemOf(header: Header, { length: bytes }: Uint8Array, offset: number): Item {
-  return { header, bytes, offset, partsLeft: header.parts.length, value: undefined }
+const batchCountOf = ({ parts }: Header): number => Math.max(parts.length, 1)
+
+/** Allocates a batch whose only record has a value of this size. */
+function batchFor(valueBytes: number, dateMs: number): { region: Region; valueAt: number; batch: EncodedRecords } {
+  const region = Region.allocate(RECORD_HEADER_BYTES + valueBytes)
+  const valueAt = writeRecordHeader(region, 0, valueBytes, -1, -1, 0)
+  const batch = { records: region.u8, recordCount: 1, timestampFirst: dateMs, timestampMax: dateMs }
+  return { region, valueAt, batch }
 }
 
-/** Encodes the value in place, as the only record of a batch. */
+/** Encodes the value in place. */
 function encode(header: Header, bodies: readonly Uint8Array[]): { batch: EncodedRecords; value: Uint8Array } {
   const text = Buffer.from(JSON.stringify(header))
   const bodyAt = RECORD_HEADER_BYTES + align8(PREFIX_BYTES + text.length)
-  const region = Region.allocate(bodies.reduce((end, { length }) => end + length, bodyAt))
-  const valueAt = writeRecordHeader(region, 0, region.byteLength - RECORD_HEADER_BYTES, -1, -1, 0)
+  const valueBytes = bodies.reduce((end, { length }) => end + length, bodyAt) - RECORD_HEADER_BYTES
+  const { region, valueAt, batch } = batchFor(valueBytes, header.dateMs)
   region.u32.set([VERSION, text.length], valueAt / 4)
   region.put(valueAt + PREFIX_BYTES, text)
   const record = emptyRecordParts()
@@ -247,8 +378,6 @@ function encode(header: Header, bodies: readonly Uint8Array[]): { batch: Encoded
     if (count === 0 || count !== recordCount || record.next !== end)
       throw new WalrusError('INVALID_ARGUMENT', `the records for topic ${topic} are malformed; use a walrus client`)
   }
-  const { dateMs } = header
-  const batch = { records: region.u8, recordCount: 1, timestampFirst: dateMs, timestampMax: dateMs }
   return { batch, value: region.u8.subarray(valueAt) }
 }
 

@@ -1,18 +1,20 @@
 // The caller's half of `walrus.transaction`, in any thread.
 
-import { invalidOption, isPromise, systemErrorCode, unlessAborted } from '@walrus-log/core'
+import { invalidOption, isPromise, systemErrorCode, unlessAborted, whenAborted } from '@walrus-log/core'
 import { isTracing } from '../../runtime/tracing/active-context.js'
 import type { LogClient } from '../client/log-client.js'
 import { closedError } from '../shared/errors.js'
 import { signalOf } from '../shared/giving-up.js'
 import { randomId } from '../shared/machine.js'
 import type { CallOptions } from '../shared/options.js'
-import { inDoubtError } from '../shared/transactions.js'
+import { inDoubtError, type TargetedRecords } from '../shared/transactions.js'
 import { OpenTransaction, PendingRecords } from './pending-records.js'
 import type { Transaction } from './transaction-options.js'
 
-/** The maximum number of commits that one thread has in flight. Further ones wait their turn. */
+/** How many commits to the same set of topics one thread has in flight. Further ones wait their turn. */
 const COMMITS_MAX = 256
+/** With this many commits in flight in all, a set of topics may have only one. */
+const ALL_COMMITS_MAX = 1024
 
 /** See `TransactionRequest`. */
 export interface Sender {
@@ -20,17 +22,33 @@ export interface Sender {
   number: number
 }
 
-export function newSender({ machine }: LogClient): Sender {
-  return { name: `${randomId(machine).toString(36)}-${randomId(machine).toString(36)}`, number: 0 }
+/** The coordinator stores an entry for each name, so a thread's transactions and stages reuse names. */
+const idleSenders = new WeakMap<LogClient, Sender[]>()
+
+export function takeSender(client: LogClient): Sender {
+  const id = (): string => randomId(client.machine).toString(36)
+  return idleSenders.get(client)?.pop() ?? { name: `${id()}-${id()}`, number: 0 }
+}
+
+/** Call only if the sender's committed records are applied, because its next transaction would have to wait for them. */
+export function releaseSender(client: LogClient, sender: Sender): void {
+  if (idleSenders.get(client)?.push(sender) === undefined) idleSenders.set(client, [sender])
+}
+
+/** The commits to one set of topics. Each set has its own queue, so that an unavailable topic delays no other. */
+class Queue {
+  inFlight = 0
+  readonly waiting = new Set<() => void>()
+  /** Yields the oldest waiter. A new iterator would have to skip all deleted ones. */
+  readonly oldest = this.waiting.values()
 }
 
 export class TransactionClient {
   readonly #client: LogClient
-  /** The coordinator stores an entry for each name, so names are reused. */
-  readonly #idle: Sender[] = []
-  readonly #waiting: ((sender: Sender) => void)[] = []
+  /** Only the queues with commits in flight. */
+  readonly #queues = new Map<string, Queue>()
   readonly #commits = new Set<Promise<void>>()
-  #senders = 0
+  #inFlight = 0
   #isClosed = false
 
   constructor(client: LogClient) {
@@ -43,7 +61,7 @@ export class TransactionClient {
     const signal = signalOf(options)
     // Detects an SDK, so that the records carry the caller's trace.
     isTracing()
-    const records = new PendingRecords()
+    const records = new PendingRecords(this.#client)
     const transaction = new OpenTransaction(this.#client, records)
     let result: Result
     try {
@@ -56,35 +74,69 @@ export class TransactionClient {
     if (this.#isClosed) throw closedError()
     this.#client.requireOpen()
     if (records.bytes > 0) {
-      const commit = this.#commit(records).finally(() => this.#commits.delete(commit))
+      const commit = this.#commit(records, signal).finally(() => this.#commits.delete(commit))
       this.#commits.add(commit)
       await unlessAborted(signal, commit)
     }
     return result as Awaited<Result>
   }
 
-  async #commit(records: PendingRecords): Promise<void> {
+  async #commit(records: PendingRecords, signal: AbortSignal | undefined): Promise<void> {
     const batches = records.batches(Date.now())
-    let sender = this.#idle.pop()
-    if (sender === undefined && this.#senders < COMMITS_MAX) {
-      this.#senders++
-      sender = newSender(this.#client)
+    const topics = [...new Set(batches.map(({ topic }) => topic))].sort().join()
+    const queue = this.#queues.get(topics) ?? new Queue()
+    this.#queues.set(topics, queue)
+    if (queue.waiting.size === 0 && this.#hasRoom(queue)) this.#count(queue, 1)
+    else await this.#turn(queue, signal)
+    try {
+      signal?.throwIfAborted()
+      await this.#send(batches)
+    } finally {
+      this.#count(queue, -1)
+      while (queue.waiting.size > 0 && this.#hasRoom(queue)) queue.oldest.next().value!()
+      if (queue.inFlight === 0) this.#queues.delete(topics)
     }
-    sender ??= await new Promise<Sender>((resolve) => this.#waiting.push(resolve))
+  }
+
+  #hasRoom({ inFlight }: Queue): boolean {
+    return inFlight === 0 || (inFlight < COMMITS_MAX && this.#inFlight < ALL_COMMITS_MAX)
+  }
+
+  #count(queue: Queue, change: 1 | -1): void {
+    queue.inFlight += change
+    this.#inFlight += change
+  }
+
+  /** Resolves once the commit counts as in flight. An abort before that drops it. */
+  #turn(queue: Queue, signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const start = (): void => {
+        queue.waiting.delete(start)
+        unsubscribe?.()
+        this.#count(queue, 1)
+        resolve()
+      }
+      const drop = (): void => {
+        queue.waiting.delete(start)
+        reject(signal!.reason)
+      }
+      queue.waiting.add(start)
+      const unsubscribe = signal && whenAborted(signal, drop)
+    })
+  }
+
+  async #send(batches: TargetedRecords[]): Promise<void> {
+    const sender = takeSender(this.#client)
     try {
       const request = { name: sender.name, number: sender.number++, dateMs: Date.now(), batches }
       await this.#client.control.transact!({ ...request, source: null, cursors: [], awaitsRecords: true })
     } catch (error) {
       const code = systemErrorCode(error)
-      // The name's next transaction would have to wait for this one's partitions.
-      if (code === 'UNKNOWN_OUTCOME') sender = newSender(this.#client)
+      if (code !== 'UNKNOWN_OUTCOME') releaseSender(this.#client, sender)
       // Another thread has closed the log, perhaps while only the answer was outstanding.
       throw code === 'CLOSED' ? inDoubtError(error as Error) : error
-    } finally {
-      const next = this.#waiting.shift()
-      if (next === undefined) this.#idle.push(sender)
-      else next(sender)
     }
+    releaseSender(this.#client, sender)
   }
 
   /** Resolves when the commits that have begun have ended. Their callers get the errors. */

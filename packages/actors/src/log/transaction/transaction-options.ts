@@ -11,7 +11,7 @@ export interface TransactionRecordOptions extends Pick<RecordOptions, 'key' | 'h
 export interface Transaction {
   /**
    * Encodes a record, which is appended if the transaction commits. Throws `INVALID_ARGUMENT`, `RECORD_TOO_LARGE` if the transaction would
-   * exceed 8 MiB, and `CLOSED` once the function that received the transaction has ended. In `transform`, also throws once the call's signal
+   * exceed its limits, and `CLOSED` once the function that received the transaction has ended. In `transform`, also throws once the call's signal
    * has aborted.
    */
   append<Value>(

@@ -9,12 +9,11 @@ import {
   encodeCursor,
   type OpenRecords,
   type RetryScheduler,
-  TRANSACTION_BYTES_MAX,
   TRANSACTION_REPEAT_MS_MAX,
 } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import { PendingRecords } from './pending-records.js'
-import { newSender, type Sender } from './transaction-client.js'
+import { releaseSender, type Sender, takeSender } from './transaction-client.js'
 
 /** One grant of an input partition. */
 type Source = OpenRecords<unknown>
@@ -42,12 +41,13 @@ export interface TransformOutputOptions {
 
 export class TransformOutput {
   readonly #options: TransformOutputOptions
-  readonly #sender: Sender
+  /** Undefined until a commit is sent, and again once all records are applied. */
+  #sender: Sender | undefined
   /** Empty lists, for the next calls. */
   readonly #spare: PendingRecords[] = []
   /** The list of the last finished commit, whose buffer has grown to the right size. */
   #spareOpen: PendingRecords | undefined
-  #open = new PendingRecords()
+  #open: PendingRecords
   readonly #openSources = new Set<Source>()
   #openInputs = 0
   #commits: Commit[] = []
@@ -58,12 +58,12 @@ export class TransformOutput {
 
   constructor(options: TransformOutputOptions) {
     this.#options = options
-    this.#sender = newSender(options.client)
+    this.#open = new PendingRecords(options.client)
   }
 
   /** An empty list, to be passed to `maybeAdd`. */
   newRecords(): PendingRecords {
-    return this.#spare.pop() ?? new PendingRecords()
+    return this.#spare.pop() ?? new PendingRecords(this.#options.client)
   }
 
   /** Adds one input's records to the next commit. Returns false if a commit has to begin first. */
@@ -77,9 +77,9 @@ export class TransformOutput {
     return true
   }
 
-  #hasRoom({ bytes }: PendingRecords): boolean {
+  #hasRoom(records: PendingRecords): boolean {
     if (this.#commits.length >= COMMITS_MAX || this.#openInputs >= this.#options.max) return false
-    return this.#open.bytes + bytes <= TRANSACTION_BYTES_MAX
+    return this.#open.canTake(records)
   }
 
   /** Drops what belongs only to lost partitions, because no further commit would be started for it. Returns false during a commit. */
@@ -87,14 +87,14 @@ export class TransformOutput {
     if (this.#isSending) return false
     const isLost = (sources: Iterable<Source>): boolean => [...sources].every(({ isGone }) => isGone)
     if (isLost(this.#openSources)) this.#takeOpen()
-    if (this.#commits.length > 0 && isLost(this.#commits[0].cursors.keys())) this.#sender.number++
+    if (this.#commits.length > 0 && isLost(this.#commits[0].cursors.keys())) this.#sender!.number++
     this.#commits = this.#commits.filter(({ cursors }) => !isLost(cursors.keys()))
     return true
   }
 
   #takeOpen(): PendingRecords {
     const records = this.#open
-    this.#open = this.#spareOpen ?? new PendingRecords()
+    this.#open = this.#spareOpen ?? new PendingRecords(this.#options.client)
     this.#spareOpen = undefined
     this.#openSources.clear()
     this.#openInputs = 0
@@ -109,6 +109,7 @@ export class TransformOutput {
     // During an outage, merge a commit without inputs into the one that waits. Its cursors are at least as recent.
     if (last !== undefined && last.dateMs === undefined && this.#openInputs === 0) last.cursors = cursors
     else this.#commits.push({ records: this.#takeOpen(), cursors })
+    this.#sender ??= takeSender(this.#options.client)
     this.#isSending = true
     try {
       while (this.#commits.length > 0) {
@@ -137,7 +138,7 @@ export class TransformOutput {
       for (const of of cursors.keys()) if (of.isGone || this.#refused.has(of)) cursors.delete(of)
       if (cursors.size === 0) return
       const batches = records.batches(commit.dateMs, cursors)
-      const request = { ...this.#sender, dateMs: commit.dateMs, batches, source, cursors: [...cursors.values()] }
+      const request = { ...this.#sender!, dateMs: commit.dateMs, batches, source, cursors: [...cursors.values()] }
       const lost = await client.control.transact!({ ...request, awaitsRecords: false })
       if (lost.length === 0) {
         this.#lastNumber = batches.length > 0 ? request.number : undefined
@@ -152,16 +153,19 @@ export class TransformOutput {
     if (!source.isGone) this.#options.onRefused(source)
   }
 
-  /** Resolves when all committed records can be read. */
+  /** Resolves when all committed records can be read. Call it at the end of a run, so that the next run can use its sender. */
   async applied(): Promise<void> {
-    if (this.#lastNumber === undefined) return
-    const repeat = { name: this.#sender.name, number: this.#lastNumber, dateMs: Date.now() }
-    await this.#options.client.control.transact!({
-      ...repeat,
-      batches: [],
-      source: null,
-      cursors: [],
-      awaitsRecords: true,
-    })
+    const { client } = this.#options
+    const sender = this.#sender
+    if (sender === undefined) return
+    const { name, number } = sender
+    if (this.#lastNumber !== undefined) {
+      const repeat = { name, number: this.#lastNumber, dateMs: Date.now() }
+      await client.control.transact!({ ...repeat, batches: [], source: null, cursors: [], awaitsRecords: true })
+    }
+    if (this.#sender !== sender || sender.number !== number || this.#commits.length > 0) return
+    this.#sender = undefined
+    this.#lastNumber = undefined
+    releaseSender(client, sender)
   }
 }

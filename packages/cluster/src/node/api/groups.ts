@@ -36,6 +36,7 @@ import { requireTransactionRights } from '../../net/access/commits.js'
 import type { Taken, TakeRequest } from '../../net/calls/node-calls.js'
 import { type Caller, NODE_CALLER } from '../../security/access.js'
 import { GET_GROUP } from '../../security/rights.js'
+import { useFeature } from '../features.js'
 import type { Needs, Part, Phase } from '../part.js'
 import { knownOwner } from '../topic-owners.js'
 import { CURSORS_PARTITION, FORMER_CURSORS_TOPIC, topicDeleted } from '../topics.js'
@@ -125,6 +126,11 @@ export class GroupApi implements Part {
     )
   }
 
+  /** See `TransactionCoordinator.stalledMs`. Empty unless this node is the coordinator. */
+  async stalledMs(): Promise<Map<string, number>> {
+    return (await this.#term)?.transactions.stalledMs() ?? new Map()
+  }
+
   /** Returns the same object for the lifetime of a coordinator. Rejects if this node is not the coordinator. */
   async kafkaGroups(): Promise<KafkaTerm> {
     // Without a majority this call rejects, and the Kafka listener then forgets its members. Close the coordinator to free their
@@ -142,12 +148,12 @@ export class GroupApi implements Part {
 
   /** Rejects unless all nodes can run transactions. */
   requireTransactions(): Promise<void> {
-    return this.#options.transactionPort.requireUpgraded()
+    return this.#options.transactionPort.enable()
   }
 
   async #transact(request: TransactionRequest, caller: Caller): Promise<TransactionReply> {
     requireTransactionRights(caller, request)
-    await this.#options.transactionPort.requireUpgraded()
+    await this.#options.transactionPort.enable()
     return this.#with(({ transactions, cursors }) =>
       transactions.commit(request).catch(async (error) => {
         // A deposed coordinator must not refuse the request, because its successor may have committed it.
@@ -205,6 +211,8 @@ export class GroupApi implements Part {
     const { catalog, topics, majority } = this.#options
     await topics.refresh(majority.signal)
     const partitions = checkGroupChange(catalog, change, knownOwner(catalog, change.topic))
+    if (change.cursors.some(({ offset }) => offset === null)) await useFeature(this.#options, 'deleted-groups')
+    if (change.pause !== undefined) await useFeature(this.#options, 'paused-groups')
     return this.#with(({ cursors, coordinator }) => {
       if (change.cursors.every(({ partition }) => !cursors.table.has({ ...change, partition })))
         checkGroupName(change.group)

@@ -11,12 +11,12 @@ import {
   type PartitionKey,
   producerIdOf,
   STAGING_TOPIC,
-  STAGING_TOPIC_REQUEST,
   systemErrorCode,
   type TopicConfig,
   WalrusError,
 } from '@walrus-log/core'
 import { partitionKey } from '../../metadata/catalog.js'
+import { useFeature } from '../features.js'
 import type { Needs } from '../part.js'
 import { knownOwner } from '../topic-owners.js'
 import { CURSORS_PARTITION, isOwnTopic, topicDeleted } from '../topics.js'
@@ -24,7 +24,7 @@ import { refusal } from './appends.js'
 import type { ProduceApi } from './produce.js'
 import type { ReadApi } from './reads.js'
 
-export interface NodeTransactionPortOptions extends Needs<'majority' | 'catalog' | 'topics' | 'links'> {
+export interface NodeTransactionPortOptions extends Needs<'majority' | 'catalog' | 'topics' | 'links' | 'pools'> {
   produce: ProduceApi
   reads: ReadApi
   onFailed: (partition: string, message: string) => void
@@ -47,12 +47,14 @@ export function retryUnlessRefused(cause: Error): never {
 export class NodeTransactionPort implements TransactionPort {
   readonly hasRemoteClients = true
   readonly clock
+  readonly pools
   readonly sooner
   readonly #options: NodeTransactionPortOptions
 
   constructor(options: NodeTransactionPortOptions) {
     this.#options = options
     this.clock = options.machine
+    this.pools = options.pools
     this.sooner = options.machine.sooner?.bind(options.machine)
   }
 
@@ -65,9 +67,9 @@ export class NodeTransactionPort implements TransactionPort {
     return this.#options.topics.refresh(this.#options.majority.signal)
   }
 
-  /** Rejects unless all nodes are upgraded. If an older node became the coordinator, it would never apply the committed transactions. */
-  requireUpgraded(): Promise<void> {
-    return this.#options.topics.requireUpgraded('canTransact', 'transactions', this.#options.majority.signal)
+  /** Records that the cluster uses transactions, and creates their topic. An older node, as coordinator, would never apply committed ones. */
+  enable(): Promise<void> {
+    return useFeature(this.#options, 'transactions')
   }
 
   async configOf({ topic, createdMs, partition }: PartitionKey): Promise<TopicConfig | undefined> {
@@ -106,10 +108,7 @@ export class NodeTransactionPort implements TransactionPort {
 
   async openStaging(): Promise<StagingLog> {
     const { catalog, topics, reads, majority } = this.#options
-    if (!catalog.topics.has(STAGING_TOPIC)) {
-      await this.requireUpgraded()
-      await topics.open(STAGING_TOPIC, STAGING_TOPIC_REQUEST, majority.signal)
-    }
+    await this.enable()
     const writer = await this.#openWriter(PARTITION, 0)
     const { first, next } = await reads.endsOf(PARTITION)
     const lossIdNow = (): number => catalog.historyOf(PARTITION).findLast(isDivergence)?.id ?? 0

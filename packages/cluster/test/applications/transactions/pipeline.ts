@@ -23,6 +23,8 @@ export const FINISH_MS = 120_000
 /** The errors that guarantee that a transaction has not committed. */
 const REFUSALS = ['NO_QUORUM', 'NOT_CONNECTED', 'CLOSED', 'UNKNOWN_TOPIC']
 const KEYS = ['a', 'b', 'c']
+/** Each jump between these begins a batch. */
+const TIMESTAMPS = [{}, {}, {}, { timestamp: 0 }, { timestamp: Date.UTC(2200, 0) }]
 
 /** A record of a client's transaction, or of a call of the stage. */
 export interface Value {
@@ -213,7 +215,7 @@ export class Pipeline implements Applications {
         for (const [index, topic] of topics.entries()) {
           const fails = random() < this.options.failingShare
           const fate = fails ? oneOf(random, ['throws', 'hangs', 'poison'] as const) : undefined
-          tx.append(topic, { id, index, fate }, { key: oneOf(random, KEYS) })
+          tx.append(topic, { id, index, fate }, { key: oneOf(random, KEYS), ...oneOf(random, TIMESTAMPS) })
         }
       })
       .catch((error: Error) => error)

@@ -1,10 +1,11 @@
-import { CURSOR_TOPIC, STAGING_TOPIC, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { CURSOR_TOPIC, STAGING_TOPIC, systemErrorCode, TRANSACTION_BATCHES_MAX, WalrusError } from '@walrus-log/core'
 import { afterEach, expect, test, vi } from 'vitest'
 import { NodeTransactionPort } from '#cluster/node/api/transactions.js'
 import { start } from '../../world/events.js'
 import { World, type WorldNode } from '../../world/world.js'
 import { adoptBackup, Backups } from '../backups.js'
 import { withProcesses } from '../simulated-process.js'
+import { requireImported, requireOutageContained, strandRecord } from './limit-rules.js'
 import { Pipeline, type TopicName } from './pipeline.js'
 import {
   readBooks,
@@ -32,7 +33,8 @@ async function begin(nodes: number, timeoutMs = 8000) {
     const refuse = () => Promise.reject(new WalrusError('ASK_TIMEOUT', `${target.topic} is unavailable`))
     return { sequenceFirst, append: (...args) => (blocked.has(target.topic) ? refuse() : append(...args)) }
   })
-  const world = new World(1)
+  const said: string[] = []
+  const world = new World(1, (line) => said.push(line))
   world.ways.leaseEntriesMax = 1000
   await world.grow(nodes)
   await world.pass(2000)
@@ -50,7 +52,7 @@ async function begin(nodes: number, timeoutMs = 8000) {
     pipeline.inspect('a transaction', (walrus, process) => pipeline.send(process, walrus, names))
   await send('inputs', 'audit')
   await requireRules(pipeline, true)
-  return { world, pipeline, stage, blocked, send }
+  return { world, pipeline, stage, blocked, send, said }
 }
 
 /** Removes the nodes' replicas of the topic, and starts all nodes. */
@@ -129,6 +131,38 @@ test('a target without a leader delays only the transactions that write to it, a
     await requireIndependent(pipeline)
     await rescue(world, 'counts')
     await requireRules(pipeline, true)
+  }))
+
+test('a transaction with more batches than a message can list commits, and one over the limit is refused at once', () =>
+  withProcesses(async () => {
+    const { pipeline } = await begin(1)
+    for (const batches of [TRANSACTION_BATCHES_MAX + 1, 25_000]) await requireImported(pipeline, batches)
+  }))
+
+test('the commits to an unavailable topic hold up no others, and keep no others staged', () =>
+  withProcesses(async () => {
+    const { pipeline } = await begin(3)
+    await requireOutageContained(pipeline)
+  }))
+
+test('the log and a metric name the topic for which committed records wait', () =>
+  withProcesses(async () => {
+    const { world, pipeline, said } = await begin(3)
+    const process = pipeline.connect()
+    const { lonely, node } = await strandRecord(pipeline, process)
+    process.kill()
+    const coordinator = pipeline.leaderOf(CURSOR_TOPIC)!
+    const stalled = async () => {
+      // `measure` also queries the real file system, which takes no simulated time.
+      const [metrics] = await Promise.all([coordinator.node!.measure(), world.pass(100)])
+      return metrics.find(({ name }) => name === 'walrus_transactions_stalled_seconds')?.values
+    }
+    await world.pass(45_000)
+    const lines = said.filter((line) => line.includes('committed records'))
+    expect(lines).toEqual([expect.stringMatching(`to ${lonely.name}/0 .* waited in ${STAGING_TOPIC} for 30 s`)])
+    expect(await stalled()).toEqual([{ labels: { topic: lonely.name }, value: expect.closeTo(46, -1) }])
+    start(world, node)
+    await world.until('the record is appended', async () => (await stalled()) === undefined)
   }))
 
 // Of five inputs, the rescue loses the end of one topic from the time of the second and third.

@@ -1,5 +1,5 @@
 import type { Walrus } from '@walrus-log/actors'
-import { CURSOR_TOPIC, STAGING_TOPIC, systemErrorCode } from '@walrus-log/core'
+import { CURSOR_TOPIC, STAGING_TOPIC, systemErrorCode, TRANSACTION_BATCHES_MAX } from '@walrus-log/core'
 import { below, type Random } from '../../../../core/test/support/random.js'
 import { isOutage } from '../../bank/bank.js'
 import { chosen, OUTAGES, oneOf } from '../../world/events.js'
@@ -7,6 +7,7 @@ import { World } from '../../world/world.js'
 import { adoptBackup, Backups } from '../backups.js'
 import { type BankEvent, chooseEvents, Faults } from '../bank-events.js'
 import { type SimulatedProcess, withProcesses } from '../simulated-process.js'
+import { requireImported, requireOutageContained } from './limit-rules.js'
 import { FINISH_MS, OUTPUTS, Pipeline, type PipelineOptions, TARGETS } from './pipeline.js'
 import {
   type Books,
@@ -24,6 +25,11 @@ const TOPICS = [CURSOR_TOPIC, CURSOR_TOPIC, CURSOR_TOPIC, STAGING_TOPIC, 'inputs
 const LONG_SHARE = 1 / 25
 /** The share of stories that wait for the staging topic's periodic trim. */
 const TRIMMED_SHARE = 1 / 8
+const IMPORT_SHARE = 1 / 6
+/** An import that is just allowed takes seconds. */
+const LARGEST_IMPORT_SHARE = 1 / 20
+const IMPORT_BATCHES = [100, 25_000, TRANSACTION_BATCHES_MAX + 1]
+const OUTAGE_SHARE = 1 / 6
 /** The date at which a story begins. It leaves room for the clock to jump back. */
 const START_DATE_MS = Date.UTC(2030, 0)
 const JUMPS_MS = [1000, 40 * 60_000, 3 * 3_600_000, 8 * 86_400_000]
@@ -71,6 +77,7 @@ export class TransactionStory {
   run(): Promise<void> {
     return withProcesses(async () => {
       await this.#begin()
+      await this.#strain()
       await this.#disturb()
       const { createdMs } = await this.#finish()
       const { disk, acknowledged } = this.#backups
@@ -103,6 +110,20 @@ export class TransactionStory {
     for (let seat = oneOf(random, [0, 1, 1]); seat >= 0; seat--) pipeline.start(seat)
     if (random() < 0.1) return world.pass(random() * 1000)
     await world.until('the stage runs', () => pipeline.assignments.size > 0, FINISH_MS)
+  }
+
+  /** Takes some stories to a limit, while the pipeline runs. */
+  async #strain(): Promise<void> {
+    const { random, nodes } = this.world
+    if (random() < IMPORT_SHARE) {
+      const batches = random() < LARGEST_IMPORT_SHARE ? TRANSACTION_BATCHES_MAX : oneOf(random, IMPORT_BATCHES)
+      await requireImported(this.#pipeline, batches)
+      this.#count('(imports)')
+    }
+    if (nodes.length > 1 && random() < OUTAGE_SHARE) {
+      await requireOutageContained(this.#pipeline)
+      this.#count('(outages of one topic)')
+    }
   }
 
   /** The events that only this story has. */

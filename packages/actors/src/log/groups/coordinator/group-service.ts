@@ -194,8 +194,9 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   /** Reaches the coordinator before a later `save` does, because both wait for the same promise. */
   async #transact(method: keyof KafkaTransactionCalls, args: unknown[]): Promise<unknown> {
     // Most consumers ask for stable offsets, which must not start a coordinator.
-    if (method === 'unstable' && !this.#hasTransactions) return []
-    if (method !== 'unstable' && this.#client.memory.isFenced) throw storeFencedError()
+    const isRead = method === 'unstable' || method === 'describe'
+    if (isRead && !this.#hasTransactions) return []
+    if (!isRead && this.#client.memory.isFenced) throw storeFencedError()
     return this.transactions().then(({ kafka }) => (kafka[method] as (...args: unknown[]) => unknown)(...args))
   }
 
