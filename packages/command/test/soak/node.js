@@ -1,0 +1,6 @@
+// Runs the `walrus` command in a process that its parent can measure.
+
+import { answerParent, probe } from './probe.js'
+
+answerParent({ probe })
+await import('#command/main.js')

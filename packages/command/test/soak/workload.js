@@ -1,0 +1,283 @@
+// An application that uses every feature, written against the public API. Each operation is something that a request handler might do.
+//
+//   append, producer, transaction, schedule, and the connections ──▶ events ──▶ a reader, which counts each record
+//   each ──▶ jobs ── each ──▶ counted by the handler, or from jobs.dead
+//   transform ──▶ orders ── transform ──▶ events
+//
+// Every record has a source and a number, so the check that none is lost or duplicated needs constant memory.
+
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { request } from 'node:http'
+import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { defineActor } from '@walrus-log/actors'
+import { Cluster } from '@walrus-log/cluster'
+import { listenConsole } from '@walrus-log/console'
+import counter from './counter.actor.js'
+
+/** @typedef {import('@walrus-log/actors').Walrus} Walrus */
+/** @typedef {{ source: string, number: number, padding?: string }} Numbered */
+/** @typedef {import('@walrus-log/actors').Topic<Numbered>} Topic */
+/**
+ * @typedef {object} WorkloadOptions
+ * @property {string[]} addresses of the nodes' client ports; empty on one host
+ * @property {() => Promise<string>} kafkaAddress
+ * @property {number} paddingBytes of the records that fill the internal topics
+ * @property {(error: unknown) => void} onFault
+ */
+
+/** Records stay long enough for a reader that a heap snapshot has stopped. */
+const SHORT = /** @type {const} */ ({ codec: 'json', partitions: 2, segmentMs: 20_000, retention: { ms: 120_000 } })
+/** The number of entities that are never deleted, and of the keys of the compacted topic. */
+const KEYS = 32
+const TIMEOUT_MS = 120_000
+const ECHO = new URL('./echo.actor.js', import.meta.url)
+const COUNTER = new URL('./counter.actor.js', import.meta.url)
+
+/** Checks that each number of one source arrives exactly once. */
+class Tally {
+  sent = 0
+  /** All numbers below this one have arrived. */
+  next = 0
+  /** @type {Set<number>} */
+  #early = new Set()
+
+  /** @param {Numbered} record */
+  see({ source, number }) {
+    assert.ok(number >= this.next && !this.#early.has(number), `record ${number} of ${source} is duplicated`)
+    this.#early.add(number)
+    while (this.#early.delete(this.next)) this.next++
+  }
+}
+
+/** @param {Walrus} walrus @param {WorkloadOptions} options */
+export async function openWorkload(walrus, { addresses, kafkaAddress, paddingBytes, onFault }) {
+  const padding = '.'.repeat(paddingBytes)
+  const [events, jobs, dead, orders, profiles, fixed] = /** @type {Topic[]} */ (
+    await Promise.all([
+      ...['events', 'jobs', 'jobs.dead', 'orders'].map((name) => walrus.topic(name, SHORT)),
+      walrus.topic('profiles', { codec: 'json', cleanup: 'compact', segmentEntries: 128, deleteGraceMs: 1000 }),
+      walrus.topic('fixed', { codec: 'json' }),
+    ])
+  )
+  await fixed.appendBatch(Array.from({ length: 10 }, (_, number) => ({ source: 'fixed', number })))
+
+  /** @type {Map<string, Tally>} */
+  const tallies = new Map()
+  /** @param {string} source @returns {Numbered} */
+  const numbered = (source) => {
+    if (!tallies.has(source)) tallies.set(source, new Tally())
+    return { source, number: /** @type {Tally} */ (tallies.get(source)).sent++ }
+  }
+  /** @param {{ value: Numbered }} record */
+  const see = ({ value }) => {
+    try {
+      tallies.get(value.source)?.see(value)
+    } catch (error) {
+      onFault(error)
+    }
+  }
+  /** @param {Topic} topic */
+  const follow = async (topic) => {
+    for await (const batch of topic.read({ follow: true })) for (const record of batch) see(record)
+  }
+  /** @type {import('@walrus-log/actors').Deliver<Numbered>} */
+  const work = (record, { attempt }) => {
+    if (record.value.number % 7 === 0 || (record.value.number % 3 === 0 && attempt === 1)) throw new Error('job failed')
+    see(record)
+  }
+  /** @type {import('@walrus-log/actors').Transform<Numbered>} */
+  const forward = ({ value }, tx) => {
+    tx.append(events, value)
+    if (value.number % 5 === 0 && tx.attempt === 1) throw new Error('order failed')
+  }
+
+  /** Starts a part of the application on first use, so that a single operation can be measured alone. @type {<Part>(start: () => Part) => () => Part} */
+  const lazy = (start) => {
+    /** @type {ReturnType<typeof start>} */
+    let part
+    return () => (part ??= start())
+  }
+  const worker = lazy(() =>
+    jobs
+      .consumer('work')
+      .each(work, { retryMs: [10], deadLetters: dead.name })
+      .catch(onFault),
+  )
+  const stage = lazy(() =>
+    orders
+      .consumer('stage')
+      .transform(forward, { retryMs: [10] })
+      .catch(onFault),
+  )
+  const page = lazy(() => listenConsole(walrus, { port: 0 }))
+  const broker = lazy(kafkaAddress)
+  /** @param {number} round */
+  const kafkaClient = async (round) => {
+    const { Kafka, logLevel } = await import('kafkajs')
+    return new Kafka({ brokers: [await broker()], clientId: `client-${round}`, logLevel: logLevel.NOTHING })
+  }
+  const journaled = lazy(() => walrus.spawn(counter, { name: 'counter' }))
+  const counters = lazy(async () => {
+    const small = { partitions: 2, threads: 1, segmentBytes: 64 * 1024, keepBytes: 256 * 1024, replayMax: 64 }
+    const entities = await walrus.entities(COUNTER, { ...small, topic: 'counters', awakeMax: 8, idleMs: 2000 })
+    return /** @type {import('@walrus-log/actors').Entities<import('./counter.actor.js').Counter>} */ (entities)
+  })
+  /** @param {string} key */
+  const askCounter = async (key) => (await counters()).get(key).ask.with({ timeout: TIMEOUT_MS })
+  let added = 0
+  let journaledCount = 0
+  for (const topic of [events, dead]) follow(topic).catch(onFault)
+
+  /** @type {Record<string, (round: number) => Promise<unknown>>} */
+  const operations = {
+    topic: () => walrus.topic('events'),
+    append: (round) => events.append(numbered('append'), { key: `key ${round}` }),
+    producer: () => events.producer().append(numbered('producer')),
+    async 'closed-producer'() {
+      const producer = events.producer()
+      await producer.append(numbered('closed-producer'))
+      await producer.close()
+    },
+    async break() {
+      for await (const _batch of fixed.read()) break
+    },
+    async consumer() {
+      const consumer = fixed.consumer('kept', { checkpoint: 'manual' })
+      await consumer.peek({ max: 1 })
+      await consumer.close()
+    },
+    transaction: () =>
+      walrus.transaction((tx) => {
+        tx.append(events, { ...numbered('transaction'), padding })
+        tx.append(events, numbered('transaction'))
+      }),
+    schedule: (round) =>
+      events.schedule({ ...numbered('schedule'), padding }, { afterMs: 50, id: round % 2 ? `id ${round}` : undefined }),
+    async entity(round) {
+      const ask = await askCounter(`kept ${round % KEYS}`)
+      const isLater = round % 5 === 0
+      await (isLater ? ask.addLater() : ask.add(padding.slice(0, 1024)))
+      added += isLater ? 2 : 1
+    },
+    async actor(round) {
+      const local = defineActor(() => ({ echo: (/** @type {number} */ number) => number }))
+      const ref = await (round % 2 ? walrus.spawn(local) : walrus.spawn(ECHO, { placement: 'shared' }))
+      assert.equal(await ref.ask.with({ timeout: TIMEOUT_MS }).echo(round), round)
+      await walrus.stop(ref)
+    },
+    async console(round) {
+      const [call, input] = CONSOLE_CALLS[round % CONSOLE_CALLS.length]
+      const options = { method: 'POST', headers: { 'x-walrus-console': '1' }, agent: false }
+      const posted = request(`${(await page()).url}?call=${call}`, options).end(JSON.stringify(input))
+      const lines = await text((await once(posted, 'response'))[0])
+      assert.ok('result' in JSON.parse(lines.trim().split('\n').at(-1) ?? ''), `${call} answered ${lines}`)
+    },
+    each: () => worker() && jobs.append(numbered('each')),
+    transform: () => stage() && orders.append(numbered('transform')),
+    compaction: (round) => profiles.append({ source: 'profiles', number: round }, { key: `key ${round % KEYS}` }),
+    async journal() {
+      await (await journaled()).ask.with({ timeout: TIMEOUT_MS }).add('')
+      journaledCount++
+    },
+    async 'new-entity'(round) {
+      assert.equal(await (await askCounter(`new ${round}`)).add(''), 1)
+      await (await counters()).delete(`new ${round}`, { timeout: TIMEOUT_MS })
+    },
+    async 'new-group'(round) {
+      let count = 0
+      await fixed.consumer(`group-${round}`, { follow: false }).each(() => void count++)
+      assert.equal(count, 10)
+      await fixed.deleteGroup(`group-${round}`)
+    },
+    async 'new-topic'(round) {
+      const name = `topic-${round}`
+      const topic = /** @type {Topic} */ (await walrus.topic(name, { codec: 'json', partitions: 2 }))
+      const record = { source: name, number: 0 }
+      await topic.producer({ producerId: 'named' }).append(record)
+      await walrus.transaction((tx) => tx.append(topic, record))
+      await topic.schedule(record, { afterMs: 3_600_000 })
+      let count = 0
+      await topic.consumer(`group-${round}`, { follow: false }).each(() => void count++)
+      assert.equal(count, 2)
+      await walrus.deleteTopic(name)
+    },
+    async 'kafka-connection'(round) {
+      const producer = (await kafkaClient(round)).producer({ idempotent: true })
+      await producer.connect()
+      await producer.send({ topic: 'events', messages: [{ value: JSON.stringify(numbered('kafka')) }] })
+      await producer.disconnect()
+    },
+    async 'kafka-group'(round) {
+      const kafka = await kafkaClient(round)
+      const groupId = `kafka-${round}`
+      const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 20 })
+      await consumer.subscribe({ topic: 'fixed', fromBeginning: true })
+      await new Promise((resolve, reject) => consumer.run({ eachBatch: async () => resolve(0) }).catch(reject))
+      await consumer.disconnect()
+      const admin = kafka.admin()
+      await admin.deleteGroups([groupId])
+      await admin.disconnect()
+    },
+  }
+  if (addresses.length > 0) {
+    operations['client-connection'] = async (round) => {
+      const other = await Cluster.connect([addresses[round % addresses.length]], { timeoutMs: TIMEOUT_MS })
+      const topic = /** @type {Topic} */ (await other.topic('events'))
+      await topic.append(numbered('client'))
+      await other.transaction((tx) => tx.append(topic, numbered('client')))
+      await topic.schedule(numbered('client'), { afterMs: 50 })
+      await (await other.topic('fixed')).consumer('clients', { checkpoint: 'manual' }).peek({ max: 1 })
+      await other.close()
+    }
+    operations['text-connection'] = async (round) => {
+      const answer = await askText(
+        addresses[round % addresses.length],
+        `PUT events ${JSON.stringify(numbered('text'))}`,
+      )
+      assert.equal(answer, 'OK')
+    }
+  }
+
+  return {
+    operations,
+    /** Describes an acknowledged record that has not arrived yet, if there is one. No operation may be running. */
+    async missing() {
+      for (const [source, { next, sent }] of tallies) if (next < sent) return `record ${next} of ${source} is missing`
+      let count = 0
+      for (let key = 0; added > 0 && key < KEYS; key++) count += await (await askCounter(`kept ${key}`)).count()
+      if (count !== added) return `the entities have counted ${count} of ${added}`
+      if (journaledCount > 0) assert.equal(await (await journaled()).ask.count(), journaledCount)
+      return undefined
+    },
+    acknowledged: () => [...tallies.values()].reduce((sum, { sent }) => sum + sent, added + journaledCount),
+  }
+}
+
+/** @type {[string, object][]} */
+const CONSOLE_CALLS = [
+  ['overview', {}],
+  ['records', { topic: 'fixed' }],
+  ['topic', { topic: 'events' }],
+  ['groups', { topic: 'fixed' }],
+  ['process', {}],
+  ['scheduled', { topic: 'events' }],
+  ['deadLetters', { topic: 'jobs.dead' }],
+  ['search', { topic: 'fixed', grep: 'fixed' }],
+]
+
+/** Sends one request of the text protocol on a new connection. @param {string} address @param {string} request */
+async function askText(address, request) {
+  const [host, port] = address.split(':')
+  const socket = connect(Number(port), host)
+  const frame = Buffer.from(`....${request}`)
+  frame.writeUInt32LE(frame.length - 4)
+  socket.write(frame)
+  let answer = Buffer.alloc(0)
+  for await (const chunk of socket) {
+    answer = Buffer.concat([answer, chunk])
+    if (answer.length >= 4 && answer.length === 4 + answer.readUInt32LE()) break
+  }
+  return answer.toString('utf8', 4)
+}
