@@ -126,6 +126,15 @@ function shortWrite(): Error {
 /** A system directory at the root of a mounted disk. */
 const LOST_AND_FOUND = 'lost+found'
 
+/** Entries that a NAS, NFS or macOS adds to any folder, such as `@eaDir` and `#recycle`. No name of a log matches. */
+const FOREIGN = /^(?:[@#]|\.[@_]|\.nfs|\.(?:DS_Store|AppleDouble|snapshots?)$)/
+
+function unmovable(cause: unknown): Error {
+  const advice =
+    "a folder in a container's image cannot be renamed, nor moved to another disk; copy the log to one volume first"
+  return Object.assign(new Error(`${(cause as Error).message}: ${advice}`, { cause }), { code: 'EXDEV' })
+}
+
 function removed(path: string): Error {
   return Object.assign(new Error(`'${path}' was removed while it was open`), { code: 'ENOENT' })
 }
@@ -137,7 +146,7 @@ export class NodeFileSystem implements FileSystem {
   }
 
   list(directory: string): string[] {
-    return fs.readdirSync(directory)
+    return fs.readdirSync(directory).filter((name) => !FOREIGN.test(name))
   }
 
   makeDirectory(directory: string): void {
@@ -179,15 +188,17 @@ export class NodeFileSystem implements FileSystem {
   }
 
   rename(from: string, to: string): void {
-    for (const pauseMs of RENAME_PAUSES_MS) {
+    for (let attempt = 0; ; attempt++) {
       try {
-        return fs.renameSync(from, to)
+        fs.renameSync(from, to)
+        return
       } catch (error) {
-        if (!IN_USE.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+        const { code = '' } = error as NodeJS.ErrnoException
+        if (code === 'EXDEV') throw unmovable(error)
+        if (!IN_USE.includes(code) || attempt === RENAME_PAUSES_MS.length) throw error
       }
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, pauseMs)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RENAME_PAUSES_MS[attempt])
     }
-    fs.renameSync(from, to)
   }
 
   remove(file: string): void {

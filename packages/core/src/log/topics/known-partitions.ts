@@ -20,6 +20,8 @@ const ENTRY = /^([^.].*)\.(\d+)$/
 
 const openingFile = (opening: number): string => `.opening-${opening}`
 
+const isMarker = (name: string): boolean => ENTRY.test(name) || name.startsWith('.opening-')
+
 /** Lists a directory, ignoring `lost+found`. Returns nothing if the directory is missing or is a dangling link. */
 function namesIn(fs: FileSystem, directory: string): string[] {
   return (listIfDirectory(fs, directory) ?? []).filter((name) => name !== 'lost+found')
@@ -135,7 +137,7 @@ export function openKnownPartitions(fs: FileSystem, namespace: string, opening: 
   }
   // Keep the previous open's marker. The new header is not synced, so a power failure may bring back the previous header.
   const previous = lastOpeningFile(fs, namespace)
-  const stale = [...names].filter((name) => !wanted.has(name) && name !== previous)
+  const stale = [...names].filter((name) => isMarker(name) && !wanted.has(name) && name !== previous)
   for (const name of stale) fs.remove(path.join(folder, name))
   if (stale.some((name) => ENTRY.test(name))) fs.syncDirectory(folder)
   for (const name of wanted) if (!names.has(name)) createIfRoom(fs, path.join(folder, name))
