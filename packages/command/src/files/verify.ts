@@ -124,7 +124,7 @@ function takeLock(directory: string, isNeeded: boolean): { lock: DirectoryLock |
   } catch (error) {
     if (isNeeded) throw error
     if (isWalrusError(error) && error.code === 'LOCKED') return { lock: undefined, beside: true }
-    if (!NOT_WRITABLE.includes(systemErrorCode(error))) throw error
+    if (!NOT_WRITABLE.includes(systemErrorCode((error as Error).cause))) throw error
     return { lock: undefined, beside: isLockHeld(directory) }
   }
 }

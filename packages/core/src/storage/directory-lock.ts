@@ -2,6 +2,8 @@ import fs from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { isDiskFull, systemErrorCode, WalrusError } from '../errors.js'
+import { processWarning } from '../process-warning.js'
+import { listedLocks, type Mark, markDirectory, marksOf } from './directory-mark.js'
 import { tryLockFile } from './file-lock.js'
 
 export const LOCK_FILE = 'LOCK'
@@ -17,25 +19,37 @@ export interface DirectoryLock {
  */
 export function lockDirectory(directory: string): DirectoryLock {
   const descriptor = openLockFile(directory)
-  let isLocked = false
+  const held = [descriptor]
+  const release = (): void => {
+    // The mark goes first, so that the next holder of the file does not find it.
+    while (held.length > 0) fs.closeSync(held.pop()!)
+  }
   try {
-    isLocked = lock(descriptor, directory)
-    if (!isLocked) throw lockedBy(descriptor, directory)
+    if (!lock(descriptor, directory)) throw lockedBy(descriptor, directory)
+    const mark = markDirectory(directory)
+    if (mark !== undefined) {
+      held.push(mark.descriptor)
+      const other = marksOf(directory, listedLocks()).find(({ length }) => length !== mark.length)
+      if (other !== undefined) throw markedBy(other, directory)
+    }
     writeHolder(descriptor)
+    warnIfRoot(directory)
   } catch (error) {
-    isLocked = false
+    release()
     throw error
-  } finally {
-    if (!isLocked) fs.closeSync(descriptor)
   }
-  let isHeld = true
-  return {
-    release() {
-      if (!isHeld) return
-      isHeld = false
-      fs.closeSync(descriptor)
-    },
-  }
+  return { release }
+}
+
+/** Root may write anywhere, as under `sudo`, and the directory's owner would learn of it only by a later `EACCES`. */
+function warnIfRoot(directory: string): void {
+  if (process.geteuid?.() !== 0) return
+  const { uid, gid } = fs.statSync(directory)
+  if (uid === 0) return
+  processWarning(
+    `${directory} belongs to user ${uid}, who cannot write the files that root creates there; run as that user (sudo -u '#${uid}'), or afterwards run: chown -R ${uid}:${gid} ${directory}`,
+    'WALRUS_OTHER_OWNER',
+  )
 }
 
 function openLockFile(directory: string): number {
@@ -43,9 +57,13 @@ function openLockFile(directory: string): number {
   try {
     return fs.openSync(file, fs.constants.O_RDWR | fs.constants.O_CREAT)
   } catch (error) {
-    if (!['EACCES', 'EPERM'].includes(systemErrorCode(error))) throw error
-    const remedy = 'grant this user or its group write permission, or open with readOnly: true'
-    throw unlockable(directory, `${file} cannot be written (${systemErrorCode(error)}); ${remedy}`, error)
+    const code = systemErrorCode(error)
+    if (!['EACCES', 'EPERM', 'EROFS'].includes(code)) throw error
+    const remedy =
+      code === 'EROFS'
+        ? 'its file system is mounted read-only, so mount it writable'
+        : 'grant this user or its group write permission'
+    throw unlockable(directory, `${file} cannot be written (${code}); ${remedy}, or open with readOnly: true`, error)
   }
 }
 
@@ -124,6 +142,13 @@ function lockedBy(descriptor: number, directory: string): WalrusError {
     {
       pid: isHere ? pid : undefined,
     },
+  )
+}
+
+function markedBy({ pid }: Mark, directory: string): WalrusError {
+  return new WalrusError(
+    'LOCKED',
+    `${directory} is still held by process ${pid}, here or in another container, although its file ${LOCK_FILE} was deleted or replaced; close it there, or end that process. To read it concurrently, open with readOnly: true`,
   )
 }
 

@@ -7,15 +7,20 @@ interface NativeLocks {
   tryLock(descriptor: number, offset: number, length: number, isExclusive: boolean): void
 }
 
+interface Range {
+  start: number
+  length: number
+}
+
 /**
  * Takes a kernel lock on an open file, or returns false if it is already held. The lock is released when the descriptor is closed,
- * including at process exit.
+ * including at process exit. It is exclusive and covers the whole file, unless a `shared` range is given.
  */
-export function tryLockFile(descriptor: number): boolean {
+export function tryLockFile(descriptor: number, shared?: Range): boolean {
   // Avoid the library under Bun: it calls libuv functions that Bun lacks, and would crash the process.
-  if ('bun' in process.versions) return tryLockInBun(descriptor)
+  if ('bun' in process.versions) return tryLockInBun(descriptor, shared)
   try {
-    loadLocks().tryLock(descriptor, 0, 0, true)
+    loadLocks().tryLock(descriptor, shared?.start ?? 0, shared?.length ?? 0, shared === undefined)
     return true
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EAGAIN') return false
@@ -24,11 +29,11 @@ export function tryLockFile(descriptor: number): boolean {
 }
 
 const F_OFD_SETLK = 37
+const F_RDLCK = 0
 const F_WRLCK = 1
-const FLOCK_BYTES = 32
 
 /** Takes the same lock as the library, so that Bun and Node exclude each other. */
-function tryLockInBun(descriptor: number): boolean {
+function tryLockInBun(descriptor: number, shared: Range | undefined): boolean {
   if (process.platform !== 'linux') throw new Error('Bun can lock files only on Linux; use Node')
   const { dlopen, read } = createRequire(import.meta.url)('bun:ffi')
   const libc = dlopen('libc.so.6', {
@@ -36,8 +41,8 @@ function tryLockInBun(descriptor: number): boolean {
     __errno_location: { returns: 'ptr' },
   })
   try {
-    // A `struct flock`. Its other fields are 0, which means the whole file.
-    const lock = new Int16Array(FLOCK_BYTES / Int16Array.BYTES_PER_ELEMENT).fill(F_WRLCK, 0, 1)
+    // A little-endian `struct flock`: type, start, length and pid.
+    const lock = BigInt64Array.from(shared ? [F_RDLCK, shared.start, shared.length, 0] : [F_WRLCK, 0, 0, 0], BigInt)
     const errnoAt = libc.symbols.__errno_location()
     if (libc.symbols.fcntl(descriptor, F_OFD_SETLK, lock) === 0) return true
     const errno: number = read.i32(errnoAt)

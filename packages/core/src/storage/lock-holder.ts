@@ -1,16 +1,30 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { LOCK_FILE } from './directory-lock.js'
+import { listedLocks, marksOf } from './directory-mark.js'
 
 /**
  * Whether any process holds the directory's lock, according to Linux's `/proc/locks`. Does not take the lock. Returns false if it
  * cannot be determined.
  */
 export function isLockHeld(directory: string): boolean {
+  const locks = listedLocks()
+  return markedPid(directory, locks) !== undefined || isFileLocked(directory, locks)
+}
+
+function markedPid(directory: string, locks: string): number | undefined {
+  try {
+    return marksOf(directory, locks)[0]?.pid
+  } catch {
+    return undefined
+  }
+}
+
+/** Releases up to 0.5.0 lock only the file. */
+function isFileLocked(directory: string, locks: string): boolean {
   try {
     const file = path.join(directory, LOCK_FILE)
     const { dev, ino } = fs.statSync(file, { bigint: true })
-    const locks = fs.readFileSync('/proc/locks', 'latin1')
     const lockedFiles = locks.split(/\s+/).filter((word) => word.endsWith(`:${ino}`))
     if (lockedFiles.length === 0) return false
     const major = Number((dev >> 8n) & 0xfffn) | Number((dev >> 32n) & ~0xfffn)
@@ -35,9 +49,10 @@ function mountedDevice(file: string): number[] {
   }
 }
 
-/** The process id in the lock file. Undefined if the lock is free or its holder is unknown. */
+/** The process id of the lock's holder. Undefined if the lock is free or its holder is unknown. */
 export function lockHolder(directory: string): number | undefined {
-  if (!isLockHeld(directory)) return undefined
+  const locks = listedLocks()
+  if (!isFileLocked(directory, locks)) return markedPid(directory, locks)
   try {
     const pid = Number.parseInt(fs.readFileSync(path.join(directory, LOCK_FILE), 'latin1'), 10)
     return Number.isNaN(pid) ? undefined : pid

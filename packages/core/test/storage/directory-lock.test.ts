@@ -7,6 +7,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { lockDirectory } from '#core/storage/directory-lock.js'
+import { tryLockFile } from '#core/storage/file-lock.js'
 import { isLockHeld, lockHolder } from '#core/storage/lock-holder.js'
 import { refusal } from '../support/partition.js'
 import { temporaryDirectory } from '../support/temporary.js'
@@ -45,6 +46,63 @@ describe('a directory lock', () => {
     const next = lockDirectory(directory)
     refusal('LOCKED', () => lockDirectory(directory))
     next.release()
+  })
+
+  it.runIf(process.platform === 'linux').each(['deleted', 'replaced'])('holds after its file was %s', async (how) => {
+    const directory = temporaryDirectory()
+    const holder = await holderOf(directory)
+    const text = textOf(directory)
+    fs.rmSync(path.join(directory, 'LOCK'))
+    if (how === 'replaced') fs.writeFileSync(path.join(directory, 'LOCK'), text)
+    for (let attempt = 0; attempt < 2; attempt++) {
+      expect([isLockHeld(directory), lockHolder(directory)]).toEqual([true, holder.pid])
+      expect(refusal('LOCKED', () => lockDirectory(directory)).message).toContain(`still held by process ${holder.pid}`)
+    }
+    holder.kill('SIGKILL')
+    await once(holder, 'exit')
+    const lock = lockDirectory(directory)
+    fs.rmSync(path.join(directory, 'LOCK'))
+    refusal('LOCKED', () => lockDirectory(directory))
+    lock.release()
+    expect(isLockHeld(directory)).toBe(false)
+  })
+
+  it('excludes, and is excluded by, a release that locks only the file', () => {
+    const directory = temporaryDirectory()
+    const lock = lockDirectory(directory)
+    const descriptor = fs.openSync(path.join(directory, 'LOCK'), 'r+')
+    onTestFinished(() => fs.closeSync(descriptor))
+    expect(tryLockFile(descriptor)).toBe(false)
+    lock.release()
+    expect(tryLockFile(descriptor)).toBe(true)
+    refusal('LOCKED', () => lockDirectory(directory))
+    expect(isLockHeld(directory)).toBe(process.platform === 'linux')
+  })
+
+  it('on a read-only mount fails with the remedy', () => {
+    const directory = temporaryDirectory()
+    onTestFinished(() => void vi.restoreAllMocks())
+    vi.spyOn(fs, 'openSync').mockImplementationOnce(() => {
+      throw Object.assign(new Error('read-only file system'), { code: 'EROFS' })
+    })
+    expect(refusal('INVALID_ARGUMENT', () => lockDirectory(directory)).message).toMatch(
+      /mounted read-only.*readOnly: true/,
+    )
+  })
+
+  it.skipIf(process.platform === 'win32')("warns root in another user's directory, and nobody else", () => {
+    const directory = temporaryDirectory()
+    if (process.geteuid!() === 0) fs.chownSync(directory, 4711, 4712)
+    const { uid, gid } = fs.statSync(directory)
+    onTestFinished(() => void vi.restoreAllMocks())
+    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    for (const user of [uid, 0]) {
+      vi.spyOn(process as { geteuid(): number }, 'geteuid').mockReturnValue(user)
+      lockDirectory(directory).release()
+    }
+    expect(warned.mock.calls).toEqual([
+      [expect.stringContaining(`chown -R ${uid}:${gid} ${directory}`), { code: 'WALRUS_OTHER_OWNER' }],
+    ])
   })
 
   it('applies only to its own directory', () => {
