@@ -195,6 +195,33 @@ it('the output of --json is ingested as plain NDJSON, and is rejected if the exp
   expect(await contentOf(await log.topic('export'))).toMatchObject([{ key: null, value: line }])
 })
 
+it('an export that was indented, sorted or collected into an array is ingested like the original', async () => {
+  const { log } = await openLog()
+  const values = [{ 'a": ': ['x": y', ' z '], b: { c: [] } }, 'text', null]
+  const source = await fill(
+    log,
+    'source',
+    'json',
+    values.map((value, at) => ({ value, key: `k${at}`, headers: { at } })),
+  )
+  const records = (await exportOf(source, 'ndjson'))
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line))
+  const sorted = records.map((record) => Object.fromEntries(Object.entries(record).sort()))
+  const texts = [
+    records.map((record) => JSON.stringify(record, null, 2)).join('\n'),
+    JSON.stringify(sorted, null, '\t').replaceAll('\n', '\r\n'),
+    JSON.stringify(records),
+  ]
+  for (const [at, text] of texts.entries()) {
+    const options = { walrus: log, files: [fileOf(text)], topic: `copy-${at}`, partitions: 1 }
+    expect(await ingest(options)).toMatchObject({ records: 3, rejected: 0, verified: true })
+    expect(await ingest({ ...options, resume: true })).toMatchObject({ records: 0, resumed: 3 })
+    expect(await contentOf(await log.topic(options.topic))).toEqual(await contentOf(source))
+  }
+})
+
 it('an export that was saved again by a spreadsheet is ingested, and its malformed rows are rejected', async () => {
   const { log } = await openLog()
   const rows = [

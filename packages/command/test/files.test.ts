@@ -55,6 +55,13 @@ const accepted: Accepted[] = [
   { name: 'sep-line-semicolon.csv', content: 'sep=;\r\nid;name\r\n1;Tea\r\n2;Coffee\r\n', values: tea },
   { name: 'old-mac-cr.csv', content: 'id,name\r1,Tea\r2,Coffee\r', values: tea },
   { name: 'old-mac-cr.txt', content: 'one\rtwo\r', values: ['one', 'two'] },
+  { name: 'converted-twice.csv', content: '"id","name"\r\r\r\n1,Tea\r\r\r\r\n\r\r\r\n2,"Coffee"\r\r\r\n', values: tea },
+  {
+    name: 'tabs-between.json',
+    content: '{"a":1}\t{"a":2}\n',
+    options: { format: 'json' },
+    values: ['{"a":1}', '{"a":2}'],
+  },
   { name: 'python-on-windows.csv', content: 'id,name\r\r\n1,Tea\r\r\n2,"Coffee"\r\r\n', values: tea },
   {
     name: 'sentences.tsv',
@@ -437,6 +444,8 @@ const refused: Refused[] = [
     content: fs.readFileSync(new URL('./files/orders.xlsx', import.meta.url)),
     message: ['xlsx', 'CSV'],
   },
+  { name: 'json-keys.json', content: '{"id":1}\t{"kwh":2}\n{"id":2}\t{"kwh":3}\n', message: ['a key, a tab', '--key'] },
+  { name: 'text-keys.ndjson', content: 'meter-1\t{"kwh":2}\nmeter-2\tnull\n', message: ['a key, a tab', 'jq -Rc'] },
   { name: 'app.sqlite', content: `SQLite format 3\0${'\0'.repeat(100)}`, message: ['SQLite'] },
   {
     name: 'semicolon.csv',

@@ -223,7 +223,7 @@ async function openInput(
   }
   // `wholeLinesBytes` searches for the newline byte, so it needs UTF-8 with line feeds.
   const hasNewlines = input.encoding === undefined && !layout.isOldMac
-  const format = layout.format === 'export' && !layout.table ? 'ndjson' : layout.format
+  const format = layout.format === 'export' && !layout.table && !layout.isReformatted ? 'ndjson' : layout.format
   const wholeBytes = hasNewlines ? await wholeLinesBytes(path, sizeBytes, format) : sizeBytes
   if (wholeBytes < sizeBytes) {
     const note = 'the last line is not terminated yet, and is left to the next run with --resume'

@@ -26,7 +26,7 @@ export interface Table {
 export type Quoting = Omit<Table, 'columns' | 'columnsNamed'>
 
 /**
- * Versions of the CSV parsing rules, numbered like the version of `ingest.json` that introduced them. A resumed file keeps its original
+ * Versions of the CSV parsing rules, as `ingest.json` stores them. A resumed file keeps its original
  * rules, so that its records are counted the same way.
  */
 export const RULES = {
@@ -34,7 +34,9 @@ export const RULES = {
   exact: 3,
   /** A closing quote followed by blanks is an ordinary character, and unnamed columns must be empty. */
   blanksCount: 4,
-  latest: 5,
+  /** A line end has at most two carriage returns. */
+  twoReturns: 5,
+  latest: 6,
 } as const
 
 export interface Layout {
@@ -45,6 +47,8 @@ export interface Layout {
   table: Table | undefined
   /** For an export: the codec of its topic. */
   codec?: Codec
+  /** For an export: its records are indented, or are the elements of an array, as `jq` prints them. */
+  isReformatted?: boolean
   /** For JSON: the path of the array of records, as in `data.items`. */
   list: string | undefined
   /** Lines end with a bare carriage return. */

@@ -5,8 +5,13 @@ import { type Boundaries, NEWLINE } from './boundaries.js'
 import { CsvBoundaries } from './csv-boundaries.js'
 import { JsonBoundaries } from './json-boundaries.js'
 
-export function boundariesOf({ format, table, list }: Pick<Layout, 'format' | 'table' | 'list'>): Boundaries {
-  if (format === 'json') return new JsonBoundaries(list !== undefined)
+export function boundariesOf({
+  format,
+  table,
+  list,
+  isReformatted,
+}: Pick<Layout, 'format' | 'table' | 'list' | 'isReformatted'>): Boundaries {
+  if (format === 'json' || isReformatted) return new JsonBoundaries(list !== undefined)
   return table ? boundariesOfTable(table) : new NewlineBoundaries()
 }
 

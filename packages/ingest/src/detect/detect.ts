@@ -6,7 +6,14 @@ import { invalid } from '../options.js'
 import { logOf } from '../rotation.js'
 import { problemOf } from './encoding.js'
 import { exportLayout } from './export.js'
-import { beginsWithValue, formatOfContent, hasJson, hasObjectPerLine, isObjectOrList } from './format-of-content.js'
+import {
+  beginsWithValue,
+  formatOfContent,
+  hasJson,
+  hasKeyBeforeValue,
+  hasObjectPerLine,
+  isObjectOrList,
+} from './format-of-content.js'
 import type { Head, Hints } from './hints.js'
 import { jsonLayout } from './json.js'
 import { pipeCommand } from './pipe-command.js'
@@ -66,6 +73,7 @@ function isOfKind(format: Format, { bytes, isLast }: Head, hints: Hints): boolea
     if (isObjectOrList(text)) throw refused('is JSON, not csv', ', or use --format json')
     return true
   }
+  if (hints.format === undefined && hasKeyBeforeValue(text)) throw keyedLines(hints)
   const begins = hasJson(text.split('\n', 1)[0])
   if (format === 'json' && !begins && hasJson(text)) {
     throw refused('begins with text that is not JSON', `, or leave the line out, as in ${pipeCommand('sed 1d', hints)}`)
@@ -73,6 +81,14 @@ function isOfKind(format: Format, { bytes, isLast }: Head, hints: Hints): boolea
   if (text === '' || begins || hasJson(text)) return true
   if (isLast) throw refused('has no JSON in its first lines', ', or use --format lines')
   return false
+}
+
+function keyedLines(hints: Hints): Error {
+  const asExport = String.raw`jq -Rc 'split("\t") | {walrusExport: "json", timestamp: (now * 1000 | floor), key: .[0], value: (.[1] | fromjson)}'`
+  return invalid(
+    'files',
+    `${hints.name} has a key, a tab and a value in its first line. To keep the keys, run ${pipeCommand(asExport, { ...hints, format: 'export' })}. To ingest only the values, run ${pipeCommand('cut -f2-', { ...hints, format: 'ndjson' })}, and name a field of theirs with --key. If they are not keys, --format json reads every JSON value as a record; nothing was written`,
+  )
 }
 
 function formatOf(head: Head, hints: Hints): Format | undefined {

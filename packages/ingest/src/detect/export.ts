@@ -1,6 +1,7 @@
 // Recognises the output of `walrus read --format` by the field that names its codec.
 
 import type { Codec } from '@walrus-log/core'
+import { JsonBoundaries } from '../boundaries/json-boundaries.js'
 import { EXPORT_FIELD, isCodec } from '../export-parts.js'
 import { formatOfName } from '../format.js'
 import { type Layout, RULES, type Table } from '../layout.js'
@@ -10,6 +11,9 @@ import { ROWS_MAX, rowsOf } from './rows.js'
 
 /** Captures the codec from the start of an exported line, even if the line is longer than the head. Fails if a tool has sorted the fields. */
 const LINE_START = new RegExp(`^\\s*\\{\\s*"${EXPORT_FIELD}"\\s*:\\s*"(\\w+)"`)
+
+/** The start of an array of objects, or of an indented object. */
+const REFORMATTED = /^\s*(?:\[\s*(?:\{|$)|\{[ \t\r]*\n)/
 
 /** The required columns. If one were missing, part of each record would be silently lost. */
 const COLUMNS_NEEDED = ['timestamp', 'key', 'value', 'keyBase64', 'valueBase64']
@@ -29,7 +33,9 @@ export function exportLayout(head: Head, hints: Hints): Layout | null | undefine
   const isWaiting = !head.isLast && !text.trimStart().includes('\n')
   if (isWaiting && (text.startsWith('{') || EXPORT_FIELD.startsWith(text.slice(0, EXPORT_FIELD.length))))
     return undefined
-  const found = /walrus.?export/i.test(text) ? (linesOf(text) ?? tableOf(head, text, hints)) : null
+  let found: Found | null | undefined = null
+  if (REFORMATTED.test(text)) found = reformattedOf(head, text)
+  else if (/walrus.?export/i.test(text)) found = linesOf(text) ?? tableOf(head, text, hints)
   if (found === null && isAsked && !isWaiting) {
     throw invalid(
       'format',
@@ -40,11 +46,11 @@ export function exportLayout(head: Head, hints: Hints): Layout | null | undefine
   if (key !== undefined) {
     throw invalid('key', `option key: ${name} is an export, whose records have their keys; leave the option out`)
   }
-  const about = `export of a ${found.codec} topic, as ${found.table ? 'csv' : 'ndjson'}`
+  const about = `export of a ${found.codec} topic, as ${found.table ? 'csv' : found.isReformatted ? 'json' : 'ndjson'}`
   return { format: 'export', ...found, list: undefined, isOldMac: false, isEmpty: false, text: about, notes: [] }
 }
 
-type Found = Pick<Layout, 'table' | 'headBytes'> & { codec: Codec }
+type Found = Pick<Layout, 'table' | 'headBytes' | 'isReformatted'> & { codec: Codec }
 
 function linesOf(text: string): Found | null {
   let codec: unknown = LINE_START.exec(text)?.[1]
@@ -54,6 +60,15 @@ function linesOf(text: string): Found | null {
     return null
   }
   return isCodec(codec) ? { codec, table: undefined, headBytes: 0 } : null
+}
+
+function reformattedOf({ bytes, isLast }: Head, text: string): Found | null | undefined {
+  const start = text.indexOf('{')
+  const end = start === -1 ? -1 : new JsonBoundaries().next(bytes, start, bytes.length)
+  if (end === -1 && !isLast) return undefined
+  const first = text.slice(start, end === -1 ? undefined : end)
+  const found = first.includes(EXPORT_FIELD) ? linesOf(first.replaceAll('\n', ' ')) : null
+  return found && { ...found, isReformatted: true }
 }
 
 /** Detects the table layout of an export. A spreadsheet may have changed the separator, quotes or column order, or added a title. */

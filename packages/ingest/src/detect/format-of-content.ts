@@ -101,6 +101,14 @@ export function hasJson(text: string): boolean {
   return text.split('\n', LINES_MAX).some((line) => /^\s*[[{"]/.test(line) || isJson(line))
 }
 
+/** Whether the first line has a key, a tab and a JSON value, as Kafka's console tools print them. */
+export function hasKeyBeforeValue(text: string): boolean {
+  const [, key, value] = /^([^\t\n]+)\t(\S.*)/.exec(text.trimStart()) ?? []
+  if (key === undefined) return false
+  // The value may be longer than the text.
+  return isJson(key) || (!/^[[{]/.test(key) && /^[[{]/.test(value) && isJson(value))
+}
+
 function isJson(text: string): boolean {
   try {
     JSON.parse(text)

@@ -99,11 +99,17 @@ export function cellsOf(bytes: Buffer, rows: number, quoting: Quoting): string[]
     relax_quotes: rules > RULES.exact,
     ltrim: isSpaced,
     relax_column_count: true,
-    record_delimiter: RECORD_DELIMITERS,
+    record_delimiter: rules <= RULES.twoReturns ? RECORD_DELIMITERS : recordDelimitersOf(bytes),
     skip_empty_lines: true,
   }) as unknown as string[][]
   if (cells.length !== rows) throw new Error('not one row')
   return cells
+}
+
+/** Each conversion of a file's line ends may add another carriage return. */
+function recordDelimitersOf(bytes: Buffer): string[] {
+  if (!bytes.includes('\r\r\r\n')) return RECORD_DELIMITERS
+  return [...new Set(bytes.toString('latin1').match(/(?<!\r)\r{3,16}\n/g)), ...RECORD_DELIMITERS]
 }
 
 /** Removes blanks between a closing quote and the end of its field, as found in bank statements and fixed-width columns. */

@@ -7,7 +7,7 @@ import { parseCsv } from './csv-parser.js'
 import { memberText } from './key.js'
 import type { ParsedRecord, ParserInput } from './parsed-record.js'
 import type { ChunkRejects } from './rejects.js'
-import { parseJsonLines } from './text-parser.js'
+import { parseJsonLines, parseJsonSpans } from './text-parser.js'
 
 /** The fields of a line or row. `value` is text (JSON text if the codec has JSON values). Null and undefined both mean "absent". */
 type Fields = Record<string, unknown>
@@ -29,8 +29,7 @@ const VALUE_BYTES: Record<Codec, (text: string) => Uint8Array> = {
 
 export function* parseExport(text: ChunkText, input: ParserInput, rejects: ChunkRejects): Generator<ParsedRecord> {
   const codec = input.codec!
-  const objects = input.table ? parseCsv(text, input, rejects) : parseJsonLines(text, undefined, rejects)
-  for (const { value, position } of objects) {
+  for (const { value, position } of objectsOf(text, input, rejects)) {
     let record: ParsedRecord | undefined
     try {
       const json = Buffer.from(value!.buffer, value!.byteOffset, value!.length).toString()
@@ -43,12 +42,26 @@ export function* parseExport(text: ChunkText, input: ParserInput, rejects: Chunk
   }
 }
 
+function objectsOf(text: ChunkText, input: ParserInput, rejects: ChunkRejects): Generator<ParsedRecord> {
+  if (input.table) return parseCsv(text, input, rejects)
+  return input.spans ? parseJsonSpans(text, input.spans, undefined, rejects) : parseJsonLines(text, undefined, rejects)
+}
+
+/** An export has no line break in a value's JSON text, so a tool has added it. Every line break is between tokens, as is the space after a name. */
+function withoutIndentation(json: string | undefined): string | undefined {
+  if (!json?.includes('\n')) return json
+  return json
+    .split('\n')
+    .map((line) => line.trim().replace(/^("[^"\\]*(?:\\.[^"\\]*)*":) /, '$1'))
+    .join('')
+}
+
 function fieldsOfLine(json: string, codec: Codec): Fields {
   const fields: Fields = JSON.parse(json) ?? {}
   if (fields['value'] === undefined && fields['valueBase64'] === undefined) throw new Error('no field "value"')
   if (fields['tombstone'] === true) return { ...fields, value: null, valueBase64: null }
   // Take the value from the source text, because `JSON.parse` rounds large numbers.
-  if (HAS_JSON_VALUES[codec]) fields['value'] = memberText(json, 'value')
+  if (HAS_JSON_VALUES[codec]) fields['value'] = withoutIndentation(memberText(json, 'value'))
   return fields
 }
 
