@@ -42,7 +42,11 @@ describe('an actor module', () => {
       'tally.actor.ts': TALLY_TS.replace('./zero.ts', './first.js'),
       'first.ts': "export { zero } from './second'",
       'second.ts': "export { zero } from '.'",
-      'index.ts': "export { zero } from '~/zero'",
+      'index.ts': "export { zero } from '~/third'",
+      'package.json': '{ "type": "module", "imports": { "#*": "./*.js" } }',
+      'third.tsx':
+        "import data from './data.json'\nimport { zero as z } from '#zero'\nexport const zero: number = z + data.none",
+      'data.json': '{ "none": 0 }',
       'zero.ts':
         'enum Numbers { Zero }\nexport const zero: number = Numbers.Zero + require("node:path").relative(__dirname, __dirname).length',
     })
@@ -68,6 +72,41 @@ describe('an actor module', () => {
     const tsx = pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href
     expect(run(['--import', tsx], url('main.ts'))).toEqual(['42\n42\n42\n42', expect.not.stringMatching('Error')])
   })
+
+  test.each(['module', 'commonjs'])(
+    'under tsx resolves its imports as the main thread does, in a package of type %s',
+    (type) => {
+      const url = program({
+        'package.json': JSON.stringify({ type, imports: { '#lib/*': './lib/*.js' } }),
+        'tsconfig.json': '{ "compilerOptions": { "paths": { "zod": ["./lib/value.ts"] } } }',
+        'lib/value.ts': "export const value: string = 'source'",
+        'lib/value.js': "throw new Error('a stale build')",
+        'lib/view.tsx': "export const value: string = 'view'",
+        'data.json': '{ "value": "json" }',
+        'seen.actor.js': "throw new Error('a stale build')",
+        'seen.actor.ts': `
+        import { defineActor, isActorRef } from '@walrus-log/actors'
+        import { value as byPaths } from 'zod'
+        import { value as byImports } from '#lib/view'
+        import { value as byJs } from './lib/value.js'
+        import data from './data.json'
+        export default defineActor(({ self }) => ({ seen: () => [byPaths, byImports, byJs, data.value, isActorRef(self)].join() }))
+      `,
+        'main.ts': `
+        import { ActorSystem } from '@walrus-log/actors'
+        ActorSystem.start().then(async (system) => {
+          console.log(await (await system.spawn(new URL('./seen.actor.js', import.meta.url))).ask.seen())
+          await system.close()
+        })
+      `,
+      })
+      const tsx = pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href
+      expect(run(['--import', tsx], url('main.ts'))).toEqual([
+        'source,view,source,json,true',
+        expect.not.stringMatching('Error'),
+      ])
+    },
+  )
 
   test('is compiled with the tool that the process preloaded, even if that tool installs no loader hooks in worker threads', () => {
     // Use tsx's copy of esbuild, which installs no hooks.

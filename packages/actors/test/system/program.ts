@@ -17,7 +17,10 @@ export function program(files: Record<string, string>): (name: string) => URL {
     symlinkSync(target, path.join(directory, 'node_modules', name), 'junction')
   }
   writeFileSync(path.join(directory, 'package.json'), '{ "type": "module" }')
-  for (const [name, text] of Object.entries(files)) writeFileSync(path.join(directory, name), text)
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(path.dirname(path.join(directory, name)), { recursive: true })
+    writeFileSync(path.join(directory, name), text)
+  }
   return (name) => pathToFileURL(path.join(directory, name))
 }
 

@@ -18,7 +18,10 @@ test('threads that run application code keep the permission flags and the module
   const kept = ['--permission', '--allow-fs-read', '/a', '-C', 'dev']
   const process = { execArgv: ['--title', 'app', ...kept, '--import', 'tsx', '-e', 'code'], env: {} }
   expect(threadFlags('actors', process)).toEqual({ execArgv: [...kept, '--import', 'tsx'] })
-  expect(threadFlags('scans', process)).toEqual({ execArgv: kept })
+  expect(threadFlags('scans', process)).toEqual({ execArgv: [...kept, '--import', 'tsx'] })
+  expect(threadFlags('scans', { ...process, execArgv: [...kept, '--import', 'dotenv/config'] })).toEqual({
+    execArgv: kept,
+  })
 })
 
 test('a relative preload is found after the process has changed its directory', () => {

@@ -1,13 +1,14 @@
 import { existsSync } from 'node:fs'
 import module from 'node:module'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { isMainThread } from 'node:worker_threads'
 import { isError, isErrorOf, WalrusError } from '@walrus-log/core'
-import { hasPreloads } from './thread-flags.js'
+import { hasPreloads, tsxOrigin } from './thread-flags.js'
 import { findTypeScriptTool, isTypeScript, sourceOf } from './typescript-tools.js'
 
 /**
- * Imports the default export of a user's module. TypeScript is loaded by the process's own hooks if they apply to this thread, and
- * otherwise by `typescript-hooks.ts`. Rejects with `SPAWN_FAILED`, which names the file.
+ * Imports the default export of a user's module. TypeScript is loaded by tsx if the process runs under it, then by other hooks that apply
+ * to this thread, and otherwise by `typescript-hooks.ts`. Rejects with `SPAWN_FAILED`, which names the file.
  */
 export async function loadModule(url: string): Promise<unknown> {
   const known = defaults.get(url)
@@ -36,8 +37,7 @@ const defaults = new Map<string, unknown>()
 
 /** Like `loadModule`, but rejects with the module's own error. */
 export async function importDefault(url: string): Promise<unknown> {
-  // Applications refer to the compiled file. If it has not been built, load its source instead.
-  const file = sourceOf(url, existsSync) ?? url
+  const file = fileOf(url)
   await prepareFor(file)
   return defaultOf(await import(file))
 }
@@ -45,15 +45,25 @@ export async function importDefault(url: string): Promise<unknown> {
 /** Whether this thread can load the module. It cannot load TypeScript in a test runner's sandbox, which forbids hooks. */
 export async function canLoadHere(url: string): Promise<boolean> {
   try {
-    await prepareFor(sourceOf(url, existsSync) ?? url)
+    await prepareFor(fileOf(url))
     return true
   } catch {
     return hooked === undefined
   }
 }
 
-function prepareFor(file: string): Promise<void> | undefined {
-  if (!isTypeScript(file) || !IS_NODE) return undefined
+/** Applications refer to the compiled file. Its source is loaded if it has not been built, and always under tsx, which does so for imports. */
+function fileOf(url: string): string {
+  return sourceOf(url, existsSync, TSX_ORIGIN !== undefined && !url.includes('/node_modules/')) ?? url
+}
+
+async function prepareFor(file: string): Promise<void> {
+  if (!IS_NODE) return
+  if (TSX_ORIGIN !== undefined) {
+    hasTsx ??= addTsx(TSX_ORIGIN)
+    if (await hasTsx) return shareWithRequire(file)
+  }
+  if (!isTypeScript(file)) return
   hooked ??= addHooks(file)
   return hooked
 }
@@ -63,7 +73,44 @@ const IS_NODE = !('bun' in process.versions || 'deno' in process.versions)
 /** Whether Node strips types itself, which is the default since Node 22.18. */
 const STRIPS_TYPES = Boolean((process.features as { typescript?: unknown }).typescript)
 
+const TSX_ORIGIN = tsxOrigin()
+
+let hasTsx: Promise<boolean> | undefined
 let hooked: Promise<void> | undefined
+
+/** Registers tsx's hooks, which it leaves out in threads on many versions of Node. Resolves to false if tsx is too old to offer that. */
+async function addTsx(origin: string): Promise<boolean> {
+  try {
+    // Only tsx resolves a file without its extension.
+    const bare = import.meta.url.replace(/\.js$/, '')
+    if (isMainThread || import.meta.resolve(bare) !== bare) return true
+    // The CommonJS build of this API does not find its hooks.
+    const api = module
+      .createRequire(origin)
+      .resolve('tsx/esm/api')
+      .replace(/\.cjs$/, '.mjs')
+    const { register } = (await import(pathToFileURL(api).href)) as { register(): void }
+    register()
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** In a CommonJS project, tsx would compile a second copy of this package for `require`, whose classes differ from the thread's. */
+async function shareWithRequire(file: string): Promise<void> {
+  if (isMainThread) return
+  for (const name of ['walrus-log', '@walrus-log/actors']) {
+    try {
+      const require = module.createRequire(file)
+      const entry = require.resolve(name)
+      const exports: unknown = await import(pathToFileURL(entry.replace(/\.cjs$/, '.js')).href)
+      require.cache[entry] ??= Object.assign(new module.Module(entry), { filename: entry, loaded: true, exports })
+    } catch {
+      // The application does not have the package under this name.
+    }
+  }
+}
 
 async function addHooks(file: string): Promise<void> {
   const { VITEST, NODE_ENV } = process.env

@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url'
  * - `package`: this package's code, and at most a `fileSystem` module. It gets no preloads, because one that opens a port would fail.
  *   It also runs without the permission model, which disables `fdatasync`.
  * - `actors`: the application's actors. Their modules load as in the main thread, with the same permissions.
- * - `scans`: like `actors`, but without the command line's preloads.
+ * - `scans`: like `actors`, but without the command line's preloads, except tsx.
  */
 export type ThreadCode = 'package' | 'actors' | 'scans'
 
@@ -33,6 +33,8 @@ const PER_THREAD =
   /^--((no-)?network-family-autoselection|dns-result-order|tls-m(in|ax)-v|use-env-proxy|disable-warning|no-deprecation)/
 /** Without these preloads, a project that uses Yarn's Plug'n'Play cannot resolve dependencies. */
 const YARN_PNP = /\.pnp\.(c?js|loader\.mjs)"?$/
+/** The preloads by which tsx hooks into `import`. */
+const TSX = /^tsx(\/esm)?$|[\\/]tsx[\\/]dist[\\/](loader|esm[\\/]index)\.mjs$/
 /** One argument in `NODE_OPTIONS`, where double quotes protect spaces. */
 const ARGUMENT = /(?:"(?:\\.|[^"\\])*"|[^ "])+/g
 
@@ -42,7 +44,7 @@ export function threadFlags(code: ThreadCode, { execArgv, env }: Process = proce
     return {
       execArgv: argumentsOf(
         flagsOf(execArgv)
-          .filter((flag) => isAny(flag, kinds))
+          .filter((flag) => isAny(flag, kinds) || isOfTsx(flag))
           .map(withAbsolutePath),
       ),
     }
@@ -60,6 +62,13 @@ export function threadFlags(code: ThreadCode, { execArgv, env }: Process = proce
 /** Whether this thread ran a preload, which may have registered module hooks. */
 export function hasPreloads(): boolean {
   return [...flagsOf(process.execArgv), ...nodeOptionsOf(process.env)].some((flag) => isAny(flag, [PRELOAD]))
+}
+
+/** If the process runs under tsx, returns a path or URL from which that copy of tsx is found. */
+export function tsxOrigin(): string | undefined {
+  const flag = [...flagsOf(process.execArgv), ...nodeOptionsOf(process.env)].find(isOfTsx)
+  const preload = flag && preloadOf(flag)
+  return preload?.startsWith('file:') ? preload : preload && resolve(startDirectory ?? '/', preload)
 }
 
 /** Relative preloads are resolved against this, because the process may change its directory later. */
@@ -94,3 +103,5 @@ const nodeOptionsOf = (env: Process['env']): Flag[] => flagsOf(env['NODE_OPTIONS
 const argumentsOf = (flags: Flag[]): string[] => flags.flat() as string[]
 const isAny = ([name]: Flag, kinds: RegExp[]): boolean => kinds.some((kind) => kind.test(name.replace(/^"/, '')))
 const isOfYarn = (flag: Flag): boolean => isAny(flag, [PRELOAD]) && YARN_PNP.test(flag.at(-1)!)
+const preloadOf = (flag: Flag): string => flag.join('=').replace(/^[^=]*=|"/g, '')
+const isOfTsx = (flag: Flag): boolean => isAny(flag, [PRELOAD]) && TSX.test(preloadOf(flag))

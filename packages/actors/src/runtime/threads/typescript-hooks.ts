@@ -1,4 +1,5 @@
-// Module hooks that load an actor's TypeScript as the application's tools do. They act only if Node and other hooks fail.
+// Module hooks that load an actor's TypeScript as the application's tools do. They act only if Node and other hooks fail, and
+// are not used under tsx, which has its own.
 //
 // `module.register` runs the exported hooks in a separate thread. `module.registerHooks` uses the result of `hooksInThread`.
 
@@ -20,7 +21,7 @@ interface Loaded {
 type Next<Result> = (target: string, context: Context) => Result
 
 const NOT_FOUND = ['ERR_MODULE_NOT_FOUND', 'ERR_UNSUPPORTED_DIR_IMPORT', 'ERR_PACKAGE_IMPORT_NOT_DEFINED']
-const ENDINGS = ['', '.ts', '.js', '/index.ts', '/index.js']
+const ENDINGS = ['', '.ts', '.tsx', '.js', '/index.ts', '/index.js']
 
 interface Transformer {
   kind: TypeScriptTool['kind']
@@ -35,9 +36,9 @@ export async function initialize(found: TypeScriptTool | undefined): Promise<voi
 
 export async function resolve(specifier: string, context: Context, next: Next<Promise<object>>): Promise<object> {
   try {
-    return await next(specifier, context)
+    return withJsonType(await next(specifier, context), context)
   } catch (error) {
-    return next(sourceInstead(specifier, context, error), context)
+    return withJsonType(await next(sourceInstead(specifier, context, error), context), context)
   }
 }
 
@@ -51,9 +52,9 @@ export async function hooksInThread(found: TypeScriptTool | undefined): Promise<
   const hooks = {
     resolve(specifier: string, context: Context, next: Next<object>): object {
       try {
-        return next(specifier, context)
+        return withJsonType(next(specifier, context), context)
       } catch (error) {
-        return next(sourceInstead(specifier, context, error), context)
+        return withJsonType(next(sourceInstead(specifier, context, error), context), context)
       }
     },
     load(url: string, context: Context, next: Next<Loaded>): Loaded {
@@ -70,12 +71,22 @@ export async function hooksInThread(found: TypeScriptTool | undefined): Promise<
   return tool === undefined ? { resolve: hooks.resolve } : hooks
 }
 
+/** Tools import JSON without the attribute that Node requires. */
+function withJsonType(resolved: { url?: string }, { parentURL }: Context): object {
+  const isJson =
+    tool !== undefined && resolved.url?.endsWith('.json') && parentURL?.startsWith('file:') && isTypeScript(parentURL)
+  return isJson ? { ...resolved, importAttributes: { type: 'json' } } : resolved
+}
+
 /** Applies TypeScript's rules to an import that Node could not resolve. Rethrows `error` if that fails too. */
 function sourceInstead(specifier: string, { parentURL }: Context, error: unknown): string {
   if (!NOT_FOUND.includes(codeOf(error)) || !parentURL?.startsWith('file:') || !isTypeScript(parentURL)) throw error
   const targets = /^(\.{1,2}(\/|$)|\/|file:)/.test(specifier)
     ? [new URL(specifier, parentURL).href]
     : pathsOf(specifier, dirname(fileURLToPath(parentURL)))
+  // A package's `imports` may lead to a file that has not been built.
+  const { url: missing } = error as { url?: unknown }
+  if (missing !== undefined) targets.push(String(missing))
   for (const target of targets) {
     const candidates = ENDINGS.map((ending) => target.replace(/\/$/, '') + ending)
     const found = sourceOf(target, existsSync) ?? candidates.find(isFile)
@@ -128,10 +139,11 @@ const withRequire = (source: string): string =>
   source.includes('require') ? REQUIRE + source.replace(/^#!/, '//') : source
 
 function transform({ kind, transformSync }: Transformer, file: string, source: string): string {
+  const lang = file.endsWith('.tsx') ? 'tsx' : 'ts'
   if (kind === 'esbuild') {
     const tsconfigRaw = getTsconfig(dirname(file), 'tsconfig.json', tsconfigs)?.config
     const options = {
-      loader: 'ts',
+      loader: lang,
       format: 'esm',
       target: 'es2022',
       sourcefile: file,
@@ -141,7 +153,7 @@ function transform({ kind, transformSync }: Transformer, file: string, source: s
     }
     return transformSync(source, options).code
   }
-  const { code, errors = [] } = transformSync(file, source, { lang: 'ts', target: 'es2022', sourcemap: false, define })
+  const { code, errors = [] } = transformSync(file, source, { lang, target: 'es2022', sourcemap: false, define })
   if (errors.length > 0) throw new SyntaxError(errors.map(({ message }) => message).join('\n'))
   return code
 }

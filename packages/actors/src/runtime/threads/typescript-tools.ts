@@ -13,11 +13,11 @@ export function isTypeScript(url: string): boolean {
   return TYPESCRIPT.test(new URL(url).pathname)
 }
 
-/** Returns the TypeScript source of a missing JavaScript file. Returns undefined if the file exists or has no source. */
-export function sourceOf(url: string, exists: (file: string) => boolean): string | undefined {
-  if (!/\.[cm]?js$/.test(url) || !url.startsWith('file:') || exists(fileURLToPath(url))) return undefined
-  const source = `${url.slice(0, -2)}ts`
-  return exists(fileURLToPath(source)) ? source : undefined
+/** Returns the TypeScript source of a JavaScript file, if it has one. Unless `isPreferred`, the JavaScript file must be missing. */
+export function sourceOf(url: string, exists: (file: string) => boolean, isPreferred = false): string | undefined {
+  if (!/\.[cm]?js$/.test(url) || !url.startsWith('file:')) return undefined
+  if (!isPreferred && exists(fileURLToPath(url))) return undefined
+  return ['ts', 'tsx'].map((ending) => url.slice(0, -2) + ending).find((source) => exists(fileURLToPath(source)))
 }
 
 /**
