@@ -1,5 +1,5 @@
 import { type MessagePort, threadId } from 'node:worker_threads'
-import { FailureWarnings } from '@walrus-log/core'
+import { FailureWarnings, PoolGauges } from '@walrus-log/core'
 import type { InspectedLog } from '../log/shared/stats.js'
 import { notifyUser } from '../runtime/async-context.js'
 import { withinDeadline } from '../runtime/deadline.js'
@@ -36,6 +36,8 @@ const THREAD_END_MS = 1_000
 
 const THREAD_ENTRY = new URL('../walrus/system-thread.js', import.meta.url)
 
+const warnOfPool = (words: string): void => emitWarning({ words, code: 'WALRUS_POOL' })
+
 /** The system as its starting thread sees it. Owns that thread's part, the shared memory, the other threads and the event listener. */
 export class SystemHost {
   readonly part: SystemPart
@@ -52,7 +54,7 @@ export class SystemHost {
   readonly #onEvent: ((event: ActorSystemEvent) => void) | undefined
   #closing: Promise<void> | undefined
 
-  constructor(options: FilledSystemOptions, code?: ThreadCode) {
+  constructor(options: FilledSystemOptions, code?: ThreadCode, pools = new PoolGauges(warnOfPool)) {
     const { onEvent } = options
     // Drop events about the kernels' own root actors, which do not belong to the application.
     this.#onEvent =
@@ -96,6 +98,7 @@ export class SystemHost {
               sharedThreadsMax: options.sharedThreadsMax,
               resourceLimits: options.resourceLimits,
               blockedMs: options.blockedMs,
+              pools,
               onEvent: onThreadEvent,
             })
             return threads

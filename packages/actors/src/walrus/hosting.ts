@@ -11,7 +11,7 @@ export { hostLog } from '../log/host/hosting.js'
 
 /** Creates the log's actor system. It starts no threads until an actor needs one. */
 export function hostActors(options: FilledOpenOptions, log: LogHost, store?: OpenStore): SystemHost {
-  const host = new SystemHost({ ...options.actors, onEvent: options.onEvent })
+  const host = new SystemHost({ ...options.actors, onEvent: options.onEvent }, undefined, poolsOf(log.memory))
   host.inspectLog = async () => {
     const inspected = await log.inspect()
     inspected.log.pools = poolsOf(log.memory).usage()

@@ -18,6 +18,7 @@ import type { StoredEntities } from '../entities/storage/stored-entity.js'
 import type { LogClient } from '../log/client/log-client.js'
 import { unlessAbortedInOutage } from '../log/client/outages.js'
 import { GroupClient } from '../log/groups/group-client.js'
+import { tellHostOfEnd } from '../log/host/ended-threads.js'
 import { connectToHost, type HostConnection } from '../log/host/host-connection.js'
 import { loadLater } from '../log/host/load-later.js'
 import { takeHandle } from '../log/host/log-handle.js'
@@ -177,6 +178,7 @@ export class OpenWalrus extends Walrus {
   static override async attach(given: WalrusHandle): Promise<OpenWalrus> {
     const handle = takeHandle(given, () => ({ actors: takeSystemHandle(given.actors) }))
     const { client, connection } = connectToHost(handle)
+    tellHostOfEnd(client, handle.host)
     const { directory, fileSystem } = handle
     return new OpenWalrus({
       directory,
@@ -443,7 +445,9 @@ export class OpenWalrus extends Walrus {
   }
 
   leave(): void {
+    // With work in flight, the host releases everything once this thread has ended.
     if (this.#connection === undefined || !this.#connection.isIdle()) return
+    for (const producer of this.#client.producers) if (producer.hasUnsettled) return
     for (const producer of this.#client.producers) producer.leave()
     this.#leave()
     void this.#scanPools?.close()

@@ -1,6 +1,7 @@
 import { once } from 'node:events'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Walrus, type WalrusHandle } from '#actors/index.js'
+import { memoryOf } from '#actors/log/host/log-handle.js'
 import { timesOf } from '../../../core/test/support/stride.js'
 import {
   expectRefusal,
@@ -14,6 +15,9 @@ import {
 } from './fixture.js'
 
 const THREADS = 3
+
+const usedOf = async (walrus: Walrus, name: string) =>
+  (await walrus.inspect()).log?.pools?.find(({ pool }) => pool === name)?.used
 
 describe('threads attached to a log', () => {
   test('can send, read and create topics concurrently', async () => {
@@ -136,6 +140,28 @@ describe('threads attached to a log', () => {
     expect(values.at(-1)).toBe('last')
   })
 
+  test('that are terminated give back their slots and lanes, and a warning precedes the limit', async () => {
+    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warned.mockRestore())
+    const walrus = await openLog()
+    await walrus.topic<string>('t', { codec: 'utf8' })
+    const { chunks } = memoryOf(walrus.handle())
+    const freeBytes = chunks.free()
+    // Together these threads need more slots than exist.
+    for (const name of [0, 1]) {
+      const thread = new TestThread('attached', { handle: walrus.handle(), name, holds: 110 })
+      thread.post({ do: 'send forever', topic: 't' })
+      expect(await thread.next()).toBe('sending')
+      await thread.worker.terminate()
+      await expect.poll(() => usedOf(walrus, 'log_threads')).toBe(1)
+      expect(chunks.free()).toBe(freeBytes)
+    }
+    expect(warned.mock.calls[0][0]).toMatch(
+      /of 128 slots for threads of the log are in use; the largest user is thread [1-9]/,
+    )
+    expect(await usedOf(walrus, 'actor_threads')).toBe(1)
+  })
+
   test('can be terminated while sending: no record is torn, and other threads continue', async () => {
     const random = randomOf('terminate attached')
     const directory = temporaryDirectory()
@@ -149,6 +175,7 @@ describe('threads attached to a log', () => {
       expect(await thread.next()).toBe('sending')
       for (let turn = Math.floor(random() * 40); turn >= 0; turn--) await own.append(`own:${ownCount++}`)
       await thread.worker.terminate()
+      await expect.poll(() => usedOf(walrus, 'log_threads')).toBe(1)
     }
     await own.append(`own:${ownCount++}`)
     const reopened = walrus.close().then(() => openLog(directory))

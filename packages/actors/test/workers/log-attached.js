@@ -4,11 +4,12 @@ import { Walrus, WalrusError } from '#actors/index.js'
 // Attaches to a log by `handle`, or opens `directory`, and then runs the commands that it receives as messages.
 /** @typedef {{ do: string, topic: string, options?: object, count?: number }} Order */
 
-const { handle, directory, options, name, forgets } = workerData
+const { handle, directory, options, name, forgets, holds = 1 } = workerData
 const walrus = handle ? await Walrus.attach(handle) : await Walrus.open(directory, { durability: 'os', ...options })
 /** @type {(answer: unknown) => void} */
 const reply = (answer) => parentPort?.postMessage(answer)
 if (!handle) reply(walrus.handle())
+for (let times = 1; times < holds; times++) await Walrus.attach(handle)
 if (forgets) {
   // Attach many times, and never close.
   for (let times = 1; times < forgets; times++) await Walrus.attach(handle)

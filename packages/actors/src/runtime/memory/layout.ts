@@ -117,6 +117,8 @@ export const CLIENT_RING_BYTES_AT = 2
 export const CLIENT_LIFE_AT = 3
 /** The lane that the client's thread is blocked on, plus one; 0 if it may be waiting for anything. Written by the client. */
 export const CLIENT_BLOCKED_FOR_AT = 4
+/** The `threadId` of the thread that last attached, for warnings only. Written by the client. */
+export const CLIENT_THREAD_AT = 5
 /** The client sets it to SLEEPING. Writers, sync threads and the host set it to AWAKE. */
 export const CLIENT_DOORBELL_AT = LINE_WORDS
 /** The lanes to and from the host. The sender writes the tail, and the receiver writes the head. */

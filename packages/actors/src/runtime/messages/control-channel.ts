@@ -27,15 +27,36 @@ import { MessageReceiver, MessageSender } from './message-lane.js'
 /** The ring size per direction. The two rings are adjacent in one arena run. */
 export const CONTROL_RING_BYTES = ARENA_CHUNK_BYTES / 2
 
+export interface ClientAnswers {
+  poll(): void
+  /** Drops the answers of the calls that are still running. */
+  stop(): void
+}
+
 /** The host's end of a client's control lanes: answers calls of `methods` whenever it is polled. */
-export function answerClient(memory: SharedMemory, client: number, methods: object): { poll(): void } {
+export function answerClient(memory: SharedMemory, client: number, methods: object): ClientAnswers {
   const { sender, receiver } = lanesOf(memory, client, 'host')
+  let isStopped = false
+  const reply = (answer: AnswerMessage): void => {
+    if (!isStopped) sender.send(answer)
+  }
   return {
     poll() {
       sender.flush()
-      for (const call of receiver.receive()) answerCall(methods, call as CallMessage, (answer) => sender.send(answer))
+      for (const call of receiver.receive()) answerCall(methods, call as CallMessage, reply)
+    },
+    stop() {
+      isStopped = true
     },
   }
+}
+
+/** Empties the control lanes of a client whose thread has ended, and frees their rings. The host must have stopped answering. */
+export function freeControlLanes({ words, chunks }: SharedMemory, client: number): void {
+  const at = clientAt(client)
+  Atomics.store(words, at + CLIENT_TO_HOST_HEAD_AT, Atomics.load(words, at + CLIENT_TO_HOST_TAIL_AT))
+  Atomics.store(words, at + CLIENT_FROM_HOST_HEAD_AT, Atomics.load(words, at + CLIENT_FROM_HOST_TAIL_AT))
+  chunks.give(words[at + CLIENT_RINGS_AT], 2 * words[at + CLIENT_RING_BYTES_AT])
 }
 
 export interface ControlConnection<Table extends CallTable<Table>> {

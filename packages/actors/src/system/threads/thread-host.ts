@@ -1,5 +1,5 @@
 import type { ResourceLimits } from 'node:worker_threads'
-import { WalrusError } from '@walrus-log/core'
+import { type PoolGauge, type PoolGauges, WalrusError } from '@walrus-log/core'
 import { type StartedThread, startThread } from '../../runtime/threads/start-thread.js'
 import type { ThreadCode } from '../../runtime/threads/thread-flags.js'
 import { takeWarnings } from '../../runtime/threads/thread-warnings.js'
@@ -17,6 +17,7 @@ import {
   THREAD_ENDED,
   THREAD_LOOP_AT,
   THREAD_STATE_AT,
+  THREADS_MAX,
   threadAt,
 } from '../transport/layout.js'
 import type { PlaceOptions, SystemMessage } from '../transport/system-messages.js'
@@ -40,6 +41,7 @@ export interface ThreadHostOptions {
   sharedThreadsMax?: number
   /** A busy thread that takes no turn for this many milliseconds is reported as blocked. Default: 5,000. */
   blockedMs?: number
+  pools?: PoolGauges
   /** Receives thread events. Thread 0's kernel learns of ended threads through its transport instead. */
   onEvent?: (event: ThreadEvent) => void
 }
@@ -81,12 +83,21 @@ export class ThreadHost implements Threads {
   readonly #shared: SharedThreads
   #isClosing = false
   readonly #watch: ThreadWatch
+  readonly #gauge: PoolGauge | undefined
 
   constructor(memory: ActorMemory, transport: LaneTransport, options: ThreadHostOptions) {
     this.#memory = memory
     this.#transport = transport
     this.#options = options
     this.#shared = new SharedThreads(options.sharedThreadsMax)
+    this.#gauge = options.pools?.add({
+      name: 'actor_threads',
+      what: 'threads of the actor system',
+      max: THREADS_MAX,
+      used: () => this.#entries.size + 1,
+      users: () => Array.from(this.#entries.values(), (entry) => [userOf(entry), 1]),
+      remedy: "use fewer bulkheads, and place actors with placement: 'shared'",
+    })
     transport.onSystemMessage = (from, message) => this.#receive(from, message)
     Object.assign(transport.methods, {
       place: (placed: PlaceOptions) => this.place(placed),
@@ -204,6 +215,7 @@ export class ThreadHost implements Threads {
     }
     this.#entries.set(thread, entry)
     this.#run(entry)
+    this.#gauge?.check()
     return entry
   }
 
@@ -352,6 +364,7 @@ export class ThreadHost implements Threads {
       onReady: () => {},
       forgetting: undefined,
     })
+    this.#gauge?.check()
     this.#emit({ type: 'thread-started', thread, name: `attached ${thread}` })
   }
 
@@ -362,6 +375,12 @@ export class ThreadHost implements Threads {
   #emit(event: ThreadEvent): void {
     this.#options.onEvent?.(event)
   }
+}
+
+function userOf({ options, worker }: Entry): string {
+  if (options.bulkhead !== undefined) return 'bulkheads'
+  if (options.placement === 'shared') return 'shared threads'
+  return worker === undefined ? 'attached threads' : 'pinned actors'
 }
 
 function closed(): WalrusError {
