@@ -203,8 +203,10 @@ class WriterStory {
         let lastSequence = -1
         if (sender === partition.named) {
           sender.epoch++
-          lastSequence = this.#threads.request('openProducer', slot, sender.producerId, sender.epoch, 0)!
-          this.#threads.assignments.get(slot)!.producers!.epochs.set(sender.producerId, sender.epoch)
+          lastSequence = this.#threads.request('openProducer', slot, sender.producerId, sender.epoch, 0)!.lastSequence
+          this.#threads.assignments
+            .get(slot)!
+            .producers!.epochs.set(sender.producerId, { epoch: sender.epoch, isNew: lastSequence < 0 })
         }
         sender.open(this.#client, place, level, lastSequence)
       }

@@ -163,6 +163,8 @@ export class PartitionLeader {
     const epoch = batchProducerEpoch(region, at)
     if (epoch < log.producers.epochOf(fenceOf(producer))) return 'fenced'
     if (isKafkaProducer(producer, epoch)) return this.#admitKafka(region, at)
+    // The name was evicted, so it is no longer known whether a newer producer has opened it.
+    if (epoch > 0 && epoch <= log.producers.epochForgotten && !log.producers.knows(producer)) return 'fenced'
     if (isProxyProducer(producer, epoch)) {
       this.#hasKafkaWrites = true
       this.#state.pinnedUntilMs = this.#state.nowMs + PIN_MS

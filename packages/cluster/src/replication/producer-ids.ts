@@ -2,7 +2,7 @@ import {
   ATTRIBUTE_THINNED,
   BATCH_HEADER_BYTES,
   closeBatch,
-  NAMED_PRODUCER_ID_MIN,
+  ProducerTable,
   Region,
   stampBatch,
   UNNAMED_PRODUCER_ID_MIN,
@@ -37,8 +37,7 @@ export const isProxyProducer = (id: number, epoch: number): boolean =>
  * The id of the pseudo-producer whose batches mark that a named producer was reopened. The named producer's batches are refused if their
  * epoch is lower than the marker's. The marker is replicated like any batch, so the next leader enforces it too.
  */
-export const fenceOf = (producer: number): number =>
-  NAMED_PRODUCER_ID_MIN + ((producer - NAMED_PRODUCER_ID_MIN + 2 ** 50) % NAMED_PRODUCER_ID_MIN)
+export const fenceOf: (producer: number) => number = ProducerTable.fenceOf
 
 /** Encodes the marker as a batch with one offset and no record. Readers skip it, as they skip batches that compaction has emptied. */
 export function encodeFence(producer: number, epoch: number, sequence: number, nowMs: number): Uint8Array {

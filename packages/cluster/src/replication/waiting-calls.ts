@@ -8,6 +8,8 @@ export interface OpenedHere {
   refused?: Refusal | undefined
   epoch: number
   lastSequence: number
+  /** Whether idle names should be evicted. */
+  isFull?: boolean
 }
 
 /** A log's first offset, and the end of its readable records. */
@@ -67,10 +69,12 @@ export class WaitingCalls {
     const fence = fenceOf(producer)
     // An adopted log has producer epochs but no fence markers, so check both.
     const known = Math.max(producers.epochOf(fence), producers.epochOf(producer))
-    const epoch = Math.max(epochMin, isResumed ? known : known + 1)
+    // An unknown name may have been evicted, and must not reuse an epoch.
+    const lowest = producers.knows(producer) ? known + (isResumed ? 0 : 1) : producers.epochForgotten + 1
+    const epoch = Math.max(epochMin, lowest)
     const lastSequence = producers.lastSequence(producer)
     const batch = encodeFence(producer, epoch, producers.lastSequence(fence) + 1, this.#machine.dateMs())
-    return { refused: await this.append({ batch }), epoch, lastSequence }
+    return { refused: await this.append({ batch }), epoch, lastSequence, isFull: producers.isFullOfNames }
   }
 
   /** With `beyond`, waits up to `FOLLOW_MS` for a record at that offset. Resolves to undefined if this node does not hold the lease. */

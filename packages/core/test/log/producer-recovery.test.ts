@@ -448,7 +448,7 @@ describe('a producer registry', () => {
     expect(() => loadRegistry(disk, directory)).toThrow('FORMAT_VERSION')
   })
 
-  test("refuses names beyond the topic's limit, and a name whose epoch is exhausted", () => {
+  test("makes room at the topic's limit without reusing an epoch, and refuses a name whose epoch is exhausted", () => {
     const directory = temporaryDirectory()
     const write = (producers: Record<string, { id: number; epoch: number }>): void => {
       const registry = { since: [0], producers }
@@ -457,8 +457,9 @@ describe('a producer registry', () => {
     }
     const many = Array.from({ length: NAMED_PRODUCERS_MAX }, (_, index) => [`n${index}`, { id: A + index, epoch: 1 }])
     write(Object.fromEntries(many))
-    expect(() => registerProducer(disk, directory, 'one more', [0])).toThrow('INVALID_ARGUMENT')
     expect(registerProducer(disk, directory, 'n7', [0]).producer.epoch).toBe(2)
+    expect(Object.keys(registerProducer(disk, directory, 'one more', [0]).registry.producers)).toHaveLength(2)
+    expect(registerProducer(disk, directory, 'n7', [0]).producer.epoch).toBe(3)
     write({ worn: { id: A, epoch: 0xffff_ffff } })
     expect(() => registerProducer(disk, directory, 'worn', [0])).toThrow(/INVALID_ARGUMENT.*opened too often/)
   })

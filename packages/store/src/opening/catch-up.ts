@@ -241,5 +241,8 @@ function firstOffset(fs: FileSystem, folder: string): number {
 function isBehind(fs: FileSystem, folder: string, storedText: string): boolean {
   const local = new Map(Object.entries(loadRegistry(fs, folder)!.producers))
   const { producers } = JSON.parse(storedText) as ProducerRegistry
-  return Object.entries(producers).some(([name, { epoch }]) => epoch > (local.get(name)?.epoch ?? -1))
+  // The entry of the empty name covers the names that the registry has forgotten.
+  return Object.entries(producers).some(
+    ([name, { epoch }]) => epoch > ((local.get(name) ?? local.get(''))?.epoch ?? -1),
+  )
 }

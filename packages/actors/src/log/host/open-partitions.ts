@@ -61,8 +61,9 @@ export class OpenPartitions {
     from = 0,
   ): Promise<TopicPlace> {
     const opening: Promise<PartitionPlace>[] = []
+    const first = from === 0 ? undefined : this.#firstAssignment(config.name)
     for (let partition = from; partition < config.partitions; partition++)
-      opening.push(this.#open(config, partition, registry, leaseEpochMin))
+      opening.push(this.#open(config, partition, namedProducers(registry, partition, first), leaseEpochMin))
     const results = await Promise.allSettled(opening)
     const failed = results.find((result) => result.status === 'rejected')
     if (failed === undefined)
@@ -133,7 +134,7 @@ export class OpenPartitions {
   async #open(
     config: TopicConfig,
     partition: number,
-    registry: ProducerRegistry | undefined,
+    producers: PartitionAssignment['producers'],
     leaseEpochMin: number,
   ): Promise<PartitionPlace> {
     const slot = this.#slots.take()
@@ -151,7 +152,7 @@ export class OpenPartitions {
         durability,
         recovery: this.#options.recovery,
         watermark: this.#watermarks.take(config.name, config.createdMs, partition),
-        producers: namedProducers(registry, partition),
+        producers,
         leaseEpochMin,
         // Keep the cursor log out of the write-ahead log, because it is trimmed by the reader pool and not by its writer.
         avoidsWal: config.name === CURSOR_TOPIC,
@@ -163,6 +164,11 @@ export class OpenPartitions {
     }
     if (durability === 'store') this.#store?.awaiting.add(slot)
     return { partition, slot, writer: writer.writer, directory, skip: this.#options.recovery === 'skip' }
+  }
+
+  #firstAssignment(name: string): PartitionAssignment | undefined {
+    const all = this.#writers.flatMap(({ assignments }) => [...assignments.values()])
+    return all.find(({ topic, partition }) => topic === name && partition === 0)
   }
 
   /** Prefers an idle writer, then a new thread if the limit allows, then the writer with the fewest partitions. */
@@ -197,9 +203,15 @@ export function startSupervisedWriter(
   })
 }
 
-/** Returns the producer epochs for a partition's writer, or undefined if no named producer was ever opened in the partition. */
-function namedProducers(registry: ProducerRegistry | undefined, partition: number): PartitionAssignment['producers'] {
+/**
+ * Returns the producers for a partition's writer, or undefined if no named producer was ever opened in the partition. Producers do not
+ * outlive the host, so a topic opens without any. An added partition takes those of the topic's `first` partition.
+ */
+function namedProducers(
+  registry: ProducerRegistry | undefined,
+  partition: number,
+  first: PartitionAssignment | undefined,
+): PartitionAssignment['producers'] {
   const since = registry?.since[partition] ?? undefined
-  if (registry === undefined || since === undefined) return undefined
-  return { since, epochs: new Map(Object.values(registry.producers).map(({ id, epoch }) => [id, epoch])) }
+  return since === undefined ? undefined : { since, epochs: new Map(first?.producers?.epochs) }
 }

@@ -110,7 +110,7 @@ export const isOutOfSequence = (outcome: number): boolean => outcome === encodeR
 function fenced(where: string): WalrusError {
   return new WalrusError(
     'PRODUCER_FENCED',
-    `a newer producer has opened this producerId, so ${where} rejects this one; close it, and use the newer one`,
+    `a newer producer has opened this producerId, or thousands of newer ones have replaced it, so ${where} rejects this one; close it`,
   )
 }
 

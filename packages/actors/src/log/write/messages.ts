@@ -41,15 +41,38 @@ export interface AssignedPartition {
 export interface AssignedProducers {
   /** No idempotent producer has written below this offset. */
   since: number
-  /** The latest epoch of each producer, by id. Batches with an older epoch are rejected. */
-  epochs: Map<number, number>
+  /**
+   * The latest opening of each producer, by id. Batches with an older epoch are rejected, and so are those of names that are not listed.
+   * `isNew` means that it began at sequence 0, although the files may have records from before the name was evicted.
+   */
+  epochs: Map<number, { epoch: number; isNew: boolean }>
+}
+
+export interface OpenedInPartition {
+  /** The last accepted sequence. */
+  lastSequence: number
+  /** The producers that the partition has evicted. */
+  evicted: number[]
+}
+
+/** Updates an assignment after a producer was opened. The writer and its supervisor each do this to their own copy. */
+export function noteProducer(
+  assignment: AssignedPartition,
+  { id, epoch, since }: { id: number; epoch: number; since: number },
+  { lastSequence, evicted }: OpenedInPartition,
+): void {
+  assignment.producers ??= { since, epochs: new Map() }
+  // Always overwrite `since`, because after a power loss the log may end before the previous value.
+  assignment.producers.since = since
+  assignment.producers.epochs.set(id, { epoch, isNew: lastSequence < 0 })
+  for (const other of evicted) assignment.producers.epochs.delete(other)
 }
 
 export interface WriterCalls<Assignment = PartitionAssignment> {
   open(assignment: Assignment): void
   close(slot: number): void
-  /** Fences older epochs. Returns the last accepted sequence. */
-  openProducer(slot: number, producerId: number, epoch: number, since: number): number
+  /** Fences older epochs. */
+  openProducer(slot: number, producerId: number, epoch: number, since: number): OpenedInPartition
   setDurability(slot: number, durability: Durability): void
   /** Returns once all accepted batches are settled. */
   stop(): void

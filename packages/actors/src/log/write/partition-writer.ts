@@ -13,6 +13,7 @@ import {
   type Durability,
   FENCED,
   isBatchOfNamed,
+  isKafkaProducer,
   KAFKA_PRODUCER_IDLE_MS,
   type PartitionLog,
   type Region,
@@ -32,7 +33,7 @@ import { OWN_MEMORY } from '../lanes/record-lane.js'
 import type { WriterLane } from '../lanes/writer-lane.js'
 import { durabilityLevel, LEVEL_DISK } from '../shared/durability.js'
 import { SharedPartition } from '../shared/shared-partition.js'
-import type { PartitionAssignment } from './messages.js'
+import { noteProducer, type OpenedInPartition, type PartitionAssignment } from './messages.js'
 import type { PartitionWriterContext } from './partition-context.js'
 import { PartitionFiles } from './partition-files.js'
 import { PartitionProgress } from './partition-progress.js'
@@ -199,13 +200,14 @@ export class PartitionWriter {
   #admits(log: PartitionLog, lane: WriterLane, region: Region, at: number, recordCount: number): boolean {
     const dateMs = Date.now()
     this.#forgetIdleProducers(log, dateMs)
-    const answer = log.producers.check(
-      batchProducerId(region, at),
-      batchProducerEpoch(region, at),
-      batchSequenceFirst(region, at),
-      recordCount,
-      dateMs,
-    )
+    const id = batchProducerId(region, at)
+    const epoch = batchProducerEpoch(region, at)
+    // The table alone cannot tell: when it is rebuilt from the files, an evicted name may return with an outdated epoch.
+    const isCurrent =
+      isKafkaProducer(id, epoch) || epoch >= (this.assignment.producers?.epochs.get(id)?.epoch ?? Infinity)
+    const answer = isCurrent
+      ? log.producers.check(id, epoch, batchSequenceFirst(region, at), recordCount, dateMs)
+      : FENCED
     if (answer === ADMIT) return true
     if (answer === UNKNOWN_PRODUCER) {
       lane.setOutcome(encodeRefusal('unknown-producer'))
@@ -226,16 +228,15 @@ export class PartitionWriter {
     this.#idlePeriod = { offsetFirst: log.acknowledgedOffset, endMs: dateMs + KAFKA_PRODUCER_IDLE_MS }
   }
 
-  /** Fences the producer's older epochs. Returns the last accepted sequence. */
-  openProducer(producerId: number, epoch: number, since: number): number {
-    const log = this.requireLog()
-    const { assignment } = this
-    assignment.producers ??= { since, epochs: new Map() }
-    // Always overwrite `since`, because after a power loss the log may end before the previous value.
-    assignment.producers.since = since
-    assignment.producers.epochs.set(producerId, epoch)
-    log.producers.fence(producerId, epoch)
-    return log.producers.lastSequence(producerId)
+  /** Fences the producer's older epochs. */
+  openProducer(id: number, epoch: number, since: number): OpenedInPartition {
+    const { producers } = this.requireLog()
+    const hasEvicted = producers.fence(id, epoch)
+    const listed = hasEvicted ? [...(this.assignment.producers?.epochs.keys() ?? [])] : []
+    const evicted = listed.filter((other) => !producers.knows(other))
+    const opened = { lastSequence: producers.lastSequence(id), evicted }
+    noteProducer(this.assignment, { id, epoch, since }, opened)
+    return opened
   }
 
   /** See `WriteFailures.requireLog`. */

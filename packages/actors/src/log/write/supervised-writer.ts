@@ -42,7 +42,7 @@ import { closedError } from '../shared/errors.js'
 import type { WriterEvent, WriterNotice } from '../shared/events.js'
 import { type Machine, thisMachine } from '../shared/machine.js'
 import { SharedPartition } from '../shared/shared-partition.js'
-import type { AssignedPartition, PartitionAssignment, WriterCalls } from './messages.js'
+import { type AssignedPartition, noteProducer, type PartitionAssignment, type WriterCalls } from './messages.js'
 import type { StartWriter, WriterThreads } from './writer-threads.js'
 
 export interface SupervisedWriterOptions<Assignment extends AssignedPartition = PartitionAssignment> {
@@ -133,14 +133,10 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
    * sequence.
    */
   async openProducer(slot: number, producerId: number, epoch: number, since: number): Promise<number> {
-    const lastSequence = await this.#ask('openProducer', slot, producerId, epoch, since)
+    const opened = await this.#ask('openProducer', slot, producerId, epoch, since)
     const assignment = this.assignments.get(slot)
-    if (assignment !== undefined) {
-      assignment.producers ??= { since, epochs: new Map() }
-      assignment.producers.since = since
-      assignment.producers.epochs.set(producerId, epoch)
-    }
-    return lastSequence
+    if (assignment !== undefined) noteProducer(assignment, { id: producerId, epoch, since }, opened)
+    return opened.lastSequence
   }
 
   /** Resolves when the new durability is in effect, including for records that were acknowledged earlier. */

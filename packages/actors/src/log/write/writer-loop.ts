@@ -41,7 +41,7 @@ import { finishMove, WriterLane } from '../lanes/writer-lane.js'
 import type { WriterNotice } from '../shared/events.js'
 import { openingCalls } from '../shared/opening-calls.js'
 import type { Patience } from '../shared/shared-partition.js'
-import type { NewSyncThread, PartitionAssignment, StateCalls, WriterCalls } from './messages.js'
+import type { NewSyncThread, OpenedInPartition, PartitionAssignment, StateCalls, WriterCalls } from './messages.js'
 import type { PartitionWriterContext } from './partition-context.js'
 import { PartitionList } from './partition-list.js'
 import { PartitionWriter } from './partition-writer.js'
@@ -373,7 +373,7 @@ export class WriterLoop {
    * Fences earlier producers with this `producerId`: batches that they have already published are written, and later ones are rejected. The
    * returned sequence is as durable as the topic requires, so a producer never continues after records that a crash could lose.
    */
-  #openProducer(slot: number, producerId: number, epoch: number, since: number): number {
+  #openProducer(slot: number, producerId: number, epoch: number, since: number): OpenedInPartition {
     const partition = this.#partitions.get(slot)
     if (partition === undefined)
       throw new WalrusError('UNKNOWN_TOPIC', 'the topic of the producer was deleted; create it again')

@@ -2,18 +2,21 @@
 
 import type { ActorRef } from '@walrus-log/actors'
 import {
+  CURSOR_TOPIC,
   checkName,
   dependsOnOwner,
   freeBytes,
   isDeepEqual,
   knownSettings,
   NAMED_PRODUCER_ID_MIN,
+  ProducerTable,
   type TopicConfig,
   type TopicRequest,
   WalrusError,
 } from '@walrus-log/core'
 import type { WriteHold } from '../../backup/write-hold.js'
 import { partitionOf, topicConfigOf } from '../../metadata/catalog.js'
+import { featureRefusal } from '../../metadata/features.js'
 import type { ClientBatch, Followed, KnownNode, OpenedProducer, Whereabouts } from '../../net/calls/node-calls.js'
 import { majorityOf } from '../../replication/lease.js'
 import type { LeaderEnds, ReplicaProtocol } from '../../replication/replica-calls.js'
@@ -21,6 +24,7 @@ import type { Ends } from '../../replication/waiting-calls.js'
 import { type Caller, NODE_CALLER } from '../../security/access.js'
 import { requireEffectRight } from '../../security/rights.js'
 import { AckLatency } from '../ack-latency.js'
+import { useFeature } from '../features.js'
 import type { Needs, Part } from '../part.js'
 import type { Tier } from '../tier/tier.js'
 import type { TopicOwners } from '../topic-owners.js'
@@ -192,10 +196,20 @@ export class ProduceApi implements Part {
         `${producer} is not the id of an idempotent producer; run the same version of walrus everywhere`,
       )
     const replica = await this.#replicaOf(partition)
-    const { refused, epoch, lastSequence } = await replica.ask
-      .with({ timeout: WAIT_MS })
-      .openProducer(producer, epochMin, isResumed)
+    const calls = replica.ask.with({ timeout: WAIT_MS })
+    const { refused, epoch, lastSequence, isFull } = await calls.openProducer(producer, epochMin, isResumed)
     if (refused !== undefined) throw refusal(partition, refused)
+    // An older node would take the first records of a returning name for duplicates, so nothing is evicted until all are upgraded. Group
+    // coordinators open no producer, and would count as evicted. After a failure, the next opening tries again.
+    if (
+      isFull &&
+      partitionOf(partition).topic !== CURSOR_TOPIC &&
+      featureRefusal(this.#options.catalog, 'evicted-producers') === undefined
+    ) {
+      await useFeature(this.#options, 'evicted-producers')
+        .then(() => calls.openProducer(ProducerTable.EVICTOR, 1))
+        .catch(() => {})
+    }
     return { epoch, lastSequence }
   }
 

@@ -3,15 +3,31 @@
 
 import { assert } from '../../errors.js'
 import type { StoredProducer } from '../../format/producers-file.js'
+import { NAMED_PRODUCERS_MAX } from '../../limits.js'
 import { isKafkaProducer, isRecentKafkaProducer, KAFKA_PRODUCERS_MAX, kafkaSequenceAfter } from './kafka-producers.js'
+import { EVICTOR, fencedBy, fenceOf, isReservedProducer } from './producer-names.js'
+
+/** Each kind has its own limit, so that one kind cannot displace another. */
+type Kind = 'named' | 'unnamed' | 'kafka'
+
+/** A cluster's unnamed producers get the most room, because an evicted one is not refused: a batch that it resends is stored twice. */
+const PRODUCERS_MAX = { named: NAMED_PRODUCERS_MAX, unnamed: 100_000, kafka: KAFKA_PRODUCERS_MAX }
+/** At its limit, a kind keeps this share of its producers. */
+const KEPT_SHARE = 3 / 4
+const EVICTOR_FENCE = fenceOf(EVICTOR)
+/** In a snapshot, the entry with this id holds `epochForgotten`. No producer has this id. */
+const FORGOTTEN_ID = 0
 
 /**
  * One idempotent producer's state in a partition. `sequenceNext` is one past the last sequence that was accepted, 0 before
  * the first.
  */
 interface ProducerEntry {
+  readonly kind: Kind
   epoch: number
   sequenceNext: number
+  /** Higher for producers that were opened, or have written, more recently. */
+  usedAt: number
   /** The most recently accepted batches, oldest first, flattened as: first sequence, record count, base offset. */
   recent: number[]
 }
@@ -41,23 +57,60 @@ export const UNKNOWN_PRODUCER = -5
  * The idempotent producers of one partition. A batch is rejected if its producer has a newer epoch or its sequence leaves a gap.
  * Duplicates are not written again. Pure; owned by the partition's writer, which calls `check` once per batch.
  *
- * Invariants: an entry's epoch and sequence only grow; its recent batches ascend without a gap and end at
+ * Invariants: an entry's epoch and sequence only grow, unless the name was evicted elsewhere; its recent batches ascend without a gap and end at
  * `sequenceNext`; they include every unacknowledged batch. The sequence of a Kafka producer wraps, and begins at 0 in each epoch.
+ * A name and its fence are counted once and evicted together. No evicted name had an epoch above `epochForgotten`.
  */
 export class ProducerTable {
   readonly #entries = new Map<number, ProducerEntry>()
   readonly #hasBeenUsed: boolean
-  #kafkaCount = 0
+  readonly #limits: Record<Kind, number>
+  readonly #counts = { named: 0, unnamed: 0, kafka: 0 }
+  #clock = 0
+  #epochForgotten = 0
+
+  /** See `fenceOf` in producer-names.ts. */
+  static readonly fenceOf = fenceOf
+  /** See `EVICTOR` in producer-names.ts. */
+  static readonly EVICTOR = EVICTOR
 
   /** Pass `hasBeenUsed` if a `producerId` was ever opened for this partition, even if it never wrote. */
-  constructor(hasBeenUsed = false) {
+  constructor(hasBeenUsed = false, limits: Record<Kind, number> = PRODUCERS_MAX) {
     this.#hasBeenUsed = hasBeenUsed
+    this.#limits = limits
   }
 
-  /** Rejects the producer's batches from older epochs from now on. */
-  fence(id: number, epoch: number): void {
-    const entry = this.#entry(id)
+  /** The highest epoch of any evicted name, or 0. An unknown producer with an epoch up to this one may have been fenced. */
+  get epochForgotten(): number {
+    return this.#epochForgotten
+  }
+
+  get isFullOfNames(): boolean {
+    return this.#counts.named >= this.#limits.named
+  }
+
+  /** Whether the table has the producer, its fence, or the producer whose fence it is. */
+  knows(id: number): boolean {
+    const entries = this.#entries
+    return entries.has(id) || entries.has(fenceOf(id)) || entries.has(fencedBy(id))
+  }
+
+  /** Rejects the producer's batches from older epochs from now on. Returns whether other names were evicted to make room. */
+  fence(id: number, epoch: number): boolean {
+    const entry = this.#use(id, epoch, 0)
     if (epoch > entry.epoch) entry.epoch = epoch
+    if (!this.isFullOfNames) return false
+    this.#evictNames()
+    return true
+  }
+
+  /**
+   * Repeats a `fence` on a table that was rebuilt from the files. It evicts nothing, and does not count as a use. `isNew` means that the
+   * epoch began at sequence 0, whatever older epochs have written.
+   */
+  restoreFence(id: number, epoch: number, isNew: boolean): void {
+    const entry = this.#entries.get(id) ?? this.#create(id, 'named')
+    if (epoch > entry.epoch) Object.assign(entry, { epoch }, isNew && { sequenceNext: 0, recent: [] })
   }
 
   epochOf(id: number): number {
@@ -101,9 +154,15 @@ export class ProducerTable {
     acknowledgedOffset: number,
   ): void {
     const isKafka = isKafkaProducer(id, epoch)
-    if (isKafka && !this.#entries.has(id)) this.#makeRoomForKafka(acknowledgedOffset)
-    const entry = this.#entry(id)
+    const entry = this.#use(id, epoch, acknowledgedOffset)
+    if (id === EVICTOR_FENCE) this.#evictNames()
     if (isKafka && epoch > entry.epoch) entry.recent.length = 0
+    if (entry.kind === 'named' && sequenceFirst < entry.sequenceNext && (sequenceFirst === 0 || epoch > entry.epoch)) {
+      // The batch's writer had evicted this name, which then began again. A fence shows that before its producer has written.
+      entry.sequenceNext = 0
+      entry.recent.length = 0
+      if (sequenceFirst === 0) this.#entries.delete(fencedBy(id))
+    }
     if (epoch > entry.epoch) entry.epoch = epoch
     const { recent } = entry
     // Sequences are out of order only if recovery skipped damaged records.
@@ -125,28 +184,46 @@ export class ProducerTable {
 
   /** Evicts unnamed producers (Kafka's, and those with epoch 0) that have no batch at or after `offset`. */
   forgetNameless(offset: number): void {
-    this.#forgetKafka(offset)
-    for (const [id, { epoch, recent }] of this.#entries) {
-      if (epoch === 0 && (recent.at(-1) ?? 0) < offset) this.#entries.delete(id)
-    }
+    this.#forgetBefore('kafka', offset)
+    this.#forgetBefore('unnamed', offset)
   }
 
-  #forgetKafka(offset: number): void {
-    for (const [id, { epoch, recent }] of this.#entries) {
-      if (!isKafkaProducer(id, epoch) || recent.at(-1)! >= offset) continue
+  #forgetBefore(kind: Kind, offset: number): void {
+    for (const [id, entry] of this.#entries) {
+      if (entry.kind !== kind || lastOffsetOf(entry) >= offset) continue
       this.#entries.delete(id)
-      this.#kafkaCount--
+      this.#counts[kind]--
     }
   }
 
-  /** Counts a new Kafka producer. At the limit, first evicts the 25% of Kafka producers that have been idle longest. */
-  #makeRoomForKafka(acknowledgedOffset: number): void {
-    if (this.#kafkaCount >= KAFKA_PRODUCERS_MAX) {
-      const kafka = [...this.#entries].filter(([id, { epoch }]) => isKafkaProducer(id, epoch))
-      const lastOffsets = Float64Array.from(kafka, ([, { recent }]) => recent.at(-1)!).sort()
-      this.#forgetKafka(Math.min(lastOffsets[lastOffsets.length >> 2], acknowledgedOffset))
+  /** Evicts the Kafka or unnamed producers that have been idle longest, except those with unacknowledged batches. */
+  #makeRoom(kind: Kind, acknowledgedOffset: number): void {
+    const entries = [...this.#entries.values()].filter((entry) => entry.kind === kind)
+    const lastOffsets = Float64Array.from(entries, lastOffsetOf).sort()
+    const oldestKept = lastOffsets[lastOffsets.length - this.#keptOf(kind)]
+    this.#forgetBefore(kind, Math.min(oldestKept, acknowledgedOffset))
+  }
+
+  /** Evicts the names that have been idle longest, each with its fence. Ignores what is acknowledged, so that all replicas agree. */
+  #evictNames(): void {
+    const entries = this.#entries
+    const names: { id: number; usedAt: number }[] = []
+    for (const [id, { kind, usedAt }] of entries) {
+      if (kind !== 'named' || entries.has(fencedBy(id)) || isReservedProducer(id) || isReservedProducer(fencedBy(id)))
+        continue
+      names.push({ id, usedAt: Math.max(usedAt, entries.get(fenceOf(id))?.usedAt ?? 0) })
     }
-    this.#kafkaCount++
+    names.sort((left, right) => right.usedAt - left.usedAt)
+    for (const { id } of names.splice(this.#keptOf('named'))) {
+      this.#epochForgotten = Math.max(this.#epochForgotten, this.epochOf(id), this.epochOf(fenceOf(id)))
+      entries.delete(id)
+      entries.delete(fenceOf(id))
+    }
+    this.#counts.named = names.length
+  }
+
+  #keptOf(kind: Kind): number {
+    return Math.ceil(this.#limits[kind] * KEPT_SHARE)
   }
 
   /** Whether any `producerId` was opened here. If so, the table is persisted even if no producer has written. */
@@ -167,6 +244,9 @@ export class ProducerTable {
       }
       states.push({ id, epoch, sequenceNext, recent: batches })
     }
+    // The sequence makes releases that do not know this entry keep it.
+    if (this.#epochForgotten > 0)
+      states.push({ id: FORGOTTEN_ID, epoch: this.#epochForgotten, sequenceNext: 1, recent: [] })
     return states
   }
 
@@ -174,21 +254,43 @@ export class ProducerTable {
   restore(states: readonly StoredProducer[]): void {
     for (const { id, epoch, sequenceNext, recent } of states) {
       assert(!this.#entries.has(id), 'a snapshot is restored before any batch is added')
-      const numbers = recent.flatMap((batch) => [batch.sequenceFirst, batch.recordCount, batch.baseOffset])
-      this.#entries.set(id, { epoch, sequenceNext, recent: numbers })
-      if (isKafkaProducer(id, epoch)) this.#kafkaCount++
+      if (id === FORGOTTEN_ID) {
+        this.#epochForgotten = epoch
+        continue
+      }
+      const entry = this.#create(id, kindOf(id, epoch))
+      entry.epoch = epoch
+      entry.sequenceNext = sequenceNext
+      entry.recent = recent.flatMap((batch) => [batch.sequenceFirst, batch.recordCount, batch.baseOffset])
+      entry.usedAt = lastOffsetOf(entry)
+      this.#clock = Math.max(this.#clock, entry.usedAt)
     }
   }
 
-  #entry(id: number): ProducerEntry {
+  /** Returns the producer's entry and marks it as used. A new Kafka or unnamed producer may evict others. */
+  #use(id: number, epoch: number, acknowledgedOffset: number): ProducerEntry {
     let entry = this.#entries.get(id)
     if (entry === undefined) {
-      entry = { epoch: 0, sequenceNext: 0, recent: [] }
-      this.#entries.set(id, entry)
+      const kind = kindOf(id, epoch)
+      if (kind !== 'named' && this.#counts[kind] >= this.#limits[kind]) this.#makeRoom(kind, acknowledgedOffset)
+      entry = this.#create(id, kind)
     }
+    entry.usedAt = ++this.#clock
+    return entry
+  }
+
+  #create(id: number, kind: Kind): ProducerEntry {
+    if (kind !== 'named' || !this.knows(id)) this.#counts[kind]++
+    const entry = { kind, epoch: 0, sequenceNext: 0, usedAt: 0, recent: [] }
+    this.#entries.set(id, entry)
     return entry
   }
 }
+
+const kindOf = (id: number, epoch: number): Kind =>
+  epoch === 0 ? 'unnamed' : isKafkaProducer(id, epoch) ? 'kafka' : 'named'
+
+const lastOffsetOf = ({ recent }: ProducerEntry): number => recent.at(-1) ?? 0
 
 /**
  * Removes the first `numbers` elements. For a Kafka producer, merges them into one entry, so that their sequences are still known. This is

@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import { invalidOption } from '../../check-options.js'
@@ -7,16 +6,19 @@ import { FORMAT_VERSION, NAMED_PRODUCER_ID_MIN } from '../../format/layout.js'
 import { NAMED_PRODUCERS_MAX, PRODUCER_NAME_BYTES_MAX } from '../../limits.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { publishFile, readWholeFile } from '../../storage/publish-file.js'
+import { producerIdOf } from './producer-names.js'
+
+export { producerIdOf }
 
 export const REGISTRY_FILE = 'producers.json'
 const EPOCH_MAX = 0xffff_ffff
-/** A reserved name. Its entry holds the highest epoch of any producer that has written to the topic under an unknown name. */
+/** A reserved name. Its entry holds the highest epoch of any producer that has used the topic under an unknown or forgotten name. */
 const UNKNOWN_NAMES = ''
 
 export interface RegisteredProducer {
   /** Stored in batch headers. Unique within the topic. */
   id: number
-  /** How many times the producer has been opened. Batches from earlier epochs are rejected. */
+  /** Rises each time the producer is opened. Batches from earlier epochs are rejected. */
   epoch: number
 }
 
@@ -62,9 +64,10 @@ export function registerProducers(
   const known = loadRegistry(fs, directory)
   const producers: Record<string, RegisteredProducer> = Object.assign(Object.create(null), known?.producers)
   const registry = { since: [...(known?.since ?? [])], producers }
+  const ids = new Set(Object.values(producers).map(({ id }) => id))
   const opened = openings.map((opening) => {
     try {
-      return register(registry, opening)
+      return register(registry, ids, opening)
     } catch (error) {
       if (error instanceof WalrusError) return error
       throw error
@@ -75,23 +78,23 @@ export function registerProducers(
   return { opened, registry }
 }
 
-function register({ since, producers }: ProducerRegistry, { name, offsets }: ProducerOpening): RegisteredProducer {
+/** `ids` has the ids of `producers`. */
+function register(
+  { since, producers }: ProducerRegistry,
+  ids: Set<number>,
+  { name, offsets }: ProducerOpening,
+): RegisteredProducer {
   checkProducerName(name)
   const before = producers[name]
-  if (before === undefined && Object.keys(producers).length >= NAMED_PRODUCERS_MAX) {
-    throw new WalrusError(
-      'INVALID_ARGUMENT',
-      `the topic has ${NAMED_PRODUCERS_MAX} idempotent producers; reuse one of their producerIds, or use another topic`,
-      { field: 'producerId' },
-    )
-  }
+  if (before === undefined && ids.size >= NAMED_PRODUCERS_MAX) forgetNames(producers, ids)
   if (before !== undefined && before.epoch >= EPOCH_MAX) {
     throw new WalrusError('INVALID_ARGUMENT', 'the producer was opened too often; use another producerId', {
       field: 'producerId',
     })
   }
   const epoch = ((before ?? producers[UNKNOWN_NAMES])?.epoch ?? 0) + 1
-  const producer = { id: before?.id ?? newId(name, producers), epoch }
+  const producer = { id: before?.id ?? newId(name, ids), epoch }
+  ids.add(producer.id)
   producers[name] = producer
   // Take the minimum, because a truncated partition continues at a lower offset.
   offsets.forEach((offset, partition) => {
@@ -99,6 +102,21 @@ function register({ since, producers }: ProducerRegistry, { name, offsets }: Pro
     since[partition] = offset === null || earlier === null ? (offset ?? earlier) : Math.min(offset, earlier)
   })
   return producer
+}
+
+/**
+ * Makes room for new names. A forgotten name gets its id back, and an epoch above all that it had, so the partitions still know its
+ * sequences and fence its earlier producers. A name without epochs left is kept, because it would exhaust those of all others.
+ */
+function forgetNames(producers: Record<string, RegisteredProducer>, ids: Set<number>): void {
+  let epochMax = 0
+  for (const [name, { id, epoch }] of Object.entries(producers)) {
+    if (epoch >= EPOCH_MAX) continue
+    epochMax = Math.max(epochMax, epoch)
+    delete producers[name]
+    ids.delete(id)
+  }
+  producers[UNKNOWN_NAMES] = { id: 0, epoch: epochMax }
 }
 
 /** Updates the registry so that its producers may write anywhere in the partitions that are about to be added. */
@@ -131,15 +149,8 @@ export function checkProducerName(name: unknown): asserts name is string {
   throw invalidOption('producerId', `a string of 1 to ${PRODUCER_NAME_BYTES_MAX} bytes of UTF-8`, name)
 }
 
-/** Derives an id from 52 bits of the name's SHA-256. */
-export function producerIdOf(name: string): number {
-  const digest = createHash('sha256').update(name).digest()
-  return NAMED_PRODUCER_ID_MIN + digest.readUIntBE(0, 6) * 16 + (digest[6] & 15)
-}
-
 /** Resolves id collisions by linear probing. */
-function newId(name: string, producers: Record<string, RegisteredProducer>): number {
-  const taken = new Set(Object.values(producers).map(({ id }) => id))
+function newId(name: string, taken: ReadonlySet<number>): number {
   let low = producerIdOf(name) - NAMED_PRODUCER_ID_MIN
   while (taken.has(NAMED_PRODUCER_ID_MIN + low)) low = (low + 1) % NAMED_PRODUCER_ID_MIN
   return NAMED_PRODUCER_ID_MIN + low

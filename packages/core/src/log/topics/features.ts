@@ -21,6 +21,7 @@ export const FEATURES = {
   'deleted-groups': { since: '0.4.0', what: 'deleted groups', topic: '__cursors' },
   kafka: { since: '0.4.0', what: "Kafka's clients", topic: '__cursors' },
   scheduling: { since: '0.4.0', what: 'scheduled records', topic: SCHEDULE_TOPIC },
+  'evicted-producers': { since: '0.6.0', what: 'evicted producerIds', topic: '__cursors' },
   jobs: { since: '0.5.0', what: 'ids and recurring records', topic: SCHEDULE_TOPIC },
   'paused-groups': { since: '0.5.0', what: 'paused groups', topic: '__cursors' },
   pruning: { since: '0.5.0', what: 'pruned leases' },

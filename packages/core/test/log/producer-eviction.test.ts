@@ -1,0 +1,98 @@
+import { expect, test } from 'vitest'
+import { NAMED_PRODUCER_ID_MIN, UNNAMED_PRODUCER_ID_MIN } from '#core/format/layout.js'
+import { decodeProducers, encodeProducers } from '#core/format/producers-file.js'
+import { ADMIT, ProducerTable } from '#core/log/producers/idempotence.js'
+import { kafkaEpoch } from '#core/log/producers/kafka-producers.js'
+import { EVICTOR, fenceOf, producerIdOf } from '#core/log/producers/producer-names.js'
+
+const LIMITS = { named: 8, unnamed: 8, kafka: 8 }
+
+/** A replica's table, which gets fences and batches as a cluster writes them. */
+class Replica {
+  table: ProducerTable
+  offset = 0
+
+  constructor(readonly limits = LIMITS) {
+    this.table = new ProducerTable(true, limits)
+  }
+
+  add(id: number, epoch: number, sequence = this.table.lastSequence(id) + 1, acknowledged = this.offset): void {
+    this.table.add(id, epoch, sequence, 1, this.offset++, acknowledged)
+  }
+
+  openAndWrite(name: string, epoch = 1): number {
+    const id = producerIdOf(name)
+    this.add(fenceOf(id), epoch)
+    this.add(id, epoch)
+    if (this.table.isFullOfNames) this.add(fenceOf(EVICTOR), 1)
+    return id
+  }
+
+  restart(): void {
+    const bytes = encodeProducers({ segmentId: 1, baseOffset: 0, offsetEnd: 0, producers: this.table.states() })
+    this.table = new ProducerTable(true, this.limits)
+    this.table.restore(decodeProducers(bytes, 'file').producers)
+  }
+}
+
+test('idle names make room, while names in use and those of Walrus itself keep their sequences', () => {
+  const replica = new Replica()
+  const own = ['__walrus_scheduled/3', '__walrus_staged/4095', 'walrus-ingest-0'].map((name) =>
+    replica.openAndWrite(name),
+  )
+  const [idle, busy] = [replica.openAndWrite('idle', 5), replica.openAndWrite('busy')]
+  for (let start = 0; start < 100; start++) {
+    replica.openAndWrite(`host-${start}`)
+    replica.add(busy, 1)
+    if (start % 7 === 0) replica.restart()
+    expect(replica.table.states().length).toBeLessThanOrEqual(2 * (LIMITS.named + own.length) + 2)
+  }
+  const { table } = replica
+  expect([...own, busy].map((id) => table.lastSequence(id))).toEqual([0, 0, 0, 100])
+  expect([table.epochOf(fenceOf(busy)), table.knows(idle), table.epochForgotten]).toEqual([1, false, 5])
+})
+
+test('replicas evict the same names, whenever they restart and whatever they know to be acknowledged', () => {
+  const [steady, restarted] = [new Replica(), new Replica()]
+  for (let step = 0; step < 200; step++) {
+    const id = producerIdOf(`host-${(step * step) % 23}`)
+    const written = steady.table.isFullOfNames ? fenceOf(EVICTOR) : step % 3 === 0 ? id : fenceOf(id)
+    steady.add(written, step + 1)
+    restarted.add(written, step + 1, undefined, 0)
+    restarted.restart()
+    expect(new Set(restarted.table.states())).toEqual(new Set(steady.table.states()))
+  }
+  expect(steady.table.epochForgotten).toBeGreaterThan(0)
+})
+
+test('a table that still has an evicted name lets it begin again', () => {
+  const replica = new Replica()
+  const [fenced, written, opened] = ['fenced', 'written', 'opened'].map((name) => replica.openAndWrite(name))
+  for (const id of [fenced, written, opened]) replica.add(id, 1)
+  replica.add(fenceOf(fenced), 2, 0)
+  replica.add(written, 2, 0)
+  replica.table.restoreFence(opened, 2, true)
+  const { table } = replica
+  expect([table.check(fenced, 2, 0, 1), table.check(written, 2, 1, 1), table.check(opened, 2, 0, 1)]).toEqual([
+    ADMIT,
+    ADMIT,
+    ADMIT,
+  ])
+})
+
+test.each([
+  ['unnamed', 0],
+  ['kafka', kafkaEpoch(0)],
+] as const)('%s producers level off without displacing names or unacknowledged batches', (kind, epoch) => {
+  const replica = new Replica()
+  replica.add(NAMED_PRODUCER_ID_MIN, 1)
+  for (let at = 0; at < 100; at++) {
+    replica.add(UNNAMED_PRODUCER_ID_MIN + at, epoch)
+    if (at % 7 === 0) replica.restart()
+  }
+  expect(replica.table.states().length).toBeLessThanOrEqual(LIMITS[kind] + 1)
+  expect(replica.table.lastSequence(NAMED_PRODUCER_ID_MIN)).toBe(0)
+  const acknowledged = replica.offset
+  for (let at = 100; at < 120; at++) replica.add(UNNAMED_PRODUCER_ID_MIN + at, epoch, 0, acknowledged)
+  expect(replica.table.check(UNNAMED_PRODUCER_ID_MIN + 100, epoch, 0, 1)).toBe(acknowledged)
+})
