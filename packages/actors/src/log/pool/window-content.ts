@@ -4,9 +4,9 @@
  */
 export class WindowContent {
   // No private fields: the check runs for each record, and must compile to short code.
-  readonly words: Int32Array
-  readonly at: number
-  readonly until: number
+  words: Int32Array
+  at: number
+  until: number
   readonly otherAt: number
   readonly otherUntil: number
 
@@ -16,6 +16,13 @@ export class WindowContent {
     this.until = until
     this.otherAt = otherAt
     this.otherUntil = otherUntil
+  }
+
+  /** Call once the data has been copied to memory that is never overwritten. */
+  keep(): void {
+    this.words = KEPT_CONTENT.words
+    this.at = KEPT_CONTENT.at
+    this.until = KEPT_CONTENT.until
   }
 
   get isOverwritten(): boolean {

@@ -18,8 +18,27 @@ export function refill({ fills }: ReadWindow): WindowContent {
   return new WindowContent(fills, 0, fills[0] + 1)
 }
 
-/** The maximum number of cached windows of each size, and of cached rings: about 24 MB in total. */
+/** The number of windows of each size, and of rings, that survive a garbage collection: about 24 MB in total. */
 const KEPT_MAX = 8
+/** A thread may abandon this many windows before its readers start copying. */
+const ABANDONED_MAX = 8
+
+/** Unused buffers. Those beyond `KEPT_MAX` are held weakly, so many concurrent readers reuse theirs too, and an idle thread frees them. */
+class Spares<Item extends object> {
+  readonly #kept: Item[] = []
+  readonly #surplus: WeakRef<Item>[] = []
+
+  take(): Item | undefined {
+    let item = this.#kept.pop()
+    while (item === undefined && this.#surplus.length > 0) item = this.#surplus.pop()!.deref()
+    return item
+  }
+
+  give(item: Item): void {
+    if (this.#kept.length < KEPT_MAX) this.#kept.push(item)
+    else this.#surplus.push(new WeakRef(item))
+  }
+}
 
 /**
  * Caches one thread's windows for reuse by later readers. Discarded shared memory is only freed once every thread that received it has run
@@ -29,11 +48,23 @@ const KEPT_MAX = 8
  */
 export class WindowStore {
   /** Keyed by size. There are only a few sizes. */
-  readonly #windows = new Map<number, ReadWindow[]>()
-  readonly #rings: WindowRing[] = []
+  readonly #windows = new Map<number, Spares<ReadWindow>>()
+  readonly #rings = new Spares<WindowRing>()
+  #abandoned = 0
+  /** A reader copies batches out of its windows until it has read this many bytes, so that it can return the windows whenever it ends. */
+  copiedBytes = 0
+
+  /**
+   * Called when a reader ends after `bytesRead` and cannot return its window, because the application may still use views of it. Each call
+   * beyond the first few at least doubles `copiedBytes`, so a thread abandons only a few dozen windows in its life.
+   */
+  noteAbandoned(bytesRead: number): void {
+    if (++this.#abandoned >= ABANDONED_MAX)
+      this.copiedBytes = Math.max(this.copiedBytes, 2 * bytesRead, READ_CHUNK_BYTES)
+  }
 
   takeWindow(bytes = READ_CHUNK_BYTES): ReadWindow {
-    const known = this.#windows.get(bytes)?.pop()
+    const known = this.#windows.get(bytes)?.take()
     if (known !== undefined) return known
     const memory = allocateShared(bytes)
     return { bytes, memory, region: new Region(memory), fills: new Int32Array(1) }
@@ -53,18 +84,16 @@ export class WindowStore {
   /** Oversized windows are not cached. */
   giveWindow(window: ReadWindow): void {
     if (window.bytes > READ_CHUNK_BYTES) return
-    const kept = this.#windows.get(window.bytes)
-    if (kept === undefined) this.#windows.set(window.bytes, [window])
-    else if (kept.length < KEPT_MAX) kept.push(window)
+    if (!this.#windows.has(window.bytes)) this.#windows.set(window.bytes, new Spares())
+    this.#windows.get(window.bytes)!.give(window)
   }
 
   takeRing(): WindowRing {
-    return this.#rings.pop() ?? WindowRing.allocate()
+    return this.#rings.take() ?? WindowRing.allocate()
   }
 
   giveRing(ring: WindowRing): void {
-    if (this.#rings.length >= KEPT_MAX) return
     ring.reset()
-    this.#rings.push(ring)
+    this.#rings.give(ring)
   }
 }

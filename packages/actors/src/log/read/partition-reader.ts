@@ -6,12 +6,13 @@ import {
   batchTimestampMax,
   type FileSystem,
   isPromise,
-  type Region,
+  Region,
   WalrusError,
 } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import type { PartitionPlace } from '../client/place.js'
 import type { FillRequest } from '../pool/tasks.js'
+import type { WindowStore } from '../pool/window-store.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import type { ValueCodec } from '../values/codec.js'
 import { Batch, partitionName } from './batch.js'
@@ -22,6 +23,9 @@ import type { Window, WindowSource } from './window-source.js'
 
 /** Where a reader starts: at `offset`, or at the first record from `offset` on that is not older than `timestampMs`. */
 export type ReadStart = { offset: number; timestampMs?: number }
+
+/** Adjacent batches are copied together, up to about this size. */
+const COPY_BYTES = 64 * 1024
 
 /**
  * Reads one partition batch by batch, never past the high watermark.
@@ -40,6 +44,14 @@ export class PartitionReader<Value> {
   #window: Window | undefined
   #gap: Gap | undefined
   #at = 0
+  readonly #windows: WindowStore
+  /** The size of all windows so far. */
+  #bytesRead = 0
+  /** Whether `take` copies the current window's batches. The latest copy holds the window's bytes in [#copyAt, #copyEnd). */
+  #isCopying = false
+  #copy: Region | undefined
+  #copyAt = 0
+  #copyEnd = 0
   #offsetFrom: number
   #timestampFrom: number
 
@@ -51,6 +63,7 @@ export class PartitionReader<Value> {
     options: SourceOptions & { fs: FileSystem | undefined; offsetEnd: number },
   ) {
     this.#shared = new SharedPartition(client.memory, place.slot)
+    this.#windows = client.windows
     this.place = place
     this.#codec = codec
     this.#from = start.timestampMs === undefined ? { offset: start.offset } : { timestampMs: start.timestampMs }
@@ -85,11 +98,27 @@ export class PartitionReader<Value> {
       if (batchBaseOffset(region, at) + batchRecordCount(region, at) <= this.#offsetFrom) continue
       if (batchTimestampMax(region, at) < this.#timestampFrom) continue
       if (this.#timestampFrom !== Number.NEGATIVE_INFINITY && !this.#maybeBeginInBatch(region, at)) continue
-      const batch = new Batch<Value>(region, at, this.#at, partition, this.#codec, this.#offsetFrom, content)
+      const batch = this.#isCopying
+        ? this.#copied(window, at)
+        : new Batch<Value>(region, at, this.#at, partition, this.#codec, this.#offsetFrom, content)
       // Compaction may have removed all of its records.
       if (batch.count > 0) return batch
     }
     return undefined
+  }
+
+  /** Returns the batch at `at` in ordinary memory, which the garbage collector accounts for. */
+  #copied({ region, bytes, content }: Window, at: number): Batch<Value> {
+    if (at >= this.#copyEnd) {
+      let end = this.#at
+      while (end < bytes && end - at + batchLength(region, end) <= COPY_BYTES) end += batchLength(region, end)
+      this.#copy = Region.allocate(end - at)
+      this.#copy.u8.set(region.view(at, end - at))
+      this.#copyAt = at
+      this.#copyEnd = end
+    }
+    const [from, to] = [at - this.#copyAt, this.#at - this.#copyAt]
+    return new Batch<Value>(this.#copy!, from, to, this.place.partition, this.#codec, this.#offsetFrom, content)
   }
 
   /** Searches the batch for the first retained record at or after the start time. All later records are returned, whatever their time. */
@@ -197,6 +226,9 @@ export class PartitionReader<Value> {
   #enter(window: Window): void {
     this.#window = window
     this.#at = 0
+    this.#isCopying = this.#bytesRead < this.#windows.copiedBytes
+    this.#copyEnd = 0
+    this.#bytesRead += window.bytes
     this.#from = window.next
     if (window.gap === undefined) return
     const from = Math.max(window.gap.from, this.#offsetFrom)
@@ -204,9 +236,14 @@ export class PartitionReader<Value> {
     if (from < to) this.#gap = new Gap({ ...window.gap, from, to }, this.place.partition)
   }
 
-  /** `isFree` means that no view from `take` is still in use, so another reader may reuse the memory. */
+  /** `isFree` means that no view from `take` is still in use. Otherwise the current window's batches stay valid for ever. */
   close(isFree: boolean): void {
+    const window = this.#window
+    const isAbandoned = !isFree && window !== undefined && !this.#isCopying
+    if (isAbandoned) this.#windows.noteAbandoned(this.#bytesRead)
+    else if (!isFree) window?.content.keep()
     this.#window = undefined
-    this.#source.close(isFree)
+    this.#copy = undefined
+    this.#source.close(!isAbandoned)
   }
 }

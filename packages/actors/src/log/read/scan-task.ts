@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { types } from 'node:util'
 import {
   batchBaseOffset,
   batchLength,
@@ -144,19 +145,40 @@ function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }
   return slices.filter((slice) => slice.offsetTo > slice.offsetFrom)
 }
 
+/** The last slice's window. Shared memory does not hasten a garbage collection, so a window per slice would add up to gigabytes. */
+let spareWindow: Region | undefined
+
 /** Runs the map function on one slice. */
 export async function scan(request: ScanRequest): Promise<ScanReply> {
   const source = new SliceSource(await loadFileSystem(request.fileSystem), request)
   try {
     const { topic, partition, args, offsetFrom: from, offsetTo: to } = request
     const map = await loadMap(request.module)
-    return { ok: true, part: await map(source.batches(), { topic, partition, args, from, to }) }
+    const part = await map(source.batches(), { topic, partition, args, from, to })
+    // A view of shared memory is not copied on its way to the caller, so its window must never be filled again.
+    if (source.window !== undefined && !hasSharedView(part)) spareWindow = source.window
+    return { ok: true, part }
   } catch (error) {
     const isUsers = source.failure !== error
     return { ok: false, isUsers, error: encodeError(isUsers ? error : withCode(error)) }
   } finally {
     source.close()
   }
+}
+
+function hasSharedView(value: unknown): boolean {
+  const found = new Set([value])
+  for (const item of found) {
+    if (typeof item !== 'object' || item === null) continue
+    if (types.isSharedArrayBuffer(item)) return true
+    const members = ArrayBuffer.isView(item)
+      ? [item.buffer]
+      : types.isMap(item) || types.isSet(item)
+        ? item
+        : Object.values(item)
+    for (const member of members) if (typeof member === 'object') found.add(member)
+  }
+  return false
 }
 
 async function loadMap(module: string): Promise<ScanMap> {
@@ -168,6 +190,8 @@ async function loadMap(module: string): Promise<ScanMap> {
 class SliceSource {
   /** A read error, recorded to distinguish it from errors of the map function. */
   failure: unknown
+  /** The first buffer that the slice's files were read into. */
+  window: Region | undefined
   readonly #request: ScanRequest
   readonly #reader: SegmentReader
   readonly #stop: Int32Array
@@ -186,7 +210,9 @@ class SliceSource {
       region.u8.set(fetched)
       return yield* this.#batchesIn(region, fetched.length)
     }
-    let region = Region.allocateHashed(READ_CHUNK_BYTES)
+    let region = spareWindow ?? Region.allocateHashed(READ_CHUNK_BYTES)
+    spareWindow = undefined
+    this.window = region
     for (let position = from; position.offset < offsetTo; ) {
       const filled = this.#fill(position, region)
       if (filled.bytesNeeded !== undefined) region = Region.allocateHashed(filled.bytesNeeded)

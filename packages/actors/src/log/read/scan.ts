@@ -128,8 +128,9 @@ export async function scanTopic<Part>(
     isCold = slices.flat().some((slice) => slice.isCold)
     return slices.flat().values()
   }
+  const fetched = client.isForwarded ? clusterSlices(client, ranges) : undefined
   try {
-    const slices = client.isForwarded ? clusterSlices(client, ranges) : await Promise.race([plan(), aborted])
+    const slices = fetched ?? (await Promise.race([plan(), aborted]))
     let total = initial as Part | undefined
     const threadsMax = isCold && options.threads === undefined ? Math.min(threads, COLD_THREADS_DEFAULT) : threads
     const scanned = inParallel(threadsMax, slices, async (slice) => {
@@ -155,6 +156,8 @@ export async function scanTopic<Part>(
   } finally {
     Atomics.store(stopped, 0, 1)
     removeAbortListener?.()
+    // Return the window without waiting, because a fetch may be stuck in an outage.
+    void fetched?.return(undefined)
     // After a failure, threads may still be running the map function.
     await (isDone ? pools.give(pool) : pool.close())
   }

@@ -1,0 +1,58 @@
+import { afterEach, expect, test, vi } from 'vitest'
+import type { LogRecord, Topic } from '#actors/index.js'
+import { WindowStore } from '#actors/log/pool/window-store.js'
+import { Walrus } from '#actors/walrus/walrus.js'
+import { openLog } from './fixture.js'
+
+afterEach(() => void vi.restoreAllMocks())
+
+async function find(topic: Topic<Uint8Array>, offset: number): Promise<LogRecord<Uint8Array>> {
+  for await (const batch of topic.read()) for (const record of batch) if (record.offset === offset) return record
+  throw new Error(`no record has offset ${offset}`)
+}
+
+/** Returns a function that counts the distinct windows that readers have been given. */
+function watchWindows(): () => number {
+  const { mock } = vi.spyOn(WindowStore.prototype, 'takeWindow')
+  return () => new Set(mock.results.map(({ value }) => value)).size
+}
+
+test('reads that are left early reuse their memory, and their last records stay valid', async () => {
+  const walrus = await openLog(undefined, {}, Walrus)
+  const topic = await walrus.topic<Uint8Array>('t', { codec: 'bytes' })
+  const producer = topic.producer()
+  for (let at = 0; at < 40; at++) await producer.append(new Uint8Array(50_000).fill(at))
+  const windows = watchWindows()
+  const rings = vi.spyOn(WindowStore.prototype, 'takeRing')
+  const kept: { record: LogRecord<Uint8Array>; view: Uint8Array }[] = []
+  for (let read = 0; read < 120; read++) {
+    const record = await find(topic, (read * 13) % 40)
+    kept.push({ record, view: record.value })
+  }
+  expect(windows()).toBeLessThan(12)
+  expect(new Set(rings.mock.results.map(({ value }) => value)).size).toBeLessThan(20)
+  for (const { record, view } of kept)
+    expect([view[0], view.at(-1), record.value[0]]).toEqual(Array(3).fill(record.offset))
+})
+
+test('reads of many partitions reuse their memory', async () => {
+  const walrus = await openLog(undefined, {}, Walrus)
+  const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 16 })
+  await Promise.all(Array.from({ length: 16 }, (_, partition) => topic.producer({ partition }).append('record')))
+  const windows = watchWindows()
+  for (let read = 0; read < 5; read++) for await (const batch of topic.read()) expect(batch.count).toBe(1)
+  expect(windows()).toBe(16)
+})
+
+test('scans reuse their memory, unless a result refers to it', async () => {
+  const walrus = await openLog(undefined, {}, Walrus)
+  const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2 })
+  for (const partition of [0, 1]) await topic.producer({ partition }).append(`record ${partition}`)
+  type Part = { isReused: boolean; views: Map<string, Uint8Array> }
+  const module = new URL('../workers/scan-first.js', import.meta.url)
+  const scan = async (partition: number, args: boolean) =>
+    (await walrus.scan<Part>('t', module, { partition, args, threads: 1, reduce: (part) => part }))!
+  const parts = [await scan(0, false), await scan(0, true), await scan(1, false)]
+  expect(parts.map(({ isReused }) => isReused)).toEqual([false, true, false])
+  expect(Buffer.from(parts[1].views.get('first')!).toString()).toBe('record 0')
+})
