@@ -1,9 +1,10 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { describe, expect, test } from 'vitest'
-import type { Topic, TopicOptions, Walrus } from '#actors/index.js'
+import { type Topic, type TopicOptions, Walrus } from '#actors/index.js'
 import { newName, sharedLog } from '../shared-log.js'
 import { type CopiedRecord, expectRefusal, openLog, readAll, temporaryDirectory } from './fixture.js'
+import { expectMissedTombstone, readFrom } from './missed-tombstones.js'
 
 const logOf = sharedLog()
 
@@ -46,6 +47,18 @@ describe('compaction by key', () => {
     await walrus.close()
     const again = await openLog(directory)
     expect(short(await readAll(await again.topic<number>(topic.name))).slice(-15)).toEqual(LEFT)
+  })
+
+  test('a read from a position before a removed tombstone is refused, also in a backup', async () => {
+    const walrus = await openLog()
+    const position = await expectMissedTombstone(walrus)
+    const backup = temporaryDirectory()
+    await walrus.backup(backup)
+    for (const readOnly of [true, false]) {
+      const copy = await (readOnly ? Walrus.open(backup, { readOnly }) : openLog(backup, { onEvent() {} }))
+      await expect(readFrom(await copy.topic('users'), position)).rejects.toThrow(/LOG_DIVERGED.*deleteGraceMs/)
+      await copy.close()
+    }
   })
 
   test('can be enabled on an existing topic, together with compression', async () => {

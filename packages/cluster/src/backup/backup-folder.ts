@@ -6,6 +6,7 @@ import {
   type FileSystem,
   HISTORY_FILE,
   type History,
+  loadHistory,
   markComplete,
   markIncomplete,
   publishFile,
@@ -53,6 +54,8 @@ export interface Caveat {
 export interface PlannedPartition extends Ends {
   /** Whether the staged records replace or extend the partition's folder in the backup; null if nothing is staged. */
   stage: 'replaces' | 'continues' | null
+  /** The offset below which the leader may have removed tombstones. Earlier releases omit it. */
+  purged?: number
 }
 
 export interface PlannedTopic {
@@ -165,7 +168,9 @@ function moveTopicIn(disk: BackupDisk, target: string, { config, partitions, his
   if (fs.exists(path.join(folder, 'topic.json')) && !hasTopic(fs, target, config))
     store.delete(config.name, disk.dateMs())
   writeTopicConfig(fs, target, config)
-  if (histories !== undefined) saveHistory(fs, folder, topicHistoryOf(histories))
+  const { purged: before } = loadHistory(fs, folder)
+  const purged = partitions.map((planned, at) => (planned.stage === null ? before?.[at] : planned.purged) ?? 0)
+  if (histories !== undefined) saveHistory(fs, folder, topicHistoryOf(histories, purged))
   else if (fs.exists(path.join(folder, HISTORY_FILE))) fs.remove(path.join(folder, HISTORY_FILE))
   for (const [partition, { first, stage }] of partitions.entries()) {
     const [staged, directory] = [stageOf(target, config, partition), store.partitionDirectory(config.name, partition)]

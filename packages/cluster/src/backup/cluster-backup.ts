@@ -204,7 +204,7 @@ class ClusterBackup {
         const stage = await staged.finish()
         const directory = stageOf(target, config, partition)
         if (stage !== null && verify) this.#requireIntact(config.name, partition, directory)
-        planned.partitions.push({ first, next, stage })
+        planned.partitions.push({ first, next, stage, purged: staged.purged })
         report.partitions++
         report.records += next - first
         report.copied += segmentsIn(directory)

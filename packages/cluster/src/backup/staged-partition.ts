@@ -193,6 +193,10 @@ export class StagedPartition {
     return (await this.#options.cluster.ends(this.#partitionRef)).next === ends.next
   }
 
+  get purged(): number {
+    return this.#purged
+  }
+
   /** Fetches the leader's `purged` offset. An older leader yields 0; the copy must then reach each tombstone within `deleteGraceMs`. */
   #askPurged(): Promise<number> {
     return this.#options.cluster

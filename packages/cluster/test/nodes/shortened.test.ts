@@ -3,6 +3,7 @@ import type { Topic } from '@walrus-log/actors'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { errorOf, openLog } from '../../../actors/test/log/fixture.js'
+import * as tombstones from '../../../actors/test/log/missed-tombstones.js'
 import { startWalrus } from '../../../command/test/support/walrus-command.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { NodeProcesses } from './node-processes.js'
@@ -80,4 +81,17 @@ test('positions and schedule ids stay valid when a log is adopted by a cluster, 
   expect((await readFrom(node.orders, kept.position)).values).toEqual([...named('new', 30), ...named('last', 10)])
   const cancelled = await Promise.all([lostJob, hostJob, newJob].map(({ id }) => node.orders.unschedule(id)))
   expect(cancelled).toEqual([false, true, true])
+})
+
+test('a read from a position before a removed tombstone is refused, also after a backup and its adoption', async () => {
+  const backup = temporaryDirectory()
+  let node = await serve(temporaryDirectory())
+  const position = await tombstones.expectMissedTombstone(node.walrus)
+  await node.walrus.backup(backup)
+  await node.stop()
+  await adopt(backup)
+  node = await serve(backup)
+  await expect(tombstones.readFrom(await node.walrus.topic('users'), position)).rejects.toThrow(
+    /LOG_DIVERGED.*deleteGraceMs/,
+  )
 })

@@ -6,6 +6,7 @@ import { saveHistory, topicHistoryOf } from '../log/history-file.js'
 import { ensureLogId, loadLogId } from '../log/log-id.js'
 import { isNodeFolder } from '../log/node-folder.js'
 import { clampRegistry, loadRegistry, REGISTRY_FILE } from '../log/producers/producer-registry.js'
+import { loadState } from '../log/state-file.js'
 import { requireKnownPartitions } from '../log/topics/known-partitions.js'
 import { STORE_NOTE } from '../log/topics/store-note.js'
 import { checkSettings, encodeSettings } from '../log/topics/topic-file.js'
@@ -216,7 +217,16 @@ function finishNodeCopy({ fs, directory, target, nowMs }: BackupOptions, { topic
     if (registry === undefined) registerClusterProducers(fs, folder, ends)
     // The real epoch history is in the cluster's metadata, so write a single entry that covers all epochs up to now.
     const history = [{ id: config.createdMs, offset: 0, idLast: Math.max(config.createdMs, Math.floor(nowMs)) }]
-    if (config.name !== CURSOR_TOPIC) saveHistory(fs, folder, topicHistoryOf(ends.map(() => history)))
+    const purged = ends.map((_, at) => loadState(fs, path.join(directory, config.name, String(at))).offsetPurged ?? 0)
+    if (config.name !== CURSOR_TOPIC)
+      saveHistory(
+        fs,
+        folder,
+        topicHistoryOf(
+          ends.map(() => history),
+          purged,
+        ),
+      )
   }
   for (const name of missingPartitions(fs, directory)) {
     const folderPath = path.join(target, name)

@@ -12,7 +12,10 @@ import { loadState, writeState } from './state-file.js'
 export type ReadyOptions = Pick<
   PartitionLogOptions,
   'fs' | 'directory' | 'partition' | 'segmentBytes' | 'now' | 'acknowledged'
->
+> & {
+  /** The offset below which compaction may have removed tombstones. */
+  offsetPurged?: number | undefined
+}
 
 /**
  * Recovers and syncs the partition, and writes a producer snapshot for each sealed segment. The partition must not be open, and stays
@@ -37,13 +40,15 @@ export function readyForReplication(options: ReadyOptions): {
   }
   const { offsetFirst, offsetNext, leaseEpoch, bases, producers } = open(loadProducersSince(fs, directory))
   requireNoGaps(fs, directory)
+  const offsetPurged = Math.min(options.offsetPurged ?? 0, offsetNext)
   const since = loadProducersSince(fs, directory) ?? Number.POSITIVE_INFINITY
   if (bases.length === 0)
-    beginPartition(fs, directory, { offset: offsetFirst, producers: producers.states(), offsetPurged: 0 })
+    beginPartition(fs, directory, { offset: offsetFirst, producers: producers.states(), offsetPurged })
   else {
     // A replica reads only `partition.state`, not the topic's registry.
     writeState(fs, directory, {
       producersSince: Math.max(loadState(fs, directory).producersSince, Math.min(since, offsetFirst)),
+      offsetPurged,
     })
     // Segments from before the first idempotent producer have no snapshot. Remove all snapshots, so that recovery writes them all.
     if (since > offsetFirst) removeTables(fs, directory)

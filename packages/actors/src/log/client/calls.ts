@@ -96,11 +96,13 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   topicStats(topic: TopicSlot): Promise<TopicStats>
   /** The history of each partition, as of the call. */
   histories(topic: TopicSlot): Promise<History[]>
+  /** The offset below which compaction may have removed tombstones. It rises before they are removed. */
+  purged(topic: TopicSlot, partition: number): Promise<number>
   deleteTopic(name: string): Promise<void>
   trim(request: TrimRequest): Promise<TrimmedPartition[]>
   openProducer(request: OpenProducerRequest): Promise<OpenedProducer>
-  /** If other processes write the log: catches up with the records acknowledged before the call, at least in this topic. */
-  refresh(topic: string): Promise<void>
+  /** If other processes write the log: catches up with the records acknowledged before the call, at least in this topic or partition. */
+  refresh(topic: string, partition?: number): Promise<void>
   /** Like `refresh`, but also detects a deleted or trimmed topic. Called after a read has failed. */
   recheck(topic: string): Promise<void>
   /** Reads into shared memory, on a thread of the reader pool. */
@@ -120,8 +122,8 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   stored?: (isPatient: boolean, changedTopic?: string) => Promise<void>
   /** Replaces `fill` and `ahead` for a remote log. */
   fetch?: (request: FetchRequest) => Promise<FillReply>
-  /** For a remote log: the end offsets of the topic's partitions as of the call. Later acknowledgements are not included. */
-  ends?: (topic: string) => Promise<number[]>
+  /** For a remote log: the end offsets of the topic's partitions, or of one, as of the call. Later acknowledgements are not included. */
+  ends?: (topic: string, partition?: number) => Promise<number[]>
   /** For a remote log: its nodes and replicas. */
   clusterState?: () => Promise<SentClusterState | undefined>
   /** For a remote log: the module that backs it up. */

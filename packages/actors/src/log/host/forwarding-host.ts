@@ -229,17 +229,19 @@ export class ForwardingHost implements LogHost {
     return place.partitions.length > partitions.length ? this.openProducer(request) : opened
   }
 
-  async refresh(topic: string): Promise<void> {
-    await this.ends(topic)
+  async refresh(topic: string, partition?: number): Promise<void> {
+    await this.ends(topic, partition)
   }
 
-  async ends(topic: string): Promise<number[]> {
+  async ends(topic: string, partition?: number): Promise<number[]> {
     const place = this.#topics.get(topic)
+    const only = partition === undefined ? undefined : place?.partitions[partition]
+    if (only !== undefined) return (await this.#calls.refresh([only.slot])).map(({ next }) => next)
     const ends = await this.#calls.refresh(place?.partitions.map(({ slot }) => slot) ?? [])
     const count = Math.max(0, maxOf(ends.map(({ partitions = 0 }) => partitions)))
     if (place === undefined || count <= ends.length) return ends.map(({ next }) => next)
     await this.#grow(topic, place.config.createdMs, count)
-    return this.ends(topic)
+    return this.ends(topic, partition)
   }
 
   recheck(topic: string): Promise<void> {
@@ -283,6 +285,10 @@ export class ForwardingHost implements LogHost {
 
   async histories(slot: TopicSlot): Promise<History[]> {
     return this.#calls.histories(this.#require(slot).config)
+  }
+
+  async purged(slot: TopicSlot, partition: number): Promise<number> {
+    return this.#calls.purged(this.#require(slot).partitions[partition].slot)
   }
 
   scheduledRecords = (query: PendingQuery) => this.#calls.scheduledRecords(query)

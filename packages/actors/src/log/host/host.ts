@@ -129,6 +129,11 @@ export class Host implements LogHost, GroupHost {
       memory,
       pool,
       (place, offset) => this.#partitions.raiseFirstOffset(place, offset),
+      {
+        get: (place) => this.#histories.purgedOf(place),
+        raise: (place, topic, offset) =>
+          this.change(topic, async () => this.#histories.raisePurged(await this.placeOf(topic), place, offset)),
+      },
       this.#options.onEvent ?? (() => {}),
     )
     const producerHost: ProducerHost = {
@@ -405,6 +410,10 @@ export class Host implements LogHost, GroupHost {
   async histories(topic: TopicSlot): Promise<History[]> {
     const place = await this.#opened(topic)
     return place.partitions.map(({ partition }) => this.#histories.of(place, partition))
+  }
+
+  async purged(topic: TopicSlot, partition: number): Promise<number> {
+    return this.#histories.purgedOf((await this.#opened(topic)).partitions[partition])
   }
 
   #notifyOpened({ config: { name: topic, createdMs }, partitions }: TopicPlace): void {

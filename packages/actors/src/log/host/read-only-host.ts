@@ -305,6 +305,10 @@ export class ReadOnlyHost implements LogHost {
     return place.partitions.map(({ partition }) => historyOf(known, place.config.createdMs, partition))
   }
 
+  async purged({ topic }: TopicSlot, partition: number): Promise<number> {
+    return (await this.#pool.store.loadHistory(topic)).purged?.[partition] ?? 0
+  }
+
   async refresh(): Promise<void> {
     await this.#catchUp()
     if (this.#closing === undefined) await this.#follower.refresh()

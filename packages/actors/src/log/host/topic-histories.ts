@@ -29,11 +29,14 @@ export interface TopicOpening {
   rewindGroups(place: TopicPlace): Promise<void>
 }
 
+const NO_HISTORY: TopicHistory = { epochId: 0, leaderEpoch: 0, partitions: [] }
+
 /** The histories of the open topics. Owned by the host, which calls it only within a change of the topic. */
 export class TopicHistories {
   readonly #save: (topic: string, history: TopicHistory) => Promise<void>
   readonly #onEvent: (event: DivergenceEvent) => void
   readonly #histories = new WeakMap<TopicPlace, TopicHistory>()
+  readonly #purged = new WeakMap<PartitionPlace, number>()
   /** The topics whose history could not be saved because the disk was full. */
   readonly #unsaved = new Set<TopicPlace>()
 
@@ -82,6 +85,7 @@ export class TopicHistories {
 
   async #set(place: TopicPlace, history: TopicHistory): Promise<void> {
     this.#histories.set(place, history)
+    for (const each of place.partitions) this.#purged.set(each, history.purged?.[each.partition] ?? 0)
     this.describe(place, place.partitions)
     this.#unsaved.add(place)
     await this.#maybeSave(place)
@@ -107,6 +111,21 @@ export class TopicHistories {
     this.#unsaved.delete(place)
   }
 
+  /** See `TopicHistory.purged`. */
+  purgedOf(partition: PartitionPlace): number {
+    return this.#purged.get(partition) ?? 0
+  }
+
+  /** The offset takes effect once it is durable. Does nothing if the partition's topic has been deleted. */
+  async raisePurged(place: TopicPlace | undefined, partition: PartitionPlace, offset: number): Promise<void> {
+    if (!place?.partitions.includes(partition)) return
+    const purged = place.partitions.map((each) => Math.max(this.purgedOf(each), each === partition ? offset : 0))
+    const history = { ...(this.#histories.get(place) ?? NO_HISTORY), purged }
+    await this.#save(place.config.name, history)
+    this.#histories.set(place, history)
+    this.#purged.set(partition, purged[partition.partition])
+  }
+
   leaderEpochOf(place: TopicPlace): number {
     return this.#histories.get(place)?.leaderEpoch ?? 0
   }
@@ -120,8 +139,7 @@ export class TopicHistories {
   }
 
   of(place: TopicPlace, partition: number): History {
-    const history = this.#histories.get(place) ?? { epochId: 0, leaderEpoch: 0, partitions: [] }
-    return historyOf(history, place.config.createdMs, partition)
+    return historyOf(this.#histories.get(place) ?? NO_HISTORY, place.config.createdMs, partition)
   }
 }
 

@@ -40,6 +40,12 @@ const PAUSE_MS_MIN = 50
 /** Asks the partition's writer to make a higher first offset durable. */
 type RaiseFirstOffset = (place: PartitionPlace, offset: number) => Promise<void>
 
+/** Reads and durably raises the offset below which a partition's tombstones may be removed. */
+interface PurgedOffsets {
+  get(place: PartitionPlace): number
+  raise(place: PartitionPlace, topic: string, offset: number): Promise<void>
+}
+
 interface Watched {
   topic: string
   place: PartitionPlace
@@ -73,6 +79,7 @@ export class Maintenance {
   readonly #memory: SharedMemory
   readonly #pool: ReaderPool
   readonly #raiseFirstOffset: RaiseFirstOffset
+  readonly #purged: PurgedOffsets
   readonly #onEvent: (event: WriterEvent) => void
   readonly #watched = new Map<number, Watched>()
   /** Serializes rewrites, which leaves the pool's other threads free for readers. */
@@ -92,12 +99,14 @@ export class Maintenance {
     memory: SharedMemory,
     pool: ReaderPool,
     raiseFirstOffset: RaiseFirstOffset,
+    purged: PurgedOffsets,
     onEvent: (event: WriterEvent) => void,
   ) {
     this.#memory = memory
     this.#sealedBits = new SlotBits(memory.words, SEALED_BITS_AT)
     this.#pool = pool
     this.#raiseFirstOffset = raiseFirstOffset
+    this.#purged = purged
     this.#onEvent = onEvent
   }
 
@@ -250,6 +259,7 @@ export class Maintenance {
         config,
         segments,
         knownTimes(watched, openBaseOffset),
+        { offset: this.#purged.get(place), raise: (offset) => this.#raisePurged(watched, offset) },
         (rewritten) => this.#notify({ type: 'partition', topic: watched.topic, partition: place.partition, rewritten }),
       )
       if (error !== undefined) this.#reportFailure(watched, error)
@@ -264,6 +274,13 @@ export class Maintenance {
     await this.#offload(watched)
     this.#due.add(place.slot, Math.min(watched.retainDueMs, watched.rollDueMs))
     this.#arm()
+  }
+
+  /** A run must not wait for this: it is a change of the topic, and other changes wait for runs. */
+  #raisePurged(watched: Watched, offset: number): void {
+    this.#purged.raise(watched.place, watched.topic, offset).catch((error) => {
+      if (this.#watched.has(watched.place.slot) && this.#memory.isOpen) this.#reportFailure(watched, error)
+    })
   }
 
   /** Replaces segments with stubs. It is called during a maintenance run, so no trim or rewrite is in progress. Never rejects. */

@@ -19,6 +19,13 @@ export interface RewriteStep {
   error?: WalrusError
 }
 
+/** The offset below which a partition's tombstones may be removed. Readers rely on it to learn that they have missed one. */
+export interface PurgeLimit {
+  offset: number
+  /** Asks for a higher offset, which a later pass gets. */
+  raise(offset: number): void
+}
+
 /** Whether the topic's sealed segments are ever compacted or compressed. */
 export const isRewritten = (config: CleanupConfig): boolean =>
   config.cleanup === 'compact' || compressionOf(config) !== undefined
@@ -53,6 +60,7 @@ export class Rewriting {
     config: CleanupConfig,
     place: { partitionDirectory: string; openBaseOffset: number },
     times: KnownTimes,
+    purged: PurgeLimit,
     onRewritten: (base: number | 'all') => void,
   ): Promise<RewriteStep> {
     const stop = new SharedArrayBuffer(4)
@@ -66,7 +74,9 @@ export class Rewriting {
       }
       if (config.cleanup === 'compact') {
         const { deleteGraceMs = DELETE_GRACE_MS_DEFAULT } = config
-        const { rewritten, isMore, dueMs } = await pool.store.compact({ ...place, ...times, deleteGraceMs, stop })
+        const request = { ...place, ...times, deleteGraceMs, tombstonesBelow: purged.offset, stop }
+        const { rewritten, isMore, dueMs, heldBelow = 0 } = await pool.store.compact(request)
+        if (heldBelow > purged.offset) purged.raise(heldBelow)
         this.#dueMs = performance.now() + dueMs - times.nowMs
         if (rewritten > 0) {
           this.#compressedTo = 0

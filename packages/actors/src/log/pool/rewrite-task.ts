@@ -21,6 +21,7 @@ interface RewriteRequest {
 /** One pass of compaction over a partition's sealed segments: see `compactPartition`. */
 export interface CompactRequest extends RewriteRequest, KnownTimes {
   deleteGraceMs: number
+  tombstonesBelow: number
 }
 
 export function compactPass(fs: FileSystem, request: CompactRequest): CompactionPass {

@@ -1,7 +1,8 @@
 // Reading from positions that an application stores outside the log.
 //
 // A position is `PARTITION:OFFSET:CREATED:EPOCH-FIRST...`: the next offset to read, the topic's `createdMs`, and the latest epochs before
-// that offset, each with its first offset. `CREATED` and the epoch fields are in base 36.
+// that offset, each with its first offset. It ends with `:~PURGED` if the tombstones below that higher offset were removable before the
+// reader could need them. All fields after `OFFSET` are in base 36.
 
 import { commonEnd, type Epoch, type History, shown, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
@@ -10,7 +11,7 @@ import type { TopicPlace } from '../client/place.js'
 import type { FilledReadOptions } from '../shared/options.js'
 import type { Batch } from './batch.js'
 import type { Gap } from './gap.js'
-import { type ReadAccess, readTopic } from './reader.js'
+import { choosePartitions, type ReadAccess, readTopic } from './reader.js'
 
 /** A batch or a gap of a read with `positions`. */
 export type Positioned<Item> = Item & {
@@ -23,26 +24,35 @@ interface Position {
   offset: number
   createdMs: number
   epochs: readonly Epoch[]
+  /** The reader needs no tombstone from `offset` up to this offset. */
+  purged: number
 }
 
 /** How many epochs a position stores. With several, a divergence can be located exactly even if the log has lost the latest epochs. */
 const EPOCHS_KEPT = 4
-const POSITION = /^\d{1,4}:\d{1,15}:[0-9a-z]{1,10}(:[0-9a-z]{1,10}-[0-9a-z]{1,10}){0,4}$/
+const POSITION = /^\d{1,4}:\d{1,15}:[0-9a-z]{1,10}(:[0-9a-z]{1,10}-[0-9a-z]{1,10}){0,4}(:~[0-9a-z]{1,10})?$/
 
-function encodePosition({ partition, offset, createdMs, epochs }: Position): string {
+function encodePosition({ partition, offset, createdMs, epochs, purged }: Position): string {
   let text = `${partition}:${offset}:${createdMs.toString(36)}`
   for (const epoch of epochs) text += `:${epoch.id.toString(36)}-${epoch.offset.toString(36)}`
-  return text
+  return purged > offset ? `${text}:~${purged.toString(36)}` : text
 }
 
 function decodePosition(text: string): Position {
-  const [partition, offset, created, ...rest] = text.split(':')
+  const [main, purged = '0'] = text.split(':~')
+  const [partition, offset, created, ...rest] = main.split(':')
   const epochs = rest.map((epoch) => {
     const [id, first] = epoch.split('-').map((number) => Number.parseInt(number, 36))
     return { id, offset: first }
   })
   if (POSITION.test(text) && (epochs.at(-1)?.offset ?? -1) < Number(offset) && epochs.length > 0 === Number(offset) > 0)
-    return { partition: Number(partition), offset: Number(offset), createdMs: Number.parseInt(created, 36), epochs }
+    return {
+      partition: Number(partition),
+      offset: Number(offset),
+      createdMs: Number.parseInt(created, 36),
+      epochs,
+      purged: Number.parseInt(purged, 36),
+    }
   throw refused(`${shown(text)} is not a position; pass a value of batch.position`)
 }
 
@@ -67,6 +77,9 @@ export function readFromPositions<Value>(
 /**
  * Yields a batch only if the partition's history did not change while the batch was read. Only a new writer starts an epoch, so the history
  * is fetched again only when the lease epoch changes between batches.
+ *
+ * In a compacted topic, a batch that follows or contains missing offsets is yielded only if none of them can have been a tombstone that the
+ * reader needs. The partition's `purged` offset rises before tombstones are removed, so one check after each fill is enough.
  */
 async function* readChecked<Value>(
   client: LogClient,
@@ -76,14 +89,17 @@ async function* readChecked<Value>(
   positions: Map<number, Position>,
 ): AsyncGenerator<Positioned<Batch<Value> | Gap>, void, undefined> {
   const { name, createdMs } = topic.config
-  const attempt = (): Promise<History[]> => client.control.histories({ topic: name, slot: topic.partitions[0].slot })
-  const load = (): Promise<History[]> =>
+  const slot = { topic: name, slot: topic.partitions[0].slot }
+  const ask = <Result>(attempt: () => Promise<Result>): Promise<Result> =>
     unlessAbortedInOutage(
       client,
       options.signal,
       retryThroughOutage(client, () => options.follow, attempt),
     )
+  const load = (): Promise<History[]> => ask(() => client.control.histories(slot))
   let histories = await load()
+  /** Each partition's `purged` offset at its last check. */
+  const purged: number[] = []
   const isUnchanged = async (): Promise<boolean> => {
     const before = histories
     histories = await load()
@@ -91,8 +107,23 @@ async function* readChecked<Value>(
   }
   const positionAt = (partition: number, offset: number): Position => {
     const epochs = (histories[partition] ?? []).filter((epoch) => epoch.offset < offset).slice(-EPOCHS_KEPT)
-    return { partition, offset, createdMs, epochs }
+    return {
+      partition,
+      offset,
+      createdMs,
+      epochs,
+      purged: offset === 0 ? 0 : (purged[partition] ?? positions.get(partition)?.purged ?? 0),
+    }
   }
+  const unchecked = new Set<number>()
+  const requireTombstones = async (partition: number): Promise<void> => {
+    const below = await ask(() => client.control.purged(slot, partition))
+    const position = positions.get(partition)
+    if (position !== undefined && position.offset > 0 && below > Math.max(position.offset, position.purged))
+      throw missedTombstones(name, position.offset, positionAt(partition, 0))
+    purged[partition] = below
+  }
+  const readOptions = { ...options, onFill: (partition: number) => void unchecked.add(partition) }
   for (let isCurrent = false; !isCurrent; ) {
     const starts = new Map<number, number>()
     for (const [partition, { offset, epochs, createdMs: topicMs }] of positions) {
@@ -101,10 +132,12 @@ async function* readChecked<Value>(
       if (end < offset) throw diverged(name, offset, positionAt(partition, end))
       starts.set(partition, offset)
     }
+    if (topic.config.cleanup === 'compact')
+      await Promise.all(choosePartitions(topic, options.partition).map(({ partition }) => requireTombstones(partition)))
     const leaseEpochs: number[] = []
     isCurrent = true
     try {
-      for await (const batch of readTopic<Value>(client, topic, access, options, starts)) {
+      for await (const batch of readTopic<Value>(client, topic, access, readOptions, starts)) {
         const { partition } = batch
         const leaseEpoch = batch.gap === undefined ? batch.leaseEpoch : -1
         if (client.hasOtherWriters ? leaseEpochs[partition] !== leaseEpoch : partition >= histories.length) {
@@ -112,7 +145,11 @@ async function* readChecked<Value>(
           if (!isCurrent) break
           leaseEpochs[partition] = leaseEpoch
         }
-        const position = positionAt(partition, batch.gap === undefined ? batch.offsetEnd : batch.to)
+        const end = batch.gap === undefined ? batch.offsetEnd : batch.to
+        const from = positions.get(partition)?.offset ?? 0
+        const isThinned = topic.config.cleanup === 'compact' && from > 0 && end - batch.count !== from
+        if (isThinned && unchecked.delete(partition)) await requireTombstones(partition)
+        const position = positionAt(partition, end)
         positions.set(partition, position)
         yield Object.assign(batch, { position: encodePosition(position) })
       }
@@ -133,6 +170,15 @@ function diverged(topic: string, read: number, resume: Position): WalrusError {
     'LOG_DIVERGED',
     `partition ${partition} of ${topic} no longer has the records that were read at offsets ${offset} to ${read - 1}, and reuses these offsets; undo their effects, and continue from error.resumeAt`,
     { topic, partition, offset, resumeAt: encodePosition(resume) },
+  )
+}
+
+function missedTombstones(topic: string, read: number, start: Position): WalrusError {
+  const { partition } = start
+  return new WalrusError(
+    'LOG_DIVERGED',
+    `compaction may have removed deletions after offset ${read - 1} of partition ${partition} of ${topic} before they were read; discard what was read from this partition, and continue from error.resumeAt. To allow longer pauses, raise the topic's deleteGraceMs`,
+    { topic, partition, offset: 0, resumeAt: encodePosition(start) },
   )
 }
 

@@ -27,12 +27,15 @@ export interface ReadAccess {
 /** Start offsets by partition, which override `from`. */
 type Starts = ReadonlyMap<number, number>
 
+/** `onFill` is called after a partition's next batches have been read into memory, before the first of them is yielded. */
+type ReaderOptions = FilledReadOptions & { onFill?: (partition: number) => void }
+
 /** See `Topic.read`. */
 export function readTopic<Value>(
   client: LogClient,
   topic: TopicPlace,
   access: ReadAccess,
-  options: FilledReadOptions,
+  options: ReaderOptions,
   starts?: Starts,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
   const { to } = options
@@ -54,7 +57,8 @@ function readBefore<Value>(
   choosePartitions(topic, options.partition)
   return (async function* () {
     const { signal, from } = options
-    if (client.hasOtherWriters) await unlessAbortedInOutage(client, signal, client.control.refresh(topic.config.name))
+    if (client.hasOtherWriters)
+      await unlessAbortedInOutage(client, signal, client.control.refresh(topic.config.name, options.partition))
     currentPartitions(client.memory, topic)
     const places = choosePartitions(topic, options.partition)
     const nexts = highWatermarks(client, places)
@@ -147,7 +151,7 @@ interface Buffered<Value> {
 
 async function* readPlaces<Value>(
   { client, topic, access, places: known, ends, starts, buffered }: ReadCall<Value>,
-  options: FilledReadOptions,
+  options: ReaderOptions,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
   const { signal, follow } = options
   const { control } = client
@@ -172,12 +176,12 @@ async function* readPlaces<Value>(
     )
   }
   // After a rescue, a partition may end before the high watermark that this process has seen.
-  const clusterEnds = client.isForwarded ? await ask(() => control.ends!(name)) : undefined
+  const clusterEnds = client.isForwarded ? await ask(() => control.ends!(name, options.partition)) : undefined
   if (clusterEnds === undefined && client.hasOtherWriters) await ask(() => control.refresh(name))
   const fs = isMainThread || options.readAhead === true ? undefined : access.fs
   const readsAll = options.partition === undefined
   const places = readsAll && ends === undefined ? currentPartitions(client.memory, topic) : known
-  const nexts = ends ?? places.map((place) => clusterEnds?.[place.partition] ?? highWatermark(client, place))
+  const nexts = ends ?? places.map((place, index) => clusterEnds?.[index] ?? highWatermark(client, place))
   // Reads with `positions`, journals and entities detect lost records themselves, and need no rescue watch.
   const isWatched = follow && client.isForwarded && starts === undefined && !topic.config.owner
   const rescues = isWatched ? new RescueWatch(client, topic) : undefined
@@ -233,6 +237,7 @@ async function* readPlaces<Value>(
           }
           // The window may contain only records before the start position, so keep reading.
           hasProgressed = true
+          options.onFill?.(reader.place.partition)
           batch = reader.take()
           if (rescues !== undefined && reader.leaseEpoch !== leaseEpoch)
             await ask(() => rescues.check(reader.place.partition, offsetNext, leaseEpoch))
@@ -255,7 +260,7 @@ async function* readPlaces<Value>(
     }
   } finally {
     wait?.close()
-    for (const reader of readers) reader.close(current === undefined)
+    for (const reader of readers) reader.close(reader !== current)
   }
 }
 

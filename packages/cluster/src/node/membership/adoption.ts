@@ -150,9 +150,11 @@ function prepare({ fs, dateMs }: Pick<NodeMachine, 'fs' | 'dateMs'>, directory: 
   maybeNoteRestore(fs, directory)
   const entries = openWatermarks(fs, directory, { opening: 1, pid: process.pid, openedMs: dateMs() })
   const watermarks = new WatermarkPlaces(directory, 1, entries)
+  const purged = new Map(topics.map(({ name }) => [name, loadHistory(fs, path.join(directory, name)).purged]))
   const ready = ({ name, createdMs, segmentBytes, partitions }: TopicConfig) =>
     Array.from({ length: partitions }, (_, partition) =>
       readyForReplication({
+        offsetPurged: purged.get(name)?.[partition],
         fs,
         directory: store.partitionDirectory(name, partition),
         partition,
