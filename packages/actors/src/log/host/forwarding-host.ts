@@ -4,12 +4,19 @@ import {
   inOrder,
   maxOf,
   type Remote,
+  systemErrorCode,
   type TopicConfig,
   type TopicRequest,
   WalrusError,
 } from '@walrus-log/core'
 import { notifyUser } from '../../runtime/async-context.js'
-import { HEADER_FORWARDED_AT, HEADER_STATE_AT, STATE_CLOSED, STATE_CLOSING } from '../../runtime/memory/layout.js'
+import {
+  HEADER_FORWARDED_AT,
+  HEADER_STATE_AT,
+  PARTITIONS_OPEN_MAX,
+  STATE_CLOSED,
+  STATE_CLOSING,
+} from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { publishPartitions } from '../client/added-partitions.js'
 import type {
@@ -63,6 +70,8 @@ export interface ForwardingHostOptions {
 const WRITER = 0
 /** The offsets assumed for a new partition until they are fetched from the cluster. */
 const NO_RECORDS: PartitionEnds = { first: 0, next: 0 }
+/** With fewer open partitions than this, those of deleted topics are not worth looking for. */
+const SWEEP_PARTITIONS_MIN = 64
 
 /**
  * The host of a log that is stored in a cluster. It uses the same shared memory as a local log, but replaces the segment writer with a
@@ -84,6 +93,8 @@ export class ForwardingHost implements LogHost {
   readonly #inOrder = inOrder()
   #watching: Promise<void> | undefined
   readonly #slots: PartitionSlots
+  /** How many more partitions are opened before the next `#sweep`. */
+  #untilSweep = SWEEP_PARTITIONS_MIN
   #closing: Promise<void> | undefined
 
   constructor({ memory, name, start, machine, onEvent }: ForwardingHostOptions) {
@@ -133,6 +144,8 @@ export class ForwardingHost implements LogHost {
       const known = this.#topics.get(name)
       if (known?.config.createdMs === config.createdMs) return this.#reconfigure(known, config, ends)
       await this.#drop(name)
+      this.#untilSweep -= ends.length
+      if (this.#untilSweep <= 0) void this.#sweep()
       const place = { config, partitions: await Promise.all(ends.map((end, index) => this.#open(config, index, end))) }
       this.#topics.set(name, place)
       // The loop ends when the forwarding thread does. That thread reports its own failure.
@@ -327,6 +340,33 @@ export class ForwardingHost implements LogHost {
       await this.#calls.deleteTopic(name)
       await this.#drop(name)
     })
+  }
+
+  /**
+   * Closes the topics that other clients have deleted, because no node announces that. Runs whenever the number of open partitions has
+   * doubled, so it costs little for each of them. After a failure, the next sweep catches up.
+   */
+  async #sweep(): Promise<void> {
+    this.#untilSweep = Number.POSITIVE_INFINITY
+    const places = [...this.#topics.values()].filter(({ config }) => config.name !== CURSOR_TOPIC)
+    const listed = await this.topics().catch(() => places.map(({ config }) => config))
+    const createdMsOf = new Map(listed.map(({ name, createdMs }) => [name, createdMs]))
+    for (const place of places) {
+      const { name, createdMs } = place.config
+      if (createdMsOf.get(name) !== createdMs)
+        await this.#change(name, () => this.#dropIfDeleted(place)).catch(() => {})
+    }
+    const open = [...this.#topics.values()].reduce((sum, { partitions }) => sum + partitions.length, 0)
+    this.#untilSweep = Math.min(Math.max(open, SWEEP_PARTITIONS_MIN), (PARTITIONS_OPEN_MAX - open) / 2)
+  }
+
+  /** Asks about the topic itself, because a list may be stale, and omits the topics that this client may not see. */
+  async #dropIfDeleted(place: TopicPlace): Promise<void> {
+    const { name } = place.config
+    if (this.#topics.get(name) !== place) return
+    await this.#calls
+      .refresh([place.partitions[0].slot])
+      .catch((error) => (systemErrorCode(error) === 'UNKNOWN_TOPIC' ? this.#drop(name) : undefined))
   }
 
   /** Closes the partitions of a deleted topic. */

@@ -149,6 +149,8 @@ export interface Destination {
   alterTopic(name: string, request: TopicRequest, createdMs: number): Promise<TopicConfig>
   /** Deletes the topic, or rejects with `UNKNOWN_TOPIC` if it does not exist. Later calls about its partitions reject with the same code. */
   deleteTopic(name: string): Promise<void>
+  /** Drops what is cached about the topic of this partition, which has been deleted. */
+  forget?(partition: DistantPartition): void
   /** Removes the acknowledged records before an offset. Resolves when the trim is durable. */
   trim(partition: DistantPartition, before: number, isOwner?: boolean): Promise<PartitionEnds>
   /** The offset of the first acknowledged record at or after a time, or the end offset if there is none. */
