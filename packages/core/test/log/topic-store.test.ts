@@ -3,7 +3,7 @@ import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { checkName } from '#core/log/topics/names.js'
 import { checkSettings } from '#core/log/topics/topic-file.js'
-import { type TopicRequest, TopicStore } from '#core/log/topics/topic-store.js'
+import { CONFIG_FILE, type TopicRequest, TopicStore } from '#core/log/topics/topic-store.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { refusal, START_MS } from '../support/partition.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
@@ -300,6 +300,32 @@ describe('topic deletion', () => {
       expect(store.list()).toEqual([])
       store.finishDeletions()
       expect(fs.readdirSync(directory)).toEqual([])
+    }
+  })
+
+  it("works in a container's image, whose folders cannot be renamed, even if it is interrupted", () => {
+    for (const finish of ['at once', 'at the next open', 'when the name is used again']) {
+      class Overlay extends NodeFileSystem {
+        override rename(from: string, to: string): void {
+          if (fs.statSync(from).isDirectory()) throw Object.assign(new Error('cross-device link'), { code: 'EXDEV' })
+          super.rename(from, to)
+        }
+        override removeTree(doomed: string): void {
+          if (finish !== 'at once') throw new Error('died')
+          super.removeTree(doomed)
+        }
+      }
+      const { directory, store, open } = storeIn()
+      open('trips.eu')
+      fs.mkdirSync(store.partitionDirectory('trips.eu', 0))
+      const deleting = () => new TopicStore(new Overlay(), directory).delete('trips.eu', START_MS)
+      if (finish === 'at once') deleting()
+      else expect(deleting).toThrow('died')
+      expect(store.list()).toEqual([])
+      if (finish === 'at the next open') store.finishDeletions()
+      if (finish === 'when the name is used again') open('trips.eu')
+      const left = finish === 'when the name is used again' ? ['trips.eu', path.join('trips.eu', CONFIG_FILE)] : []
+      expect(fs.readdirSync(directory, { recursive: true })).toEqual(left)
     }
   })
 

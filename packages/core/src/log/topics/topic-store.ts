@@ -87,6 +87,8 @@ type TopicDefaults = Pick<TopicConfig, 'durability'> & Pick<TopicRequest, 'segme
 
 export { CONFIG_FILE }
 export const DELETED_PREFIX = '.deleted-'
+/** The settings of a deleted topic whose folder could not be renamed, and may still have its old name. */
+const IN_PLACE_FILE = 'deleted-in-place'
 
 /** The writing process publishes its statistics in this file, for other processes to read. */
 export const STATS_FILE = 'stats.json'
@@ -180,6 +182,7 @@ export class TopicStore {
     if (!this.#fs.exists(path.join(directory, CONFIG_FILE))) {
       const config = newTopicConfig(name, request, { ...defaults, createdMs: nowMs })
       checkFree(name)
+      if (this.#fs.exists(directory)) this.finishDeletions()
       this.#fs.makeDirectory(directory)
       this.#write(directory, config)
       return config
@@ -213,11 +216,32 @@ export class TopicStore {
     const doomed = path.join(this.#directory, `${DELETED_PREFIX}${name}.${nowMs}`)
     if (this.#fs.exists(path.join(this.#directory, STORE_NOTE))) this.#markDeleted(name, createdMs)
     forgetPartitions(this.#fs, this.#directory, name, partitions)
-    // Renaming to an invalid topic name deletes the topic atomically. The space is freed afterwards.
-    this.#fs.rename(path.join(this.#directory, name), doomed)
+    this.#moveAway(path.join(this.#directory, name), doomed)
     this.#fs.syncDirectory(this.#directory)
-    removeTopic(this.#fs, doomed)
+    this.#remove(doomed)
     return createdMs
+  }
+
+  /** Renaming to an invalid topic name deletes the topic atomically. The space is freed afterwards. */
+  #moveAway(folder: string, doomed: string): void {
+    try {
+      this.#fs.rename(folder, doomed)
+    } catch (error) {
+      if (systemErrorCode(error) !== 'EXDEV') throw error
+      // A folder in a container's image cannot be renamed, but its files can, and a folder without settings is no topic.
+      this.#fs.makeDirectory(doomed)
+      this.#fs.rename(path.join(folder, CONFIG_FILE), path.join(doomed, IN_PLACE_FILE))
+      for (const changed of [doomed, folder]) this.#fs.syncDirectory(changed)
+    }
+  }
+
+  #remove(doomed: string): void {
+    const name = path.parse(doomed).name.slice(DELETED_PREFIX.length)
+    if (isName(name) && this.#fs.exists(path.join(doomed, IN_PLACE_FILE)) && !this.has(name)) {
+      removeTopic(this.#fs, path.join(this.#directory, name))
+      this.#fs.syncDirectory(this.#directory)
+    }
+    removeTopic(this.#fs, doomed)
   }
 
   #markDeleted(name: string, createdMs: number): void {
@@ -236,7 +260,7 @@ export class TopicStore {
     const deleted = this.#fs.list(this.#directory).filter((name) => name.startsWith(DELETED_PREFIX))
     // Sync first. Otherwise a power failure could undo the rename, and bring back a topic without its files.
     if (deleted.length > 0) this.#fs.syncDirectory(this.#directory)
-    for (const name of deleted) removeTopic(this.#fs, path.join(this.#directory, name))
+    for (const name of deleted) this.#remove(path.join(this.#directory, name))
   }
 
   partitionDirectory(name: string, partition: number): string {
