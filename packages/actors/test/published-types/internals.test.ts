@@ -21,8 +21,9 @@ export async function use(walrus: Walrus, system: TestSystem) {
   topic.producer().endBatch
   walrus.handle().buffers
   system.kernel
-  walrus.leave()
-  walrus.settle()
+  const [producer, consumer] = [topic.producer(), topic.consumer('g')]
+  console.log(producer.poll, producer.abandon, producer.leave, producer.hasUnsettled, consumer.notice, consumer.end)
+  console.log(walrus.leave, walrus.settle)
   new ActorSystem()
   wrapRemote(await walrus.actors(), await walrus.spawn(defineActor<{ ping(): void }>(() => ({ ping() {} }))))
 }
@@ -61,7 +62,9 @@ test('a program cannot use internal members, and stripping them from the declara
 
 test('editors mark helper types, previously released internal members and old names as deprecated', () => {
   const deprecated = editor.getSuggestionDiagnostics(file).filter(({ reportsDeprecated }) => reportsDeprecated)
+  const callbacks = ['poll', 'abandon', 'leave', 'hasUnsettled', 'notice', 'end', 'leave', 'settle']
   expect(new Set(deprecated.map(textOf))).toEqual(
-    new Set([...PLUMBING, 'copies', 'copiesWanted', 'holder', 'buffers', 'kernel', 'leave', 'settle']),
+    new Set([...PLUMBING, ...callbacks, 'copies', 'copiesWanted', 'holder', 'buffers', 'kernel']),
   )
+  expect(deprecated.filter((found) => textOf(found) === 'leave')).toHaveLength(2)
 })

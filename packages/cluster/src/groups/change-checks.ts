@@ -39,18 +39,6 @@ export function checkGroupChange(catalog: Catalog, change: GroupChange, owner: T
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'partition' })
   }
   requireNotOfEntities(change, owner)
-  if (change.cursors.some(({ offset }) => offset === null)) requireAllNodes(catalog, 'canDeleteGroups', 'deleted')
-  if (change.pause !== undefined) requireAllNodes(catalog, 'canPauseGroups', 'paused or resumed')
   if (change.pause?.isPaused) requirePausable(change)
   return topic.partitions
-}
-
-/** Throws unless all nodes support the change. A coordinator of an earlier version would silently ignore it. */
-function requireAllNodes({ nodes }: Catalog, ability: 'canDeleteGroups' | 'canPauseGroups', done: string): void {
-  const earlier = [...nodes].filter(([, entry]) => !entry[ability]).map(([id]) => `node ${id}`)
-  if (earlier.length === 0) return
-  throw new WalrusError(
-    'UNKNOWN_MESSAGE',
-    `a group can be ${done} only when all nodes run a version that supports it; upgrade or remove ${earlier.join(', ')}`,
-  )
 }

@@ -24,7 +24,6 @@ import {
   featuresOfTopic,
   type LeaseEntry,
   leaseKey,
-  type NodeEntry,
   nameKey,
   nodeKey,
   partitionKey,
@@ -96,20 +95,6 @@ export class Topics {
   /** Resolves once this node knows every change committed before the call. */
   refresh(signal?: AbortSignal): Promise<void> {
     return this.#metadata.refresh(signal)
-  }
-
-  /** Rejects with `UNKNOWN_MESSAGE` unless every node has the capability. `what` is the feature that needs it, in the plural. */
-  async requireUpgraded(
-    capability: keyof NodeEntry & `can${string}`,
-    what: string,
-    signal?: AbortSignal,
-  ): Promise<void> {
-    const older = (): number[] =>
-      [...this.#catalog.nodes].filter(([, entry]) => entry[capability] !== true).map(([id]) => id)
-    if (older().length > 0) await this.refresh(signal)
-    if (older().length === 0) return
-    const message = `${what} need all nodes to run this version of walrus; upgrade node ${older().join(', ')} first`
-    throw new WalrusError('UNKNOWN_MESSAGE', message)
   }
 
   /**

@@ -1,7 +1,5 @@
 import { encodeCursor, type GroupChange } from '@walrus-log/core'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
-import { checkGroupChange } from '#cluster/groups/change-checks.js'
-import type { Catalog } from '#cluster/metadata/catalog.js'
 import { installVirtualTime } from '../../../actors/test/simulation/virtual-time.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { maybeSecured } from '../world/run-story.js'
@@ -145,22 +143,20 @@ test('a node refuses invalid group changes that the library would never send', a
   }
 })
 
-test('while a node runs an earlier version, a group can be reset, but not deleted, paused or resumed', () => {
-  const nodes = new Map([
-    [1, { canDeleteGroups: true, canPauseGroups: true }],
-    [2, {}],
-  ])
-  const catalog = { nodes, topics: new Map([['jobs', { createdMs: 1, partitions: 1 }]]) } as unknown as Catalog
-  const check = (offset: number | null): number => {
-    const cursors = [{ partition: 0, generation: 1, offset }]
-    return checkGroupChange(catalog, { group: 'g', topic: 'jobs', createdMs: 1, cursors, isWhole: true }, undefined)
-  }
-  expect(check(0)).toBe(1)
-  expect(() => check(null)).toThrow(/upgrade or remove node 2$/)
-  for (const isPaused of [true, false]) {
-    const change = { group: 'g', topic: 'jobs', createdMs: 1, cursors: [], isWhole: false }
-    expect(() => checkGroupChange(catalog, { ...change, pause: { isPaused, generation: 0 } }, undefined)).toThrow(
-      /paused or resumed .* upgrade or remove node 2$/,
+test('while a node runs an earlier version, a group can be reset, but not deleted, paused or resumed', async () => {
+  const { world, done, operator, key } = await scene()
+  const { metadata, catalog } = world.nodes[0].node!.parts
+  const { canDeleteGroups: _deletes, canPauseGroups: _pauses, ...older } = catalog.nodes.get(2)!
+  await done(
+    metadata.change({ expected: [['node/2', metadata.registers.versionOf('node/2')]], set: [['node/2', older]] }),
+  )
+  const change = (change: Partial<GroupChange>) =>
+    done(operator.destination.changeGroup({ ...key, cursors: [], isWhole: false, ...change }))
+  const moveTo = (offset: number | null) => change({ group: 'h', cursors: [{ partition: 0, generation: 0, offset }] })
+  expect(await moveTo(1)).toBe(true)
+  await expect(moveTo(null)).rejects.toThrow(/deleted groups .* upgrade or remove node 2$/)
+  for (const isPaused of [true, false])
+    await expect(change({ pause: { isPaused, generation: 0 } })).rejects.toThrow(
+      /paused groups .* upgrade or remove node 2$/,
     )
-  }
 })

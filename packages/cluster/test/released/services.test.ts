@@ -9,6 +9,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { openStore } from '#store/s3/s3-store.js'
 import { storeSettings } from '#store/settings.js'
+import { walrus as runWalrus } from '../../../command/test/support/walrus-command.js'
 import { testStore } from '../../../store/test/support/s3-server.js'
 import { numbers, valuesOf } from '../face/hosts.js'
 import { freePorts, NodeProcesses } from '../nodes/node-processes.js'
@@ -145,7 +146,13 @@ describe.each(RELEASES)('a service whose data was written by release %s', (relea
       }),
     )
     const connect = (token: string) => closedAtEnd(Cluster.connect(nodes.addresses(), { token, timeoutMs: 120_000 }))
-    await expectService(await connect(tokens.all), saved)
+    const walrus = await connect(tokens.all)
+    // These releases recorded no features, so the nodes must recognize them in the data.
+    const features = ['added-partitions', ...(saved.stages ? ['jobs', 'scheduling', 'transactions'] : ['scheduling'])]
+    const flags = ['--json', '--cluster', nodes.addresses().join(), '--secret-file', inside('made-up-secret')]
+    const status = async () => JSON.parse((await runWalrus(['cluster', 'status', ...flags])).stdout)
+    await expect.poll(status).toMatchObject({ features })
+    await expectService(walrus, saved)
 
     const reader = await connect(tokens.reader)
     expect(await valuesIn(reader, SENSORS[0])).toEqual(NUMBERS)

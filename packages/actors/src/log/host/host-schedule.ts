@@ -15,6 +15,7 @@ import type { OwnProducer } from '../append/own-producer.js'
 import { Producer } from '../append/producer.js'
 import type { Scheduler } from '../schedule/scheduler.js'
 import { closedError } from '../shared/errors.js'
+import { poolsOf } from '../shared/pools.js'
 import {
   hasJobs,
   type PendingQuery,
@@ -99,6 +100,7 @@ export class HostSchedule {
       configOf: (target) => targetConfig(this.#options, target),
       openWriter: (target, partition, producerId) => this.#openWriter(target, partition, producerId),
       writersMax: WRITERS_MAX,
+      pools: poolsOf(this.#options.client.memory),
       onFailed: (what, error) => this.#warn(what, error),
     })
     if (!this.#isDelivering) this.stopDelivering()

@@ -38,7 +38,8 @@ import type { ReadApi } from './reads.js'
 
 type LeaderCalls = Pick<Remote<NodeCalls>, 'scheduleHere' | 'scheduleJobsHere' | 'openProducer' | 'append'>
 
-export interface ScheduleApiOptions extends Needs<'majority' | 'catalog' | 'topics' | 'replicas' | 'links'> {
+export interface ScheduleApiOptions
+  extends Needs<'majority' | 'catalog' | 'topics' | 'replicas' | 'links' | 'pools' | 'tasks'> {
   hold: WriteHold
   produce: ProduceApi
   reads: ReadApi
@@ -141,6 +142,8 @@ export class ScheduleApi implements Part {
       configOf: (target) => this.#configOf(target),
       openWriter: (target, index, producerId) => this.#openWriter(target, index, producerId),
       onFailed: report,
+      onJobsFound: () => this.#options.tasks.watch('recording the use of jobs', useFeature(this.#options, 'jobs')),
+      pools: this.#options.pools,
       sooner: machine.sooner?.bind(machine),
     })
   }

@@ -6,7 +6,7 @@ import type { Needs } from '../part.js'
 
 export interface KafkaNode
   extends Needs<
-    'majority' | 'security' | 'metadata' | 'catalog' | 'starts' | 'links' | 'peers' | 'topics' | 'replicas'
+    'majority' | 'security' | 'metadata' | 'catalog' | 'starts' | 'links' | 'peers' | 'topics' | 'replicas' | 'pools'
   > {
   id: number
   cluster: string

@@ -60,11 +60,13 @@ export class KafkaListener {
     this.#onEvent = onEvent
     this.backend = new NodeBackend(node)
     this.#handlers = startHandlers(this.backend, groupStoreOf(node), {
+      pools: node.pools,
       offsetsRetentionMs: node.settings.kafkaOffsetsRetentionMs,
       onError: (error) => this.#notice(`Kafka's group coordinator: ${(error as Error).message}`),
     })
     this.#server = new KafkaServer({
       handlers: counted(this.#handlers.handlers, this.#requests),
+      pools: node.pools,
       clock: machine,
       onError: (error) => this.#notice(`a Kafka request failed unexpectedly: ${(error as Error).stack ?? error}`),
     })
