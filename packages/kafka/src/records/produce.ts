@@ -1,6 +1,6 @@
 // Produce. `acks` never weakens a topic's durability: 1 and -1 both wait for it, and 0 merely omits the response.
 
-import { isGroupId, systemErrorCode, TRANSACTION_BATCHES_MAX, TRANSACTION_BYTES_MAX } from '@walrus-log/core'
+import { isGroupId, systemErrorCode, TRANSACTION_BYTES_MAX } from '@walrus-log/core'
 import type { Backend, BackendPartition, BackendTopic, KafkaProducer } from '../backend.js'
 import type { GroupStore, ProduceRefusal } from '../group-store.js'
 import {
@@ -155,10 +155,6 @@ class Produce {
     const bytes = batches.reduce((sum, { records }) => sum + records.length, 0)
     if (bytes > TRANSACTION_BYTES_MAX)
       throw new Refusal('MESSAGE_TOO_LARGE', `a transactional batch may need at most ${TRANSACTION_BYTES_MAX} bytes`)
-    if (batches.length > TRANSACTION_BATCHES_MAX) {
-      const message = `the timestamps of a transactional batch may jump by 24 days at most ${TRANSACTION_BATCHES_MAX} times; send smaller batches`
-      throw new Refusal('MESSAGE_TOO_LARGE', message)
-    }
     const target = { topic, createdMs, partition: index }
     const copies = batches.map((batch) => ({ ...batch, ...target, records: new Uint8Array(batch.records) }))
     const { id: producerId, epoch, sequenceFirst } = producer!

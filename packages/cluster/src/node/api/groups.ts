@@ -43,7 +43,7 @@ import { CURSORS_PARTITION, FORMER_CURSORS_TOPIC, topicDeleted } from '../topics
 import type { ReadApi } from './reads.js'
 import { type NodeTransactionPort, retryUnlessRefused } from './transactions.js'
 
-export interface GroupApiOptions extends Needs<'catalog' | 'starts' | 'topics' | 'replicas' | 'majority'> {
+export interface GroupApiOptions extends Needs<'catalog' | 'starts' | 'topics' | 'replicas' | 'majority' | 'pools'> {
   hold: WriteHold
   reads: ReadApi
   transactionPort: NodeTransactionPort
@@ -325,7 +325,16 @@ export class GroupApi implements Part {
       const lostMs = catalog.cursorsLostMs
       return lostMs !== undefined && createdMs <= lostMs && machine.dateMs() < lostMs + LOST_CURSORS_MS
     }
-    const coordinator = new GroupCoordinator({ machine, cursors, claimed, endsOf, mayHaveLostCursors, kafka, settle })
+    const coordinator = new GroupCoordinator({
+      machine,
+      cursors,
+      claimed,
+      endsOf,
+      mayHaveLostCursors,
+      kafka,
+      settle,
+      pools: this.#options.pools,
+    })
     const transactions = new TransactionCoordinator({
       port: this.#options.transactionPort,
       log: cursors,
