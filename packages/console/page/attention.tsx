@@ -78,7 +78,7 @@ function* ofTopic(
       link: href('topic', { topic }),
     }
   if (letters?.pending && (letters.errors[0]?.count > 0 || !letters.isComplete)) {
-    const title = `${counted(letters.pending, 'dead letter')} in ${topic}`
+    const title = `${letters.isComplete ? '' : 'Up to '}${counted(letters.pending, 'dead letter')} in ${topic}`
     yield {
       tone: 'bad',
       icon: 'letters',

@@ -73,7 +73,7 @@ function topicBox(
   if (kind === 'dead letters')
     return {
       ...box,
-      figure: `${compact(letters?.pending ?? 0)} pending`,
+      figure: `${letters?.isComplete === false ? '≤ ' : ''}${compact(letters?.pending ?? 0)} pending`,
       detail: 'dead letters',
       tone: letters?.pending ? 'bad' : 'plain',
       trend: [],
@@ -120,7 +120,7 @@ function graphOf(topics: TopicSummary[], history: Live['history']): { boxes: Box
   }
   // A stage's outputs include its dead letters, so these arrows come last and replace the plain ones.
   for (const { name, letters, rate } of topics) {
-    for (const { topic, group } of letters?.errors ?? [])
+    for (const { topic, group } of letters?.groups ?? [])
       connect({ from: `${topic}/${group}`, to: name, isFlowing: Boolean(rate), isFailure: letters!.pending > 0 })
   }
   const ids = new Set(boxes.map(({ id }) => id))

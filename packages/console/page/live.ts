@@ -3,6 +3,7 @@
 import { createContext } from 'preact'
 import { useContext, useRef, useState } from 'preact/hooks'
 import { call, type Loaded, type OutputOf, useCall, usePolling } from './calls.js'
+import { count } from './format.js'
 
 export type Overview = OutputOf<'overview'>
 export type TopicSummary = Overview['topics'][number]
@@ -62,3 +63,20 @@ export function useLiveSource(isAwaited: boolean): Live {
 }
 
 export const VIEW_OF_KIND = { topic: 'topic', entities: 'entities', 'dead letters': 'letters' } as const
+
+/** Marks a number of pending dead letters as an upper bound, unless all of them were counted. */
+export const upTo = (letters: { isComplete: boolean } | undefined): string =>
+  letters?.isComplete === false ? 'up to ' : ''
+
+/** A group's pending dead letters. If some topic's letters were not all counted, the group may have more. */
+export function lettersOfGroup(
+  overview: Overview | undefined,
+  topic: string,
+  group: string,
+): { pending: number; text: string } {
+  const lists = (overview?.topics ?? []).flatMap(({ letters }) => letters ?? [])
+  const pending = lists
+    .flatMap(({ groups }) => groups)
+    .reduce((sum, each) => sum + (each.topic === topic && each.group === group ? each.count : 0), 0)
+  return { pending, text: `${lists.every(({ isComplete }) => isComplete) ? '' : 'at least '}${count(pending)}` }
+}

@@ -6,7 +6,7 @@ import { Action, type Plan } from '../actions.js'
 import { call, settings, useCall } from '../calls.js'
 import { Chart } from '../chart.js'
 import { count, counted, duration, position } from '../format.js'
-import { useLive } from '../live.js'
+import { lettersOfGroup, useLive } from '../live.js'
 import { Await, Badge, Card, Field, Figures, Heading, Table, Text } from '../parts.js'
 import { href, type Params } from '../route.js'
 import { RecordLink } from './records.js'
@@ -88,7 +88,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
       .filter((error) => error.topic === topic && error.group === group && error.count > 0)
       .map((error) => ({ ...error, name })),
   )
-  const pending = letters.reduce((sum, { count }) => sum + count, 0)
+  const dead = lettersOfGroup(overview, topic, group)
   const { value } = loaded
   return (
     <>
@@ -132,7 +132,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
                 ['Lag in time', lagSeconds === undefined ? '?' : duration(lagSeconds)],
                 ['Retrying', count(deliveries?.retrying ?? 0), Boolean(deliveries?.retrying) && 'warning'],
                 ['Failed attempts', count(deliveries?.failed ?? 0)],
-                ['Dead letters', count(pending), pending > 0 && 'bad'],
+                ['Dead letters', dead.text, dead.pending > 0 && 'bad'],
               ]}
             />
             {outputs && (

@@ -4,6 +4,7 @@ import type { JSX } from 'preact'
 import { Action, type Plan } from '../actions.js'
 import { call, type InputOf, useCall } from '../calls.js'
 import { count, counted } from '../format.js'
+import { upTo } from '../live.js'
 import { Await, Card, Heading, Key, Note, Preview, Table, Text, Time } from '../parts.js'
 import { href, type Params } from '../route.js'
 import { RecordLink } from './records.js'
@@ -103,9 +104,9 @@ export function LettersView({ topic = '', source, group, pattern }: Params): JSX
               title="By error"
               aside={
                 pattern === undefined ? (
-                  `${count(pending)} pending`
+                  `${upTo({ isComplete })}${count(pending)} pending`
                 ) : (
-                  <a href={href('letters', { topic })}>Show all {count(pending)}</a>
+                  <a href={href('letters', { topic })}>Show all {isComplete && count(pending)}</a>
                 )
               }
             >
@@ -134,7 +135,7 @@ export function LettersView({ topic = '', source, group, pattern }: Params): JSX
               {errors.length > ERRORS_SHOWN && <Note>These are the {ERRORS_SHOWN} most frequent errors.</Note>}
               {!isComplete && (
                 <Note>
-                  Only the oldest {count(EXAMINED_MAX)} of {count(pending)} are counted here.
+                  Only the oldest {count(EXAMINED_MAX)} of up to {count(pending)} are counted here.
                 </Note>
               )}
             </Card>

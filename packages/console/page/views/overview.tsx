@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks'
 import { Attention, concernsOf } from '../attention.js'
 import { Diagram, drawnTopics } from '../diagram.js'
 import { compact, count, counted, duration, rate } from '../format.js'
-import { type TopicSummary, useLive, VIEW_OF_KIND } from '../live.js'
+import { lettersOfGroup, type TopicSummary, upTo, useLive, VIEW_OF_KIND } from '../live.js'
 import { Await, Badge, Card, Field, Figures, Heading, Note, Table, Text } from '../parts.js'
 import { href, type Params } from '../route.js'
 import { outputLinks } from './group.js'
@@ -21,6 +21,7 @@ export function OverviewView({ all }: Params): JSX.Element {
           const sum = (of: (topic: TopicSummary) => number | undefined): number =>
             topics.reduce((total, topic) => total + (of(topic) ?? 0), 0)
           const pending = sum(({ letters }) => letters?.pending)
+          const bound = upTo(topics.find(({ letters }) => letters?.isComplete === false)?.letters)
           const drawn = drawnTopics(topics)
           return (
             <>
@@ -46,7 +47,7 @@ export function OverviewView({ all }: Params): JSX.Element {
                   ['Appends', rate(live.history.length === 0 ? undefined : sum(({ rate }) => rate))],
                   ['Records', compact(sum(({ records }) => records))],
                   ['Lag in records', compact(sum(({ groups }) => groups?.reduce((total, { lag }) => total + lag, 0)))],
-                  ['Dead letters', count(pending), pending > 0 && 'bad'],
+                  ['Dead letters', bound + count(pending), pending > 0 && 'bad'],
                   ['Reminders', count(sum(({ reminders }) => reminders?.pending))],
                   store && ["Store's lag", duration(store.lagSeconds)],
                 ]}
@@ -127,7 +128,9 @@ export const TopicsView = ({ filter }: Params): JSX.Element => (
         {kind === 'entities' && <Badge tone="info">entities</Badge>}
         {backlog && <Badge>{count(backlog.messages)} waiting</Badge>}
         {letters && (
-          <Badge tone={letters.pending > 0 ? 'bad' : 'plain'}>{counted(letters.pending, 'dead letter')}</Badge>
+          <Badge tone={letters.pending > 0 ? 'bad' : 'plain'}>
+            {upTo(letters) + counted(letters.pending, 'dead letter')}
+          </Badge>
         )}
         {error && <Badge tone="bad">cannot be read</Badge>}
       </>,
@@ -148,10 +151,10 @@ export const TopicsView = ({ filter }: Params): JSX.Element => (
 
 export const GroupsView = ({ filter }: Params): JSX.Element => {
   const overview = useLive().value
-  const lettersOf = (topic: string, group: string): number =>
-    (overview?.topics ?? [])
-      .flatMap(({ letters }) => letters?.errors ?? [])
-      .reduce((sum, error) => sum + (error.topic === topic && error.group === group ? error.count : 0), 0)
+  const lettersCell = (topic: string, group: string): JSX.Element | string => {
+    const { pending, text } = lettersOfGroup(overview, topic, group)
+    return pending > 0 ? <Badge tone="bad">{text}</Badge> : text
+  }
   return (
     <Filtered
       view="groups"
@@ -184,13 +187,7 @@ export const GroupsView = ({ filter }: Params): JSX.Element => {
           lagSeconds === undefined ? '?' : duration(lagSeconds),
         ],
         count(retrying),
-        lettersOf(topic, group) > 0 ? (
-          <Badge key="letters" tone="bad">
-            {count(lettersOf(topic, group))}
-          </Badge>
-        ) : (
-          '0'
-        ),
+        lettersCell(topic, group),
       ]}
     />
   )

@@ -4,7 +4,17 @@ import type { DeadLetterList, GroupDescription, Topic, Walrus } from '@walrus-lo
 import { pushAll, systemErrorCode } from '@walrus-log/core'
 import * as z from '../schema.js'
 import { holdsLetters, lettersOfGroup, type PendingLetters } from './letters.js'
-import { existingTopic, flag, operation, optionalText, optionalWhole, text, time, whole } from './operation.js'
+import {
+  existingTopic,
+  flag,
+  offsetsByPartition,
+  operation,
+  optionalText,
+  optionalWhole,
+  text,
+  time,
+  whole,
+} from './operation.js'
 
 export interface ListedGroup extends GroupDescription {
   /** Omitted if no dead letters are pending, or if the caller may not read them. */
@@ -14,8 +24,8 @@ export interface ListedGroup extends GroupDescription {
 const GROUP = { topic: text, group: text }
 
 const target = z
-  .union([z.enum(['start', 'end']), whole, time, z.record(z.string(), whole)])
-  .describe("'start', 'end', an offset, a time such as 2026-01-31 12:00, or offsets by partition")
+  .union([z.enum(['start', 'end']), whole, time, z.record(z.string(), whole), offsetsByPartition])
+  .describe("'start', 'end', an offset, a time such as 2026-01-31 12:00, or offsets by partition such as 0=120,2=75")
 
 export const GROUP_OPERATIONS = {
   groups: operation({ prefersWriter: true }, { topic: optionalText }, async ({ walrus, signal }, { topic }) => {

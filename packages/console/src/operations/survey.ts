@@ -3,7 +3,7 @@
 //
 // Invariant: `#entries` holds the topics of the last listing. An entry without `sampledMs` has never been sampled.
 
-import type { DeadLetterError, GroupDescription, StoreStats, Topic, TopicConfig, Walrus } from '@walrus-log/actors'
+import type { DeadLetterList, GroupDescription, StoreStats, Topic, TopicConfig, Walrus } from '@walrus-log/actors'
 import { type MemberIdentity, REDRIVE_GROUP, systemErrorCode } from '@walrus-log/core'
 import { isOwnPart } from '../records/find.js'
 import { holdsLetters } from './letters.js'
@@ -23,7 +23,8 @@ export interface TopicSummary extends Pick<TopicConfig, 'name' | 'partitions' | 
   /** Records per second between the last two samples. */
   rate?: number | undefined
   groups?: GroupSummary[]
-  letters?: { pending: number; isComplete: boolean; errors: DeadLetterError[] }
+  /** Unless `isComplete`, `pending` is an upper bound, and the other counts are lower bounds. */
+  letters?: Pick<DeadLetterList, 'pending' | 'isComplete' | 'errors' | 'groups'>
   reminders?: {
     pending: number
     failing: number
@@ -233,10 +234,12 @@ export class Survey {
         ...(first && { example: { key: first.key, name: first.name, error: first.error } }),
       }
     } else if (lettersState !== entry.lettersState) {
-      const { pending, isComplete, errors } = await topic.deadLetters({ limit: 0, examineMax: LETTERS_EXAMINED_MAX })
-      // Keep the earlier errors, so that a topic with no pending letters stays connected in the diagram.
-      const earlier = errors.length > 0 ? [] : (summary.letters?.errors ?? []).map((error) => ({ ...error, count: 0 }))
-      summary.letters = { pending, isComplete, errors: [...errors.slice(0, ERRORS_SHOWN), ...earlier] }
+      const list = await topic.deadLetters({ limit: 0, examineMax: LETTERS_EXAMINED_MAX })
+      const { pending, isComplete, errors } = list
+      // Keep the earlier groups, so that a topic with no pending letters stays connected in the diagram.
+      const groups =
+        list.count > 0 ? list.groups : (summary.letters?.groups ?? []).map((each) => ({ ...each, count: 0 }))
+      summary.letters = { pending, isComplete, errors: errors.slice(0, ERRORS_SHOWN), groups }
       entry.lettersState = lettersState
     }
     entry.countAfterMs = performance.now() + COUNT_PAUSE_FACTOR * (performance.now() - beganMs)

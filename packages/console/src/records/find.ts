@@ -199,7 +199,7 @@ async function sightingsOf(topic: Topic<unknown>, key: string, records: readonly
       continue
     }
     const waitingFor = groups
-      .filter(({ group }) => redriven?.topic !== topic.name || redriven.group === group)
+      .filter(({ group }) => redriven === undefined || redriven.group === group)
       .filter(({ partitions }) => partitions.some((at) => at.partition === partition && at.cursor <= offset))
       .map(({ group }) => group)
     sightings.push({

@@ -52,7 +52,9 @@ const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/
 export function showRecord(record: LogRecord<unknown>, codec: Codec, lengthMax = PREVIEW_LENGTH): ShownRecord {
   const { partition, offset, timestamp, key, bytes } = record
   const headers = attempt(() => record.headers)
-  const [deadLetter, redriven] = ['walrus-dead-letter', 'walrus-redriven'].map((name) => letterIn(headers?.[name]))
+  const deadLetter = letterIn(headers?.['walrus-dead-letter'])
+  // A stage may have passed the header on from its input.
+  const redriven = attempt(() => record.isRedriven) ? letterIn(headers?.['walrus-redriven']) : undefined
   return {
     partition,
     offset,
