@@ -251,28 +251,26 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(page, 'first invoice')
   })
 
-  test('counts the dead letters of a group, and marks the counts that are only bounds', async () => {
+  test.each([
+    [30, '30', /^Overview\s+30 dead letters/],
+    [2030, 'at least 2,000', /^Overview\s+Up to 2,030 dead letters/],
+  ])("shows a group's %i dead letters as %s", async (letters, ofGroup, ofTopic) => {
     const { walrus } = await openLog()
     const jobs = await walrus.topic('jobs', { codec: 'json' })
     await jobs.producer().append(1)
     await jobs.consumer('g', { follow: false }).each(() => {})
     const dead = (await walrus.topic('jobs.dead', { codec: 'json' })).producer()
-    /** Each letter has an error of its own, and the overview keeps only 20 errors. */
-    async function fail(letters: number): Promise<void> {
-      for (let offset = 0; offset < letters; offset++) {
-        const cause = { topic: 'jobs', group: 'g', partition: 0, offset, timestamp: 0, attempts: 1 }
-        dead.send(1, { headers: { 'walrus-dead-letter': { ...cause, error: 'x'.repeat(1 + (offset % 30)) } } })
-      }
-      await dead.flush()
-    }
-    await fail(30)
+    // There are 30 errors, and the overview keeps only 20.
+    const appends = Array.from({ length: letters }, (_, offset) => {
+      const cause = { topic: 'jobs', group: 'g', partition: 0, offset, timestamp: 0, attempts: 1 }
+      return dead.append(1, { headers: { 'walrus-dead-letter': { ...cause, error: 'x'.repeat(1 + (offset % 30)) } } })
+    })
+    await Promise.all(appends)
     await using server = await listenConsole(walrus)
     const page = await open(`${server.url}#/group?topic=jobs&group=g`)
-    await shows(page, /Dead letters\s+30\b/i)
-    await fail(2000)
-    await shows(page, /Dead letters\s+at least 2,000/i)
+    await shows(page, new RegExp(`Dead letters\\s+${ofGroup}\\b`, 'i'))
     await visit(page, '')
-    await shows(page, 'Up to 2,030 dead letters in jobs.dead')
+    await shows(page, ofTopic)
   })
 
   test('shows large integers, bytes and msgpack exactly, and truncates a 16 MiB value', async () => {

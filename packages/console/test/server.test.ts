@@ -2,13 +2,15 @@
 
 import { execFile } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
-import { existsSync, readFile, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFile, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type RequestListener, request, type ServerResponse } from 'node:http'
 import http2 from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { json } from 'node:stream/consumers'
 import { promisify } from 'node:util'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { gzipSync } from 'node:zlib'
 import express from 'express'
 import Fastify, { type FastifyReply, type FastifyRequest } from 'fastify'
@@ -368,6 +370,37 @@ describe('consoleHandler', () => {
     sent.end(JSON.stringify(GROUP))
     await once(events, 'handled')
     expect((await topic.describeGroup('g')).isPaused).not.toBe(true)
+  })
+
+  test('keeps nothing of a call that has ended', async () => {
+    const handler = consoleHandler((await log()).walrus, { authorize: () => true })
+    const responses: WeakRef<object>[] = []
+    const url = await serve((request, response) => {
+      responses.push(new WeakRef(response))
+      void handler(request, response)
+    })
+    const calls = Object.entries({
+      ...{ overview: { changed: 't' }, group: GROUP, scheduled: {}, records: { topic: 't' }, topic: { topic: 'none' } },
+      ...{ record: { topic: 't', partition: 0, offset: 0 }, search: { topic: 't', grep: 'b' }, find: { key: 'b' } },
+    })
+    const rounds = async (count: number): Promise<void> => {
+      for (let round = 0; round < count; round++)
+        for (const [name, input] of calls)
+          expect((await call(url, name, input)).status, name).toBe(name === 'topic' ? 404 : 200)
+    }
+    const resources = (): number => readdirSync('/dev/fd').length + process.getActiveResourcesInfo().length
+    await rounds(2)
+    const before = resources()
+    await rounds(12)
+    setFlagsFromString('--expose-gc')
+    const collect = runInNewContext('gc')
+    const kept = (): number => {
+      collect()
+      return responses.filter((response) => response.deref() !== undefined).length
+    }
+    // A leak in any operation would add at least one for each round.
+    await expect.poll(kept, { interval: 500 }).toBeLessThan(12)
+    await expect.poll(resources).toBeLessThan(before + 12)
   })
 
   test('checks the host and the origin over HTTP/2', async () => {
