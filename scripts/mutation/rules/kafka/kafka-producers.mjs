@@ -36,7 +36,7 @@ export const KAFKA_PRODUCERS_RULES = [
   ]),
   inTable('evicted from a full', 'a producer with an unacknowledged batch is not evicted', [
     TABLE,
-    '>> 2], «acknowledgedOffset»)',
+    'oldestKept, «acknowledgedOffset»)',
     'Infinity',
   ]),
   inListener('after kill -9', 'an embedded log recovers producer state', [
