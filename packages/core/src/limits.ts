@@ -81,5 +81,3 @@ assert(
   PREALLOCATE_BYTES_MIN % 8 === 0 && PREALLOCATE_BYTES_MAX % 8 === 0 && SEGMENT_BYTES_MAX % 8 === 0,
   'segment sizes keep the 8-byte alignment',
 )
-
-export * from './arrays.js'

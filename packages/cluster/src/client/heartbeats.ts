@@ -46,7 +46,8 @@ export class Heartbeats {
           isPaused(shares) !== isPaused(session.member.shares ?? []) ||
           isAssigned !== session.member.isAssigned ||
           !isSameShares(shares, session.member.shares)
-        session.member = { ...session.member, shares, isAssigned }
+        // The coordinator needs no marks, and those of thousands of partitions might not fit in a message.
+        session.member = { ...session.member, shares: shares.map(({ marks: _marks, ...share }) => share), isAssigned }
         if (hasChanged) session.resolve(attendance)
       }
     } catch (error) {

@@ -1,3 +1,4 @@
+import { PoolGauges } from '@walrus-log/core'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ASSIGNORS } from '#kafka/groups/assignors.js'
 import { assignedPartitions } from '#kafka/groups/consumer-metadata.js'
@@ -215,6 +216,20 @@ test("when the limit on groups is reached, a new group evicts an empty group's r
   story.replaceCoordinator().coordinator.close()
   expect(await story.join('x', { groupId: 'new' })).toBe('1: 0,1')
   expect([story.records.size, story.records.has('live'), story.records.has(GROUP)]).toEqual([GROUPS_MAX, true, false])
+})
+
+test('the pools count the groups that have members, and name their topics and the largest group', async () => {
+  const story = new Story()
+  const pools = new PoolGauges(() => {})
+  const add = vi.spyOn(pools, 'add')
+  story.listener.coordinator.measure(pools)
+  await story.join('x', { groupId: 'live' })
+  await story.join('x')
+  await story.beat('x', -1)
+  const [groups, bytes] = pools.usage()
+  expect(groups).toEqual({ pool: 'kafka_groups', used: 1, max: GROUPS_MAX })
+  expect(bytes.used).toBeGreaterThan(0)
+  expect(add.mock.calls.map(([pool]) => pool.users())).toEqual([[["topic 'a'", 1]], [["group 'live'", bytes.used]]])
 })
 
 test('concurrent joins need only a few assignor runs, and each partition gets one owner', async () => {
