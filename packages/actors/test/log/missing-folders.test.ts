@@ -112,3 +112,18 @@ test('a backup fails if a topic is missing', async () => {
   const walrus = await openLog(root, { readOnly: true })
   await expectRefusal(walrus.backup(temporaryDirectory()), 'SEGMENT_CORRUPT')
 })
+
+test('the entries that a NAS or macOS adds to every folder are ignored', async () => {
+  const directory = temporaryDirectory()
+  const before = await openLog(directory, { writers: 'inline' })
+  await (await before.topic<string>('t', { codec: 'utf8' })).producer().append('kept')
+  await before.close()
+  for (const name of fs.readdirSync(directory, { recursive: true }) as string[]) {
+    const folder = path.join(directory, name)
+    if (!fs.statSync(folder).isDirectory()) continue
+    fs.mkdirSync(path.join(folder, '@eaDir'))
+    fs.writeFileSync(path.join(folder, '._00000000000000000000.log'), 'attributes')
+  }
+  const walrus = await openLog(directory, { writers: 'inline' })
+  expect(await readValues(await walrus.topic<string>('t'))).toEqual(['kept'])
+})
