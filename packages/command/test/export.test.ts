@@ -222,6 +222,14 @@ it('an export that was indented, sorted or collected into an array is ingested l
   }
 })
 
+it('an export below a comment keeps its keys, and only the comment is rejected', async () => {
+  const { log } = await openLog()
+  const source = await fill(log, 'source', 'json', [{ value: 1, key: 'k' }])
+  const files = [fileOf(`# orders\n${await exportOf(source, 'ndjson')}`, 'copy.ndjson')]
+  expect(await ingest({ walrus: log, files, partitions: 1 })).toMatchObject({ rejects: [{ line: 1 }] })
+  expect(await contentOf(await log.topic('copy'))).toEqual(await contentOf(source))
+})
+
 it('an export that was saved again by a spreadsheet is ingested, and its malformed rows are rejected', async () => {
   const { log } = await openLog()
   const rows = [

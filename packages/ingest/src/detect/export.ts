@@ -35,7 +35,7 @@ export function exportLayout(head: Head, hints: Hints): Layout | null | undefine
     return undefined
   let found: Found | null | undefined = null
   if (REFORMATTED.test(text)) found = reformattedOf(head, text)
-  else if (/walrus.?export/i.test(text)) found = linesOf(text) ?? tableOf(head, text, hints)
+  else if (/walrus.?export/i.test(text)) found = linesOf(withoutStrayLine(text, hints)) ?? tableOf(head, text, hints)
   if (found === null && isAsked && !isWaiting) {
     throw invalid(
       'format',
@@ -51,6 +51,11 @@ export function exportLayout(head: Head, hints: Hints): Layout | null | undefine
 }
 
 type Found = Pick<Layout, 'table' | 'headBytes' | 'isReformatted'> & { codec: Codec }
+
+/** A JSON file may begin with a comment, or with the end of a line that was cut. That line is rejected later, and must not hide the export. */
+function withoutStrayLine(text: string, { path = '' }: Hints): string {
+  return formatOfName(path)?.endsWith('json') ? text.replace(/^\s*[^\s{][^\n]*\n/, '') : text
+}
 
 function linesOf(text: string): Found | null {
   let codec: unknown = LINE_START.exec(text)?.[1]
