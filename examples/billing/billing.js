@@ -25,7 +25,6 @@ export async function startBilling(walrus) {
   const orders = await walrus.topic('orders', { codec: 'json', partitions: 2 })
   /** @type {import('walrus-log').Topic<Invoice>} */
   const invoices = await walrus.topic('invoices', { codec: 'json', partitions: 2 })
-  const invoiceProducer = invoices.producer()
 
   const invoicing = orders.consumer('invoicing', { name: 'invoicer' })
   const invoiced = invoicing.each(
@@ -34,7 +33,7 @@ export async function startBilling(walrus) {
       const rate = taxRates.get(country)
       if (rate === undefined) throw new Error(`no tax rate for ${country} in order ${order}`)
       const invoice = { invoice: `INV-${order}`, customer, cents: Math.round(cents * (1 + rate)) }
-      await invoiceProducer.append(invoice, { key: customer })
+      await invoices.append(invoice, { key: customer })
     },
     { parallel: 64, retryMs: [20, 50], deadLetters: 'orders.dead' },
   )
@@ -62,13 +61,12 @@ export async function startBilling(walrus) {
   })
   const accounts = await walrus.subscribe(invoices, customers, { group: 'accounts' })
 
-  const orderProducer = orders.producer()
   let lastOrder = 1000
   return {
     customers,
     /** @param {string} customer @param {string} country @param {number} cents */
     order: (customer, country, cents) =>
-      orderProducer.append({ order: ++lastOrder, customer, country, cents }, { key: customer }),
+      orders.append({ order: ++lastOrder, customer, country, cents }, { key: customer }),
     fix() {
       taxRates.set('NO', 0.25)
       fullMailboxes.clear()

@@ -21,8 +21,8 @@ const placed = Array.from({ length: COUNT }, (_, id) => ({
   placedMs: Date.UTC(2026, 0, 31) + (id * 24 * HOUR_MS) / COUNT - (id % 7 === 0 ? (id % 5) * HOUR_MS : 0),
 }))
 let walrus = await Walrus.open(directory)
-const producer = (await openStage(walrus)).orders.producer()
-await Promise.all(placed.map((order) => producer.append(order, { key: order.customer })))
+const { orders } = await openStage(walrus)
+await Promise.all(placed.map((order) => orders.append(order, { key: order.customer })))
 await walrus.close()
 
 /** @param {string[]} args */

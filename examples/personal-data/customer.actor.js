@@ -28,12 +28,8 @@ const customer = {
     order: (item, address) => persist({ type: 'ordered', item, address }, (after) => after),
     profile: () => state(),
     async survey(email) {
-      const producer = (await context.walrus.topic('mails')).producer()
-      try {
-        await producer.append({ template: 'survey', to: email }, { key: context.name })
-      } finally {
-        await producer.close()
-      }
+      const mails = await context.walrus.topic('mails')
+      await mails.append({ template: 'survey', to: email }, { key: context.name })
     },
   }),
 }

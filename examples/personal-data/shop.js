@@ -13,7 +13,6 @@ export async function openShop(walrus, keysDirectory) {
   const keys = new KeyStore(keysDirectory)
   /** @type {import('walrus-log').Topic<Mail>} */
   const mails = await walrus.topic('mails', { codec: 'json' })
-  const outbox = mails.producer()
   const url = new URL('./customer.actor.js', import.meta.url)
   /** @type {import('walrus-log').Entities<import('./customer.actor.js').Customer>} */
   const customers = await walrus.entities(url, { topic: 'customers', partitions: 1, threads: 1 })
@@ -28,7 +27,7 @@ export async function openShop(walrus, keysDirectory) {
       const id = keys.create()
       const to = keys.encrypt(id, email)
       await customers.get(id).ask.register(to)
-      await outbox.append({ template: 'welcome', to }, { key: id })
+      await mails.append({ template: 'welcome', to }, { key: id })
       return id
     },
 

@@ -50,6 +50,8 @@ export class ProducerLanes {
   /** True if the producer has a fixed partition, or if its topic had only one partition when the producer was created. */
   readonly #hasOnePartition: boolean
   readonly #owner: Owner
+  /** The strongest durability of any lane so far. A lane that replaces a released one must not promise less. */
+  #level = 0
 
   constructor(client: LogClient, topic: TopicPlace, options: ProducerOptions, owner: Owner) {
     const { partition, producerId } = options
@@ -186,10 +188,11 @@ export class ProducerLanes {
 
   /** Applies a change of the topic's durability to the open lanes. */
   applyDurability(): void {
+    this.#level = durabilityLevel(this.#topic.config.durability)
     for (const lane of this.records.lanes) {
-      if (lane === undefined) continue
+      if (lane === undefined || lane.level === this.#level) continue
       lane.publish()
-      lane.level = durabilityLevel(this.#topic.config.durability)
+      lane.level = this.#level
     }
   }
 
@@ -221,7 +224,8 @@ export class ProducerLanes {
     this.#client.lanes.makeRoom(enroll && config.name)
     enroll?.()
     const sequenceNext = shortLived?.sequenceNext ?? this.#sequenceNext(partition)
-    const producer = { producerId: id, epoch, sequenceNext, level: durabilityLevel(config.durability) }
+    this.#level = Math.max(this.#level, durabilityLevel(config.durability))
+    const producer = { producerId: id, epoch, sequenceNext, level: this.#level }
     const lane = this.#client.openLane(partitions[partition], producer, onRefused)
     if (shortLived !== undefined) lane.setProducerId(shortLived.idOf(lane.lane))
     return lane
