@@ -60,7 +60,7 @@ export const READ_CHUNK_BYTES = 1024 * 1024
  */
 export const BLOCK_BYTES_MAX = 128 * 1024
 
-/** The maximum number of named producers per topic. Each partition keeps its producer table in memory, and writes all of it at every seal. */
+/** At this many names, a partition evicts idle ones. It keeps its producer table in memory, and writes all of it at every seal. */
 export const NAMED_PRODUCERS_MAX = 10_000
 export const PRODUCER_NAME_BYTES_MAX = 1000
 
