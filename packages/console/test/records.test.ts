@@ -10,7 +10,6 @@ import {
   type SearchResult,
   type ShownRecord,
   searchTopic,
-  type Walrus,
 } from '../../../dist/index.js'
 import { check, fc } from '../../core/test/support/property.js'
 import { openLog, startIncident, UNLUCKY } from './support/logs.js'
@@ -195,8 +194,8 @@ describe('when retention overtakes the read', () => {
   test('a search continues at the first record that is left, and finds no record twice', async () => {
     const { walrus, topic } = await filled('searched')
     let scans = 0
-    const scan: Walrus['scan'] = async (opened: never, module: URL, options: ScanOptions<never>) => {
-      if (++scans > 1) return walrus.scan(opened, module, options) as never
+    const scan = async (opened: never, module: URL, options: ScanOptions<unknown>): Promise<unknown> => {
+      if (++scans > 1) return walrus.scan(opened, module, options)
       await walrus.scan(opened, module, { ...options, partition: 0 })
       await topic.trim({ partition: 1, before: 6 })
       throw new Error('a file has vanished')

@@ -195,3 +195,15 @@ test('the overview shows the messages that wait for entities, and the process th
     new RegExp(`process ${process.pid} on \\S+\\s+1\\s+3`),
   )
 })
+
+test('a read of one partition does not ask for the ends of the others, so a page of records is linear in them', async () => {
+  const { nodes, walrus } = await cluster()
+  const written = await walrus.topic('wide', { codec: 'utf8', partitions: 2 })
+  await using client = await Cluster.connect(nodes.addresses(), {
+    token: await nodes.token('wide', { consume: ['wide'] }),
+  })
+  const topic = await client.topic('wide', { create: false })
+  for (const partition of [0, 1]) await written.producer({ partition }).append('a')
+  for await (const batch of topic.read({ partition: 1, to: 1 })) expect(batch.partition).toBe(1)
+  expect(topic.offsets().map(({ next }) => next)).toEqual([0, 1])
+})
