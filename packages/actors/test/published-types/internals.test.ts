@@ -22,8 +22,8 @@ export async function use(walrus: Walrus, system: TestSystem) {
   walrus.handle().buffers
   system.kernel
   const [producer, consumer] = [topic.producer(), topic.consumer('g')]
-  console.log(producer.poll, producer.abandon, producer.leave, producer.hasUnsettled, consumer.notice, consumer.end)
-  console.log(walrus.leave, walrus.settle)
+  console.log(producer.poll(), producer.abandon(0), producer.leave(), producer.hasUnsettled)
+  console.log(consumer.notice(), consumer.end(), walrus.leave(), walrus.settle())
   new ActorSystem()
   wrapRemote(await walrus.actors(), await walrus.spawn(defineActor<{ ping(): void }>(() => ({ ping() {} }))))
 }

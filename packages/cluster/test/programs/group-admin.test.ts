@@ -144,19 +144,19 @@ test('a node refuses invalid group changes that the library would never send', a
 })
 
 test('while a node runs an earlier version, a group can be reset, but not deleted, paused or resumed', async () => {
-  const { world, done, operator, key } = await scene()
+  const { world, done, operator, topic, consumer, key } = await scene()
+  await done(consumer.commit())
+  await done(consumer.close())
   const { metadata, catalog } = world.nodes[0].node!.parts
   const { canDeleteGroups: _deletes, canPauseGroups: _pauses, ...older } = catalog.nodes.get(2)!
   await done(
     metadata.change({ expected: [['node/2', metadata.registers.versionOf('node/2')]], set: [['node/2', older]] }),
   )
-  const change = (change: Partial<GroupChange>) =>
-    done(operator.destination.changeGroup({ ...key, cursors: [], isWhole: false, ...change }))
-  const moveTo = (offset: number | null) => change({ group: 'h', cursors: [{ partition: 0, generation: 0, offset }] })
-  expect(await moveTo(1)).toBe(true)
-  await expect(moveTo(null)).rejects.toThrow(/deleted groups .* upgrade or remove node 2$/)
-  for (const isPaused of [true, false])
-    await expect(change({ pause: { isPaused, generation: 0 } })).rejects.toThrow(
-      /paused groups .* upgrade or remove node 2$/,
-    )
+  await done(topic.resetGroup('g', { to: 'start' }))
+  await expect(done(topic.deleteGroup('g'))).rejects.toThrow(/deleted groups .* upgrade or remove node 2$/)
+  for (const isPaused of [true, false]) {
+    const change = { ...key, cursors: [], isWhole: false, pause: { isPaused, generation: 0 } }
+    const changed = operator.destination.changeGroup(change)
+    await expect(done(changed)).rejects.toThrow(/paused groups .* upgrade or remove node 2$/)
+  }
 })

@@ -3,9 +3,6 @@
 // A log records a feature before its first use, in the settings of the internal topic that holds the feature's data. Those settings travel
 // with backups, buckets and adoptions, and in a cluster they are part of the metadata.
 
-import { SCHEDULE_TOPIC } from './schedule-topic.js'
-import { STAGING_TOPIC } from './staging-topic.js'
-
 interface FeatureRow {
   /** The first release that supports the feature. */
   since: string
@@ -20,12 +17,12 @@ export const FEATURES = {
   'added-partitions': { since: '0.4.0', what: 'added partitions' },
   'deleted-groups': { since: '0.4.0', what: 'deleted groups', topic: '__cursors' },
   kafka: { since: '0.4.0', what: "Kafka's clients", topic: '__cursors' },
-  scheduling: { since: '0.4.0', what: 'scheduled records', topic: SCHEDULE_TOPIC },
+  scheduling: { since: '0.4.0', what: 'scheduled records', topic: '__walrus_scheduled' },
   'evicted-producers': { since: '0.6.0', what: 'evicted producerIds', topic: '__cursors' },
-  jobs: { since: '0.5.0', what: 'ids and recurring records', topic: SCHEDULE_TOPIC },
+  jobs: { since: '0.5.0', what: 'ids and recurring records', topic: '__walrus_scheduled' },
   'paused-groups': { since: '0.5.0', what: 'paused groups', topic: '__cursors' },
   pruning: { since: '0.5.0', what: 'pruned leases' },
-  transactions: { since: '0.5.0', what: 'transactions', topic: STAGING_TOPIC },
+  transactions: { since: '0.5.0', what: 'transactions', topic: '__walrus_staged' },
 } as const satisfies Record<string, FeatureRow>
 
 export type Feature = keyof typeof FEATURES
