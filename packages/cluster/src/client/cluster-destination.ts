@@ -213,6 +213,10 @@ export class ClusterDestination implements Destination {
     )
   }
 
+  forget(partition: DistantPartition): void {
+    this.#leaders.forget(partition)
+  }
+
   trim(partition: DistantPartition, before: number, isOwner = false): Promise<Ends> {
     const trim: Call<Ends> = (leader, key) =>
       leader.trimAs(key, before, isOwner ? 'owner' : 'user').catch((error) => {

@@ -214,7 +214,10 @@ export class ForwardingLoop {
   #close(slot: number): void {
     const partition = this.#partitions.get(slot)
     if (partition !== undefined) this.#dropBatches(partition)
-    if (partition?.place.partition === 0) this.#growth.closed(partition.topic)
+    if (partition?.place.partition === 0) {
+      this.#growth.closed(partition.topic)
+      this.#options.destination.forget?.(partition.place)
+    }
     this.#partitions.delete(slot)
     for (const lane of this.#lanes.values())
       if (lane.lane.slot === slot && lane.lane.isAlive) lane.refuseAll(encodeRefusal('deleted'))
