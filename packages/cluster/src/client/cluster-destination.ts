@@ -62,6 +62,9 @@ import { OpenReads } from './open-reads.js'
 /** The delay before the first retry. It is short, because usually the lease has just moved to another node. */
 const RETRY_MS_MIN = 5
 const RETRY_MS_MAX = 160
+/** A commit that the coordinator cannot take yet waits this long for itself and each other one that waits, and again for each 64 KiB. */
+const PACE_MS = 4
+const PACE_MS_MAX = 5000
 /** How long the client falls back to `ends` after a node that runs an earlier release has refused `follow`. */
 const WITHOUT_FOLLOW_MS = 60_000
 
@@ -108,6 +111,8 @@ export class ClusterDestination implements Destination {
   readonly #followerReads: FollowerReads
   readonly #reads: OpenReads
   #withoutFollowUntilMs = Number.NEGATIVE_INFINITY
+  /** The sum of the delays that the waiting commits cause. */
+  #paceMs = 0
   #isClosed = false
 
   constructor(
@@ -430,12 +435,21 @@ export class ClusterDestination implements Destination {
           code === 'UNKNOWN_MESSAGE' || (code === 'INVALID_ARGUMENT' && /\(0\.batches:/.test((cause as Error).message))
         if (isInDoubt && (code === 'RESOURCE_EXHAUSTED' || isTooOld)) throw refusedInDoubt(what, cause)
         isInDoubt ||= code !== 'NOT_CONNECTED'
+        if (code === 'ASK_TIMEOUT') await this.#paceRepeat(request)
         throw cause
       }
     }
     if (this.#leaders.get(CURSORS) === undefined)
       await this.#callAny({ what }, (node) => node.openTopic(CURSOR_TOPIC, CURSOR_TOPIC_REQUEST))
     return this.#callLeader(CURSORS, attempt, { what, isChange: true, remedy }, true)
+  }
+
+  /** Bounds the rate of repeats, or the commits to an unavailable topic would keep this thread and the coordinator busy. */
+  async #paceRepeat({ batches }: TransactionRequest): Promise<void> {
+    const ms = PACE_MS * Math.ceil(batches.reduce((bytes, { records }) => bytes + records.length, 1) / 65_536)
+    this.#paceMs += ms
+    await pause(this.#machine, Math.min(this.#paceMs, PACE_MS_MAX))
+    this.#paceMs -= ms
   }
 
   scheduledCount(topic: string, createdMs: number): Promise<number | null> {
