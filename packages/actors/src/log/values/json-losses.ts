@@ -8,6 +8,8 @@ import { findMember, isOpaque } from './opaque.js'
 
 /** How many values per topic are searched for lost data. The limit is needed because searches are slow, and any empty object triggers one. */
 const SEARCHES_MAX = 1_000
+/** An application may create topics without end. Beyond this many, the oldest is forgotten. */
+const TOPICS_MAX = 1_000
 
 const searchesLeft = new Map<string, number>()
 
@@ -19,6 +21,7 @@ export function warnOfLoss(value: unknown, json: string, topic: string): void {
   const left = searchesLeft.get(topic) ?? SEARCHES_MAX
   if (left === 0) return
   const loss = findLoss(value)
+  if (searchesLeft.size >= TOPICS_MAX && !searchesLeft.has(topic)) searchesLeft.delete(searchesLeft.keys().next().value!)
   searchesLeft.set(topic, loss === undefined ? left - 1 : 0)
   if (loss === undefined) return
   processWarning(
