@@ -116,7 +116,8 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
   /** @param {number} round */
   const kafkaClient = async (round) => {
     const { Kafka, logLevel } = await import('kafkajs')
-    return new Kafka({ brokers: [await broker()], clientId: `client-${round}`, logLevel: logLevel.NOTHING })
+    const patient = { connectionTimeout: TIMEOUT_MS, retry: { retries: 30, maxRetryTime: 4000 } }
+    return new Kafka({ ...patient, brokers: [await broker()], clientId: `client-${round}`, logLevel: logLevel.NOTHING })
   }
   const journaled = lazy(() => walrus.spawn(counter, { name: 'counter' }))
   const counters = lazy(async () => {
@@ -172,7 +173,10 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
       const options = { method: 'POST', headers: { 'x-walrus-console': '1' }, agent: false }
       const posted = request(`${(await page()).url}?call=${call}`, options).end(JSON.stringify(input))
       const lines = await text((await once(posted, 'response'))[0])
-      assert.ok('result' in JSON.parse(lines.trim().split('\n').at(-1) ?? ''), `${call} answered ${lines}`)
+      const last = JSON.parse(lines.trim().split('\n').at(-1) ?? '')
+      // The console runs only a few searches at once.
+      const isRefused = call === 'search' && last.error?.code === 'RESOURCE_EXHAUSTED'
+      assert.ok('result' in last || isRefused, `${call} answered ${lines}`)
     },
     each: () => worker() && jobs.append(numbered('each')),
     transform: () => stage() && orders.append(numbered('transform')),
