@@ -21,7 +21,8 @@ export function warnOfLoss(value: unknown, json: string, topic: string): void {
   const left = searchesLeft.get(topic) ?? SEARCHES_MAX
   if (left === 0) return
   const loss = findLoss(value)
-  if (searchesLeft.size >= TOPICS_MAX && !searchesLeft.has(topic)) searchesLeft.delete(searchesLeft.keys().next().value!)
+  if (searchesLeft.size >= TOPICS_MAX && !searchesLeft.has(topic))
+    searchesLeft.delete(searchesLeft.keys().next().value!)
   searchesLeft.set(topic, loss === undefined ? left - 1 : 0)
   if (loss === undefined) return
   processWarning(
