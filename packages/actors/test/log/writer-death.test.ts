@@ -112,6 +112,29 @@ describe("a writer's death leaves no gap, duplicate or hung call", () => {
     }
   }
 
+  test('when short-lived producers keep reusing the lanes', async () => {
+    const { walrus } = await openFaulty()
+    const topic = await walrus.topic<number>('t', { codec: 'json', partitions: 3 })
+    const acknowledged: number[][] = [[], [], []]
+    let sent = 0
+    const serve = async (): Promise<void> => {
+      for (let request = 0; request < 20; request++) {
+        const value = sent++
+        const { partition, offset } = await topic.producer().append(value)
+        acknowledged[partition][offset] = value
+      }
+    }
+    for (const when of ['after', 'before', 'after'] as const) {
+      faults.inject({ action: 'exit 1', at: 12, when, kinds: ['write'], roles: ['writer'] })
+      await Promise.all(Array.from({ length: 20 }, serve))
+      expect(faults.fired).toBe(1)
+    }
+    const stored: number[][] = [[], [], []]
+    for await (const batch of topic.read()) for (const { partition, value } of batch) stored[partition].push(value)
+    expect(stored).toEqual(acknowledged)
+    expect(stored.flat()).toHaveLength(sent)
+  })
+
   test('when its sync thread dies', async () => {
     for (const [callNumbers, writers] of [
       [[1, 2, 5, 6], 'threads'],

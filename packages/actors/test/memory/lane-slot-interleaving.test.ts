@@ -252,3 +252,36 @@ describe('a lane slot that is reused for another partition, under every interlea
     },
   )
 })
+
+describe("a writer's view of a lane whose slot is reused", () => {
+  const viewOf = (memory: SharedMemory): WriterLane => new WriterLane(memory, 0, {} as LargeBatches)
+  function usedOnce(): SharedMemory {
+    const memory = SharedMemory.allocate(32 * ARENA_CHUNK_BYTES)
+    useSlotOnce(memory)
+    return memory
+  }
+
+  it('is inconsistent if it was taken before the new ring was chosen', () => {
+    const memory = usedOnce()
+    releaseLaneSlot(memory, 0, WRITER)
+    const views: WriterLane[] = []
+    vi.spyOn(memory.chunks, 'take').mockImplementationOnce(() => views.push(viewOf(memory)) * ARENA_CHUNK_BYTES)
+    take(memory, SECOND)
+    expect([...views, viewOf(memory)].map((view) => view.isConsistent)).toEqual([false, true])
+  })
+
+  it("has no batches for the slot's former partition", () => {
+    const memory = usedOnce()
+    const former = viewOf(memory)
+    reuseSlot(memory)
+    const current = viewOf(memory)
+    expect([former, current].map((view) => view.hasBatchesFor(FIRST))).toEqual([false, false])
+    expect(current.hasBatchesFor(SECOND)).toBe(true)
+  })
+
+  it('refuses nothing from a count that is ahead of its own', () => {
+    const memory = usedOnce()
+    viewOf(memory).refuseFrom(2, -1, 0)
+    expect(memory.arena.f64.includes(-1)).toBe(false)
+  })
+})

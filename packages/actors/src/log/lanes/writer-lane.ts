@@ -89,12 +89,15 @@ export class WriterLane {
   readonly #acksMask: number
   readonly #client: number
   readonly #quietUnits: number
+  readonly #wasOpen: boolean
 
   constructor(memory: SharedMemory, lane: number, largeBatches: LargeBatches) {
     const { words } = memory
     const at = laneAt(lane)
     this.lane = lane
     this.life = Atomics.load(words, at + LANE_LIFE_AT)
+    // An incarnation is counted before its ring is chosen, so the ring is valid only if the lane is open by now.
+    this.#wasOpen = Atomics.load(words, at + LANE_STATE_AT) === LANE_OPEN
     this.slot = words[at + LANE_PARTITION_AT]
     this.writer = words[at + LANE_WRITER_AT]
     this.reader = new LaneReader(memory.arena, new AtomicWords(words), lanePlace(words, lane), RECORD_FRAMING)
@@ -111,7 +114,7 @@ export class WriterLane {
 
   /** Whether all values that the constructor read belong to the same incarnation of the lane. Check this immediately after construction. */
   get isConsistent(): boolean {
-    return Atomics.load(this.#memory.words, this.#at + LANE_STATE_AT) === LANE_OPEN && this.isAlive
+    return this.#wasOpen && Atomics.load(this.#memory.words, this.#at + LANE_STATE_AT) === LANE_OPEN && this.isAlive
   }
 
   /** Whether the slot is still in the same incarnation. */
@@ -122,6 +125,11 @@ export class WriterLane {
   /** Returns whether there are published batches. Returns false once this incarnation has ended, because any batches then belong to the next one. */
   poll(): boolean {
     return this.reader.refresh() && this.isAlive
+  }
+
+  /** Whether there are published batches for this partition. If so, the incarnation cannot end before they are released. */
+  hasBatchesFor(slot: number): boolean {
+    return this.slot === slot && this.poll()
   }
 
   /**
@@ -216,6 +224,8 @@ export class WriterLane {
    * All later batches are overwritten, even if their first offset is durable, because they may repeat records that are not durable.
    */
   refuseFrom(from: number, outcome: number, durable: number): void {
+    // `from` is ahead if it was read after another writer had begun to use the slot.
+    if (((this.#taken - from) | 0) <= 0) return
     const { f64 } = this.#memory.arena
     let isPastDurable = false
     for (let batch = from; batch !== this.#taken; batch = (batch + 1) | 0) {

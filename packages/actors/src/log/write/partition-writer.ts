@@ -351,7 +351,9 @@ export class PartitionWriter {
     const { lanes, laneOf } = this.#context
     for (const id of lanes.of(this.slot)) {
       const lane = laneOf(id)
-      lane?.resume((producerId, sequenceFirst) => found.offsetOf(producerId, sequenceFirst))
+      // An empty lane may be released at any moment, and reused for another partition with the same producer and sequences.
+      if (lane?.hasBatchesFor(this.slot))
+        lane.resume((producerId, sequenceFirst) => found.offsetOf(producerId, sequenceFirst))
     }
   }
 
