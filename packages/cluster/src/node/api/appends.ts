@@ -48,7 +48,10 @@ export class ClientAppends {
 
 export function refusal(partition: string, refused: Refusal): WalrusError {
   if (refused === 'fenced')
-    return new WalrusError('PRODUCER_FENCED', 'a newer producer has opened this producerId, or thousands of newer ones have replaced it; close this one')
+    return new WalrusError(
+      'PRODUCER_FENCED',
+      'a newer producer has opened this producerId, or thousands of newer ones have replaced it; close this one',
+    )
   if (refused === 'malformed')
     return new WalrusError(
       'INVALID_ARGUMENT',
