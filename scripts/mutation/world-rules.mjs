@@ -153,8 +153,8 @@ export const WORLD_RULES = [
     'stay in order',
     rule("a connection's GETs stay in order", [
       'node/api/gets',
-      '«this.#waiting.unshift(...gets)»',
-      'this.#waiting.push(...gets)',
+      '«[...gets, ...this.#waiting]»',
+      '[...this.#waiting, ...gets]',
     ]),
   ),
   rule('the coordinator serves GETs one at a time', [

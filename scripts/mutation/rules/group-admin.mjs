@@ -61,9 +61,9 @@ export const GROUP_ADMIN_RULES = [
     '[...table.entries()].filter((entry) => !entry.isDeleted)',
   ]),
   inCluster('earlier version', 'a deletion requires support on all nodes', [
-    'groups/change-checks',
-    '«!entry[ability]»',
-    'false',
+    'metadata/features',
+    '«older.length === 0»',
+    "older.length === 0 || feature === 'deleted-groups'",
   ]),
   inCluster('under random faults', 'a paused group grants no partitions', [
     'cursor/consumer-group',

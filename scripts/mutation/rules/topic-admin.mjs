@@ -35,8 +35,8 @@ export const TOPIC_ADMIN_RULES = [
   ]),
   inCluster('partitions cannot be added', 'all nodes must be upgraded first', [
     'node/topics',
-    '«older.length === 0»',
-    'true',
+    '«refusal !== undefined»',
+    'false',
   ]),
   foundIn('world/adoption', 'added partitions: ')('nodes that join', 'an adopted topic keeps its first lease number', [
     'node/topics',
