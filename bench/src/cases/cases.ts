@@ -26,6 +26,7 @@ import { segmentFiles } from './segment-files.js'
 import { small } from './small.js'
 import { start } from './start.js'
 import { store } from './store.js'
+import { topicAppendCluster, topicAppendHost } from './topic-append.js'
 import { topics } from './topics.js'
 import { transformCluster, transformHost } from './transform.js'
 import { waitingCluster, waitingHost } from './waiting.js'
@@ -51,8 +52,10 @@ export const CASES: readonly Case[] = [
   diskBytes,
   heap,
   topics,
+  topicAppendHost,
   waitingHost,
   cluster,
+  topicAppendCluster,
   waitingCluster,
   transformCluster,
   nodeThreads,
