@@ -76,6 +76,11 @@ export class Deployment {
     return Promise.race([promise, this.#fault])
   }
 
+  /** Kills the processes, and waits until they have exited. */
+  async stop() {
+    await Promise.all(this.#processes.map(({ member }) => member.end('SIGKILL')))
+  }
+
   kill() {
     for (const { member } of this.#processes) member.kill()
   }

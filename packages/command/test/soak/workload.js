@@ -11,6 +11,7 @@ import { once } from 'node:events'
 import { request } from 'node:http'
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { setTimeout as pause } from 'node:timers/promises'
 import { defineActor } from '@walrus-log/actors'
 import { Cluster } from '@walrus-log/cluster'
 import { listenConsole } from '@walrus-log/console'
@@ -32,6 +33,7 @@ const SHORT = /** @type {const} */ ({ codec: 'json', partitions: 2, segmentMs: 2
 /** The number of entities that are never deleted, and of the keys of the compacted topic. */
 const KEYS = 32
 const TIMEOUT_MS = 120_000
+const RETRY_MS = 200
 const ECHO = new URL('./echo.actor.js', import.meta.url)
 const COUNTER = new URL('./counter.actor.js', import.meta.url)
 
@@ -178,8 +180,14 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
       const isRefused = call === 'search' && last.error?.code === 'RESOURCE_EXHAUSTED'
       assert.ok('result' in last || isRefused, `${call} answered ${lines}`)
     },
-    each: () => worker() && jobs.append(numbered('each')),
-    transform: () => stage() && orders.append(numbered('transform')),
+    each() {
+      void worker()
+      return jobs.append(numbered('each'))
+    },
+    transform() {
+      void stage()
+      return orders.append(numbered('transform'))
+    },
     compaction: (round) => profiles.append({ source: 'profiles', number: round }, { key: `key ${round % KEYS}` }),
     async journal() {
       await (await journaled()).ask.with({ timeout: TIMEOUT_MS }).add('')
@@ -221,7 +229,7 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
       await new Promise((resolve, reject) => consumer.run({ eachBatch: async () => resolve(0) }).catch(reject))
       await consumer.disconnect()
       const admin = kafka.admin()
-      await admin.deleteGroups([groupId])
+      await deleteKafkaGroup(admin, groupId)
       await admin.disconnect()
     },
   }
@@ -270,6 +278,26 @@ const CONSOLE_CALLS = [
   ['deadLetters', { topic: 'jobs.dead' }],
   ['search', { topic: 'fixed', grep: 'fixed' }],
 ]
+
+/**
+ * Balancing can move the coordinator, and KafkaJS does not repeat this request.
+ *
+ * @param {import('kafkajs').Admin} admin
+ * @param {string} groupId
+ */
+async function deleteKafkaGroup(admin, groupId) {
+  const endMs = performance.now() + TIMEOUT_MS
+  for (let attempt = 1; ; attempt++) {
+    const failure = await admin.deleteGroups([groupId]).then(
+      () => undefined,
+      (error) => error.groups?.[0].error ?? error,
+    )
+    if (failure === undefined || (attempt > 1 && failure.type === 'GROUP_ID_NOT_FOUND')) return
+    // A member whose LeaveGroup went to the former coordinator stays until its session ends.
+    if (!(failure.retriable || failure.type === 'NON_EMPTY_GROUP') || performance.now() > endMs) throw failure
+    await pause(RETRY_MS)
+  }
+}
 
 /** Sends one request of the text protocol on a new connection. @param {string} address @param {string} request */
 async function askText(address, request) {
