@@ -12,7 +12,7 @@ import {
 import { answerClient, type ClientAnswers } from '../../runtime/messages/control-channel.js'
 import type { LogClient } from '../client/log-client.js'
 import { poolsOf } from '../shared/pools.js'
-import { watchThreads } from './ended-threads.js'
+import { freeHeldRuns, watchThreads } from './ended-threads.js'
 import type { LogHost } from './log-host.js'
 
 /** Whenever the host's doorbell rings, registers newly attached threads and answers the calls of all attached threads. */
@@ -20,8 +20,10 @@ export function answerAttachedThreads(client: LogClient, host: LogHost): void {
   const { memory } = client
   const clients = new Map<number, ClientAnswers & { life: number }>()
   const stopWatching = watchThreads(memory, host.groups.place, (number) => {
-    clients.get(number)?.stop()
+    const answers = clients.get(number)
+    answers?.stop()
     clients.delete(number)
+    void freeHeldRuns(memory, number, () => answers?.isRunning('fetch') === true)
   })
   const taken = (): number[] =>
     Array.from({ length: CLIENTS_MAX }, (_, number) => clientAt(number)).filter(

@@ -4,6 +4,7 @@
 import { type MessagePort, threadId } from 'node:worker_threads'
 import { ring } from '../../runtime/lanes/doorbell.js'
 import { releaseLaneSlot } from '../../runtime/lanes/lane-slots.js'
+import { adoptRuns } from '../../runtime/memory/held-runs.js'
 import {
   CLIENT_CLAIMED,
   CLIENT_FREE,
@@ -72,6 +73,16 @@ export function watchThreads(memory: SharedMemory, place: HostPlace, onEnded: (c
     stopTaking()
     for (const port of ports.values()) port.close()
   }
+}
+
+/** Frees the runs that an ended thread held outside its lanes. Waits for its fetches, because the forwarding thread writes into their runs. */
+export async function freeHeldRuns(memory: SharedMemory, client: number, isFetching: () => boolean): Promise<void> {
+  const runs = adoptRuns(memory.words, client)
+  while (isFetching()) {
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS).unref())
+    if (!memory.isOpen) return
+  }
+  for (const { at, bytes } of runs) memory.chunks.give(at, bytes)
 }
 
 async function reclaim(memory: SharedMemory, client: number): Promise<void> {

@@ -1,6 +1,7 @@
 import type { Region } from '@walrus-log/core'
 import { WalrusError } from '@walrus-log/core'
-import { LANE_LIFE_AT, laneAt } from '../../runtime/memory/layout.js'
+import { markRun, unmarkRun } from '../../runtime/memory/held-runs.js'
+import { LANE_CLIENT_AT, LANE_LIFE_AT, laneAt } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { BatchesInFlight } from './batches-in-flight.js'
 import { postLargeBatch } from './large-batches.js'
@@ -54,9 +55,10 @@ export class LargeSends {
    */
   take(bytes: number): number {
     if (!this.hasRoom()) return -1
-    const { chunks } = this.#memory
+    const { chunks, words } = this.#memory
     const at = IS_BUN || chunks.free() - bytes >= chunks.bytes * ARENA_FREE_FRACTION ? chunks.take(bytes) : -1
     if (at < 0) return IS_BUN ? this.#waitForArena(bytes) : OWN_MEMORY
+    markRun(words, words[laneAt(this.#lane) + LANE_CLIENT_AT], at, bytes)
     this.#runs.push({ batch: this.#inFlight.published, bytes })
     this.#bytes += bytes
     return at
@@ -68,8 +70,13 @@ export class LargeSends {
     throw new WalrusError('RESOURCE_EXHAUSTED', message)
   }
 
-  /** Sends the batch's own buffer to the writer. Call it before publishing the reference. */
-  post(region: Region): void {
+  /** Passes the batch's run, or its own buffer, to the writer. `at` is the result of `take`. Call it before publishing the reference. */
+  handOver(region: Region, at: number): void {
+    if (at === OWN_MEMORY) this.#post(region)
+    else unmarkRun(this.#memory.words, at)
+  }
+
+  #post(region: Region): void {
     const number = this.#inFlight.published
     this.#ownBatch = number
     const life = this.#memory.words[laneAt(this.#lane) + LANE_LIFE_AT]

@@ -364,7 +364,7 @@ export class PartitionLane {
     this.#properties.timestampMax = timestampMs
     this.#properties.attributes = Math.max(level, this.level)
     this.#close(region, from, end, values.length)
-    if (isOwn) this.#large.post(region)
+    this.#large.handOver(region, batchAt)
     writeReference(this.region, at, batchAt, length)
     this.lastBatch = this.#inFlight.published
     this.lastIndex = 0
@@ -393,7 +393,7 @@ export class PartitionLane {
     properties.attributes = level
     if (foreign === undefined) this.#close(region, from, from + length, recordCount)
     else closeBatch(region, from, from + length, { ...properties, recordCount, ...foreign })
-    if (hasOwnMemory) this.#large.post(region)
+    if (isLarge) this.#large.handOver(region, batchAt)
     if (isLarge) writeReference(this.region, at, batchAt, length)
     this.lastBatch = this.#inFlight.published
     this.#send(at + entryBytes, recordCount)

@@ -255,7 +255,10 @@ export const STORE_DOORBELL_AT = SEALED_BITS_AT + SLOT_WORDS
 /** Incremented by the holder of a sync state whenever records wait for a commit. It then rings the store's doorbell. */
 export const STORE_WANTED_AT = STORE_DOORBELL_AT + LINE_WORDS
 
-export const CONTROL_WORDS = STORE_WANTED_AT + LINE_WORDS
+/** One word per chunk of the arena; see `held-runs.ts`. Written by the owner of the run that begins at that chunk. */
+export const HELD_RUNS_AT = STORE_WANTED_AT + LINE_WORDS
+
+export const CONTROL_WORDS = HELD_RUNS_AT + ARENA_CHUNKS_MAX
 
 export const writerAt = (writer: number): number => WRITERS_AT + writer * WRITER_WORDS
 export const syncThreadAt = (writer: number, thread: number): number =>

@@ -31,20 +31,29 @@ export interface ClientAnswers {
   poll(): void
   /** Drops the answers of the calls that are still running. */
   stop(): void
+  /** Whether a call of this method is still running, also after `stop`. */
+  isRunning(method: string): boolean
 }
 
 /** The host's end of a client's control lanes: answers calls of `methods` whenever it is polled. */
 export function answerClient(memory: SharedMemory, client: number, methods: object): ClientAnswers {
   const { sender, receiver } = lanesOf(memory, client, 'host')
   let isStopped = false
+  const running = new Map<number, string>()
   const reply = (answer: AnswerMessage): void => {
+    running.delete(answer[1])
     if (!isStopped) sender.send(answer)
   }
   return {
     poll() {
       sender.flush()
-      for (const call of receiver.receive()) answerCall(methods, call as CallMessage, reply)
+      for (const call of receiver.receive()) {
+        const [, id, method] = call as CallMessage
+        running.set(id, method)
+        answerCall(methods, call as CallMessage, reply)
+      }
     },
+    isRunning: (method) => [...running.values()].includes(method),
     stop() {
       isStopped = true
     },
