@@ -1,13 +1,14 @@
 // Supplies a reader with records fetched from a cluster. They arrive through the arena, which all threads of the log share.
 
-import { decodeError, READ_CHUNK_BYTES, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { decodeError, READ_CHUNK_BYTES, systemErrorCode } from '@walrus-log/core'
 import type { FetchRequest } from '../client/calls.js'
 import type { LogClient } from '../client/log-client.js'
-import { pauseForStore } from '../client/outages.js'
+import { isOutage, pauseForStore } from '../client/outages.js'
 import type { FillRequest } from '../pool/tasks.js'
 import { type ReadWindow, refill } from '../pool/window-store.js'
 import { closedError } from '../shared/errors.js'
 import { readFirstOffset } from '../shared/shared-partition.js'
+import { FetchMemory } from './fetch-memory.js'
 import type { Window, WindowSource } from './window-source.js'
 
 /** How long a prefetch waits for records. After that, an idle reader holds no arena memory, and is woken like any other reader. */
@@ -16,6 +17,7 @@ const PREFETCH_BYTES = 64 * 1024
 
 export class ClusterSource implements WindowSource {
   readonly #client: LogClient
+  readonly #memory: FetchMemory
   readonly #slot: number
   readonly #bytesWanted: number
   #window: ReadWindow | undefined
@@ -28,6 +30,7 @@ export class ClusterSource implements WindowSource {
   constructor(client: LogClient, slot: number, bytesWanted = READ_CHUNK_BYTES) {
     this.#bytesWanted = bytesWanted
     this.#client = client
+    this.#memory = FetchMemory.of(client)
     this.#slot = slot
   }
 
@@ -50,7 +53,7 @@ export class ClusterSource implements WindowSource {
   }
 
   prefetch(offset: number): void {
-    if (this.#prefetch !== undefined) return
+    if (this.#prefetch !== undefined || !this.#memory.hasRoom(this.#slot)) return
     const prefetch = this.#fetch({ offset, highWatermark: offset, waitMs: PREFETCH_MS }, PREFETCH_BYTES)
     this.#prefetch = prefetch
     this.#prefetchOffset = offset
@@ -63,23 +66,22 @@ export class ClusterSource implements WindowSource {
 
   /** If the first batch does not fit, returns the number of bytes that it needs. */
   async #fetch(wanted: Omit<FetchRequest, 'slot' | 'into'>, bytes: number): Promise<Window | number> {
-    const { memory, control } = this.#client
-    const into = { at: memory.chunks.take(bytes), bytes }
-    if (into.at < 0)
-      throw new WalrusError(
-        'MAILBOX_FULL',
-        'the memory for lanes is used up; close unused producers, and run fewer readers at once',
-      )
+    const memory = this.#memory
+    const slot = this.#slot
+    const into = memory.hasRoom(slot) ? memory.take(slot, bytes) : await memory.wait(slot, bytes)
     try {
-      const reply = await control.fetch!({ slot: this.#slot, ...wanted, into })
+      if (this.#isClosed) throw closedError()
+      const reply = await this.#client.control.fetch!({ slot, ...wanted, into })
       if (!reply.ok) throw decodeError(reply.error)
       if (this.#isClosed) throw closedError()
       return reply.bytesNeeded ?? { ...this.#copy(into.at, reply.bytes), next: reply.next, bytes: reply.bytes }
     } catch (error) {
       this.#hasStoreFailed = systemErrorCode(error) === 'STORE_UNAVAILABLE'
+      // Otherwise the waiting fetches would time out one group after another.
+      if (!this.#hasStoreFailed && isOutage(this.#client, error)) memory.rejectWaiting(slot, error)
       throw error
     } finally {
-      memory.chunks.give(into.at, into.bytes)
+      memory.give(slot, into)
     }
   }
 
