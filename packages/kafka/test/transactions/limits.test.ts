@@ -12,7 +12,7 @@ import {
   Region,
   writeRecordHeader,
 } from '@walrus-log/core'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { randomBytes, randomOf } from '../../../core/test/support/random.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
@@ -62,7 +62,7 @@ async function start() {
     limits: { batches: 10_000 },
   })
   const init = async (sender = NEW) => ({ ...sender, ...((await kafka.init(sender, 3_600_000)) as object) })
-  return { clock, counts, table, kafka, init, port, log }
+  return { clock, counts, table, kafka, init, port, log, staging }
 }
 
 test('an idle transactional id expires after 7 days, and its producer can then start again', async () => {
@@ -75,6 +75,21 @@ test('an idle transactional id expires after 7 days, and its producer can then s
   expect(await kafka.begin(sender, [])).toBe('unknown')
   const next = await init(sender)
   expect([next.producerId === sender.producerId, await kafka.begin(next, [])]).toEqual([false, null])
+})
+
+test('an abandoned transaction delays the trimming of later ones only until its timeout', async () => {
+  const { clock, counts, kafka, init, staging } = await start()
+  const trim = vi.spyOn(staging, 'trim')
+  const [abandoned, other] = [await init(), await init({ ...NEW, name: 'other' })]
+  await kafka.produce(other, 0, batchOf('a'), true)
+  await kafka.produce(abandoned, 0, batchOf('a'), true)
+  await kafka.produce(other, 1, batchOf('a'), true)
+  const end = counts.offset
+  await kafka.end(other, 'commit', null, false)
+  await clock.pass(3_540_000)
+  expect(trim).toHaveBeenLastCalledWith(1)
+  await clock.pass(180_000)
+  expect(trim).toHaveBeenLastCalledWith(end)
 })
 
 test('after the last epoch, the producer gets a new id, also if it repeats its request', async () => {
