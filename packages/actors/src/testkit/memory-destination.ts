@@ -54,7 +54,7 @@ export function memoryDestination(log: MemoryLog): Destination {
     sizeOf: async (place) => log.partition(place).size,
     openProducer: async (name, places) => openProducer(name, places),
     resumeProducer: async (name, epoch, places) => openProducer(name, places, epoch),
-    append: async (place, { batch }) => log.partition(place).append(batch),
+    append: async (place, { batch, isFirst }) => log.partition(place).append(batch, isFirst),
     read: async (place, offset, bytesMax) => log.partition(place).read(offset, bytesMax),
     async ends(place, beyond) {
       const partition = log.partition(place)

@@ -47,12 +47,15 @@ export class MemoryPartition {
   }
 
   /** See `Destination.append`. */
-  append(bytes: Uint8Array): number {
+  append(bytes: Uint8Array, isFirst = false): number {
     const batch = Region.allocate(bytes.length)
     batch.put(0, bytes)
     const count = batchRecordCount(batch, 0)
     const [id, epoch] = [batchProducerId(batch, 0), batchProducerEpoch(batch, 0)]
-    const answer = this.producers.check(id, epoch, batchSequenceFirst(batch, 0), count)
+    const sequence = batchSequenceFirst(batch, 0)
+    // As at a cluster's leader, a producer without a `producerId` may skip sequences.
+    const maySkip = isFirst && epoch === 0 && sequence > this.producers.lastSequence(id)
+    const answer = maySkip ? ADMIT : this.producers.check(id, epoch, sequence, count)
     if (answer === FENCED) throw fenced()
     if (answer === OUT_OF_SEQUENCE) throw new WalrusError('OUT_OF_SEQUENCE', 'the batch leaves a gap in its sequence')
     if (answer !== ADMIT) return answer

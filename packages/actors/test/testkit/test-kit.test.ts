@@ -47,6 +47,13 @@ describe('topics', () => {
       expect(read).toEqual([['b', START_MS + DAY_MS]])
     }))
 
+  test('a new producer for each record stores them all', () =>
+    withTestKit(async ({ walrus }) => {
+      const topic = await walrus.topic<number>('numbers', { codec: 'json', partitions: 2 })
+      for (let n = 0; n < 100; n++) await topic.producer().append(n)
+      expect(new Set(await valuesOf(topic)).size).toBe(100)
+    }))
+
   test('a record of several megabytes and many small records arrive intact', () =>
     withTestKit(async ({ walrus }) => {
       const topic = await jobsOf(walrus)
