@@ -1,7 +1,7 @@
 // Starts, stops and moves this node's replicas: one actor for each partition that the node has or is about to get. Used only by thread 0.
 
 import type { ActorRef } from '@walrus-log/actors'
-import type { WatermarkPlaces } from '@walrus-log/core'
+import { TopicStore, type WatermarkPlaces } from '@walrus-log/core'
 import { type NodeMachine, pause } from '../machine.js'
 import { type Catalog, partitionOf, type TopicEntry, topicConfigOf } from '../metadata/catalog.js'
 import type { Lease } from '../replication/lease.js'
@@ -57,6 +57,8 @@ export class Replicas {
   readonly maintenance: MaintenanceQueue
   readonly #options: ReplicasOptions
   readonly #deleted: DeletedTopics
+  /** Keeps each topic's settings on disk, for `walrus verify`, `stats` and `backup`. */
+  readonly #store: TopicStore
   readonly #replicas = new Map<string, Promise<RunningReplica | undefined>>()
   /** The entries of `#replicas` that have started and not yet ended. */
   readonly #running = new Map<string, RunningReplica>()
@@ -68,6 +70,7 @@ export class Replicas {
     this.#options = options
     this.maintenance = options.maintenance
     this.#deleted = new DeletedTopics(options)
+    this.#store = new TopicStore(options.machine.fs, options.directory)
   }
 
   /** Call once the catalog has all leases from before this start. Otherwise a replica could acknowledge a former leader's writes. */
@@ -147,7 +150,15 @@ export class Replicas {
     const newest = chain.at(-1)!.number
     const isPruned = chain.length - replica.leases !== newest - replica.newest
     if (newest === replica.newest && trimmed > replica.trimmed) inlet.trim(trimmed)
-    if (entry !== replica.entry) inlet.configure(topicConfigOf(topic, entry), limitsOf(topic))
+    if (entry !== replica.entry) {
+      const config = topicConfigOf(topic, entry)
+      inlet.configure(config, limitsOf(topic))
+      try {
+        this.#store.follow(config)
+      } catch {
+        // Ignore the failure. The settings are safe in the metadata, and the file is updated when a replica next starts.
+      }
+    }
     Object.assign(replica, { trimmed, entry })
     if (newest === replica.newest) return
     inlet.addLeases(chain.slice(isPruned ? 0 : replica.leases), trimmed)
@@ -202,7 +213,10 @@ export class Replicas {
       if (!this.#isOpen || catalog.isDeleted(key)) return undefined
       const entry = catalog.topics.get(topic)!
       const config = topicConfigOf(topic, entry)
-      const start = { key, config, partition, limits: limitsOf(topic), hasStore, ...succession }
+      // A replica in this thread stores the settings as it starts, which spreads the syncs of many new topics over many turns.
+      const areSettingsStored = host !== main
+      if (areSettingsStored) this.#store.follow(config)
+      const start = { key, config, areSettingsStored, partition, limits: limitsOf(topic), hasStore, ...succession }
       const { ref, inlet, read, release, ended } = await host.start(start)
       const replica: RunningReplica = {
         ref,

@@ -141,6 +141,8 @@ export interface ReplicaStart {
   key: string
   /** The topic's settings from the metadata. */
   config: TopicConfig
+  /** Set outside thread 0, which alone writes the topic's settings. Several threads would race to replace that file. */
+  areSettingsStored?: boolean
   partition: number
   limits: PartitionLimits
   /** See `Replica`. */

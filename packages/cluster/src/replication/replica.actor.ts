@@ -44,8 +44,7 @@ function runReplica(
   const { dateMs } = machine
   const { fs } = storage
   const store = new TopicStore(fs, directory)
-  // Keeps the topic's file up to date for commands that read the node's files: `walrus verify`, `stats` and `backup`.
-  const { createdMs } = store.follow(config)
+  const { createdMs } = args.areSettingsStored ? store.get(topic) : store.follow(config)
   if (partitionOf(key).deletions > 0 && createdMs !== config.createdMs) {
     const message = `${directory} holds a different topic named ${topic} than the cluster's; move that folder away`
     throw new WalrusError('TOPIC_MISMATCH', message)
@@ -219,11 +218,6 @@ function runReplica(
       limits.copiesWanted = copiesWanted
       partition.isCopiedForward = isCopiedForward(config, hasStore)
       maintenance.configure(config)
-      try {
-        store.follow(config)
-      } catch {
-        // Ignore the failure. The settings are safe in the metadata, and the file is updated when the replica next starts.
-      }
       turnLater()
     },
     setNodes(nodes) {

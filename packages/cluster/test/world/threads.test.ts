@@ -1,5 +1,6 @@
 import { promises as files } from 'node:fs'
 import type { ProducedBatch } from '@walrus-log/actors'
+import { TopicStore } from '@walrus-log/core'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { pause } from '#cluster/machine.js'
 import { Links } from '#cluster/net/links.js'
@@ -319,4 +320,19 @@ test('the seeded stories cover replica moves, thread ports and thread failures',
     for (const [what, count] of story.counts) if (count > 0) wanted.delete(what)
   }
   expect([...wanted]).toEqual([])
+})
+
+test("only thread 0 writes a topic's settings, because threads would race to replace the file", async () => {
+  const { world, topic, done, add, spread } = await scene(1)
+  const node = await spread()
+  const follow = vi.spyOn(TopicStore.prototype, 'follow')
+  const resume = world.hangThread(node.program!.threads[0])
+  const altered = topic.alter({ segmentEntries: 777 })
+  await world.pass(500)
+  expect(follow).toHaveLastReturnedWith(expect.objectContaining({ segmentEntries: 777 }))
+  follow.mockClear()
+  resume()
+  await done(altered)
+  await done(add())
+  expect(follow).not.toHaveBeenCalled()
 })
