@@ -166,6 +166,7 @@ test('one topic cannot take the last lanes from the others, and the warning name
   expect((await walrus.inspect()).log?.pools).toContainEqual(expect.objectContaining({ pool: 'lane_memory' }))
   expect(await appended).toMatchObject({ offset: 0 })
   await expect.poll(() => warnings).toEqual([expect.stringContaining("the largest user is topic 'numbers'")])
+  expect(warnings[0]).toContain(`with ${Number.parseInt(warnings[0], 10)};`)
   await expect.poll(() => topic.offsets()[0].next).toBe(sent)
   expect(await topic.append(sent)).toMatchObject({ offset: sent })
 })

@@ -1,4 +1,7 @@
 import {
+  ACK_NUMBERS,
+  ARENA_CHUNK_BYTES,
+  LANE_ACKS_COUNT_AT,
   LANE_CLIENT_AT,
   LANE_FREE,
   LANE_LIFE_AT,
@@ -130,15 +133,16 @@ export function openLanes(memory: SharedMemory, writer: number, lanesMax = LANES
   return lanes
 }
 
-/** Each open lane of any writer, with its thread's client slot, its partition's slot, and the size of its ring. */
+/** Each open lane of any writer, with its thread's client slot, its partition's slot, and the memory that it occupies. */
 export function* laneUses({ words }: SharedMemory): Iterable<{ client: number; slot: number; bytes: number }> {
   for (let lane = 0; lane < LANES_MAX; lane++) {
     const at = laneAt(lane)
     if (Atomics.load(words, at + LANE_STATE_AT) !== LANE_OPEN) continue
+    const bytes = words[at + LANE_RING_BYTES_AT] + words[at + LANE_ACKS_COUNT_AT] * ACK_NUMBERS * 8
     yield {
       client: words[at + LANE_CLIENT_AT],
       slot: words[at + LANE_PARTITION_AT],
-      bytes: words[at + LANE_RING_BYTES_AT],
+      bytes: Math.ceil(bytes / ARENA_CHUNK_BYTES) * ARENA_CHUNK_BYTES,
     }
   }
 }
