@@ -15,11 +15,15 @@ interface QueuedAppend {
   /** Returns false if there is still no room. */
   send: () => boolean
   reject: (error: unknown) => void
+  signal: AbortSignal | undefined
+  /** `Timeouts.count` when the append was queued. */
+  timeoutCount: number
 }
 
 /** Invariants: `#queue` is undefined or not empty; `#records.hasQueuedAppends === (#queue !== undefined)`. */
 export class Backpressure {
   readonly #client: LogClient
+  readonly #lanes: ProducerLanes
   readonly #records: RecordWriter
   readonly #name: ProducerName | undefined
   readonly #producer: Waiter
@@ -30,6 +34,7 @@ export class Backpressure {
   /** `requireAccepting` throws if the producer will never accept another record. */
   constructor(client: LogClient, lanes: ProducerLanes, producer: Waiter, requireAccepting: () => void) {
     this.#client = client
+    this.#lanes = lanes
     this.#records = lanes.records
     this.#name = lanes.name
     this.#producer = producer
@@ -89,9 +94,9 @@ export class Backpressure {
     for (const resolve of this.#ready.splice(0)) resolve()
   }
 
-  enqueue(send: () => boolean, reject: (error: unknown) => void): void {
+  enqueue(send: () => boolean, reject: (error: unknown) => void, signal: AbortSignal | undefined): void {
     this.#queue ??= []
-    this.#queue.push({ send, reject })
+    this.#queue.push({ send, reject, signal, timeoutCount: this.#lanes.timeouts.count })
     this.#records.hasQueuedAppends = true
     this.#records.closeAll()
     this.#client.doorbell.add(this.#producer)
@@ -101,8 +106,14 @@ export class Backpressure {
   sendQueued(): void {
     const queue = this.#queue
     if (queue === undefined) return
+    const { timeouts } = this.#lanes
+    const mayFail = queue[0].timeoutCount !== timeouts.count || queue[0].signal?.aborted
+    // Each attempt encodes the value, which may be huge, and each further append causes a poll.
+    if (!mayFail && !this.#records.hasRoom && this.#lanes.hasUnsettled) return
     let sent = 0
-    for (const { send, reject } of queue) {
+    for (const { send, reject, timeoutCount } of queue) {
+      this.#records.checkPartition =
+        timeoutCount === timeouts.count ? undefined : timeouts.requireNoneSince.bind(timeouts, timeoutCount)
       try {
         if (!send()) break
       } catch (error) {
@@ -110,6 +121,7 @@ export class Backpressure {
       }
       sent++
     }
+    this.#records.checkPartition = undefined
     if (sent > 0) queue.splice(0, sent)
     if (queue.length === 0) this.#clearQueue()
   }

@@ -10,7 +10,7 @@ import {
 } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import { decodeRefusal, isFenced, isUnanswered } from '../lanes/outcome.js'
+import { decodeRefusal, isFenced, isTimeout, isUnanswered } from '../lanes/outcome.js'
 import type { PartitionLane } from '../lanes/partition-lane.js'
 import { durabilityLevel } from '../shared/durability.js'
 import { closedError } from '../shared/errors.js'
@@ -23,6 +23,7 @@ import { PartitionGrowth } from './partition-growth.js'
 import { anonymousIdentity, type ProducerIdentity, ProducerName } from './producer-identity.js'
 import { RecordWriter } from './record-writer.js'
 import type { ShortLivedProducers } from './short-lived-producers.js'
+import { Timeouts } from './timeouts.js'
 
 interface Owner {
   /** Throws unless the producer accepts records. */
@@ -37,6 +38,7 @@ interface Owner {
 export class ProducerLanes {
   readonly records: RecordWriter
   readonly flushes = new Flushes()
+  readonly timeouts: Timeouts
   /** Set for an idempotent producer. */
   readonly name: ProducerName | undefined
   /** Set for a producer without a `producerId`. A short-lived one gets it only if its id is read. */
@@ -66,6 +68,7 @@ export class ProducerLanes {
     if (producerId !== undefined) this.name = new ProducerName(client, topic, producerId, partition)
     else if (owner.shortLived === undefined) this.#identity = anonymousIdentity(client)
     this.#client = client
+    this.timeouts = owner.shortLived?.timeouts ?? new Timeouts()
     this.#fixed = partition
     this.#topic = topic
     this.#hasOnePartition = partition !== undefined || topic.partitions.length === 1
@@ -216,7 +219,9 @@ export class ProducerLanes {
     const shortLived = this.#identity === undefined ? this.#owner.shortLived : undefined
     const { id, epoch } = shortLived === undefined ? this.identity : { id: 0, epoch: 0 }
     const onRefused = (outcome: number, recordCount: number): void => {
-      const error = decodeRefusal(outcome, `${config.name}/${partition}`, this.#client.memory.arena)
+      const where = `${config.name}/${partition}`
+      const error = decodeRefusal(outcome, where, this.#client.memory.arena)
+      if (enroll !== undefined && isTimeout(outcome)) this.timeouts.add(partition, outcome, where)
       this.flushes.noteRefused(error, recordCount)
       if (isFenced(outcome) || (this.name !== undefined && isUnanswered(outcome))) this.#owner.onFenced(error)
     }

@@ -279,7 +279,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
       return
     }
     // Use `bind`: a closure would allocate on every call, even if the append is not queued.
-    this.#backpressure.enqueue(this.#tryAppend.bind(this, value, options, resolve, reject, signal), reject)
+    this.#backpressure.enqueue(this.#tryAppend.bind(this, value, options, resolve, reject, signal), reject, signal)
   }
 
   #tryAppend(
@@ -356,7 +356,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
         this.#awaitAck(lane, records.length, (ack) => resolve(records.map((_, index) => ackAfter(ack, index))), reject)
         return true
       }
-      if (!(this.#maySendNow() && send())) this.#backpressure.enqueue(send, reject)
+      if (!(this.#maySendNow() && send())) this.#backpressure.enqueue(send, reject, signal)
     })
     return unlessAborted(signal, isFirst ? this.#endTurnAfter(appended) : appended)
   }

@@ -55,6 +55,8 @@ export class RecordWriter implements OpenBatches {
   /** The partition of the last record, or -1 before the first. */
   lastPartition = -1
   readonly lanes: (PartitionLane | undefined)[]
+  /** Set by `Backpressure` while it sends an append that has waited through a timeout. Throws if that was in this partition. */
+  checkPartition: ((partition: number) => void) | undefined
   #fixed: number | undefined
   readonly #growth: PartitionGrowth | undefined
   readonly #options: RecordWriterOptions
@@ -262,6 +264,7 @@ export class RecordWriter implements OpenBatches {
   }
 
   #lane(partition: number): PartitionLane {
+    this.checkPartition?.(partition)
     let lane = this.lanes[partition]
     if (lane === undefined) {
       this.#options.requireOpen()

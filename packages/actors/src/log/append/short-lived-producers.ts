@@ -4,6 +4,7 @@
 // `sequenceNext` on.
 
 import { LANES_MAX } from '../../runtime/memory/layout.js'
+import { Timeouts } from './timeouts.js'
 
 /** How many of these producers have their first append in flight at once. That many records share a sync, and each needs a lane. */
 const TURNS_MAX = 256
@@ -11,6 +12,7 @@ const TURNS_MAX = 256
 export class ShortLivedProducers {
   /** The first sequence of a new lane. A producer without a `producerId` may skip sequences, but never repeat one. */
   sequenceNext = 0
+  readonly timeouts = new Timeouts()
   readonly #idFirst: number
   #created = 0
   #turnsHeld = 0

@@ -104,6 +104,8 @@ const kindOf = (outcome: number): RefusalKind => KINDS[(-outcome % 2 ** KIND_BIT
 export const isUnanswered = (outcome: number): boolean =>
   kindOf(outcome) === 'unanswered' || kindOf(outcome) === 'denied-in-doubt' || isUnstored(outcome)
 export const isUnstored = (outcome: number): boolean => outcome < 0 && kindOf(outcome) === 'unstored'
+export const isTimeout = (outcome: number): boolean =>
+  kindOf(outcome) === 'untaken' || kindOf(outcome) === 'unanswered' || isUnstored(outcome)
 export const isFenced = (outcome: number): boolean => outcome === encodeRefusal('fenced')
 export const isOutOfSequence = (outcome: number): boolean => outcome === encodeRefusal('sequence')
 
@@ -111,6 +113,16 @@ function fenced(where: string): WalrusError {
   return new WalrusError(
     'PRODUCER_FENCED',
     `a newer producer has opened this producerId, or thousands of newer ones have replaced it, so ${where} rejects this one; close it`,
+  )
+}
+
+/** Builds the error for an append that was never sent, because an earlier batch timed out with this outcome. */
+export function unsentError(outcome: number, where: string): WalrusError {
+  if (!isUnstored(outcome))
+    return decodeRefusal(outcome - encodeRefusal(kindOf(outcome)) + encodeRefusal('untaken'), where)
+  return new WalrusError(
+    'STORE_UNAVAILABLE',
+    `the object store has not confirmed earlier appends to ${where}, so this one was not written; send it again`,
   )
 }
 
