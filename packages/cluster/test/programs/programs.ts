@@ -69,6 +69,8 @@ export class Programs implements Load {
   readonly #handled: (string | undefined)[][] = PARTITIONS.map(() => [])
   /** The member that owns each generation, keyed by `nameOf`. */
   readonly #grants = new Map<string, number>()
+  /** By partition: unhandled offsets that a grant has passed. They must hold no record, like those that opening a `producerId` uses. */
+  readonly #passed = PARTITIONS.map(() => new Map<number, string>())
   readonly #activeFaults: (() => void)[] = []
   readonly #closings: Promise<void>[] = []
   /** By partition: the highest trim offset that was requested, and the highest that was acknowledged. */
@@ -243,8 +245,8 @@ export class Programs implements Load {
     this.#world.say(`  program ${host} gets ${what}, from ${offset} on`)
     if (other !== undefined)
       this.#world.fail(new Error(`a member was granted ${what}, which was already granted or released`))
-    if (offset > Math.max(this.#handled[partition].length, this.#trimsAsked[partition]))
-      this.#world.fail(new Error(`${what} begins at ${offset}, and skips unhandled records`))
+    for (let at = Math.max(this.#handled[partition].length, this.#trimsAsked[partition]); at < offset; at++)
+      this.#passed[partition].set(at, `${what} begins at ${offset}`)
     this.#grants.set(what, member)
   }
 
@@ -342,6 +344,7 @@ export class Programs implements Load {
     for (const partition of partitions) {
       const values = await reader.read(topic, partition)
       this.#requireKept(partition, values)
+      this.#requireNoneSkipped(partition, values)
       const isAll = (got: typeof values): boolean =>
         String(got.slice(this.#trimsAsked[partition])) === String(values.slice(this.#trimsAsked[partition]))
       if (!isAll(this.#handled[partition]))
@@ -361,6 +364,16 @@ export class Programs implements Load {
     const shareMax = Math.ceil(partitions / shares.length)
     const isShared = shares.every(({ length }) => length <= shareMax) && shares.flat().length === partitions
     return isShared && group?.lag === 0 && group.members === this.#workers.size
+  }
+
+  #requireNoneSkipped(partition: number, values: readonly (string | undefined)[]): void {
+    for (const [offset, grant] of this.#passed[partition]) {
+      const isAcknowledged = [...this.#sent.values()].some(
+        (sent) => sent.partition === partition && sent.offset === offset,
+      )
+      if (isAcknowledged || (values[offset] ?? this.#handled[partition][offset]) !== undefined)
+        throw new Error(`${grant}, and skips unhandled records`)
+    }
   }
 
   #requireKept(partition: number, values: readonly (string | undefined)[]): void {
