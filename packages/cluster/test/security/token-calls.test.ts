@@ -130,3 +130,22 @@ test('names that fill 80 % of their limit cause one warning, which names the mos
   for (const name of ['billing', 'search']) await methods.createToken(name, newToken({ keys: null }))
   expect(warnings).toEqual([expect.stringMatching(/^800 of 1000 token names .* the names 'deploy\*', with 799;/)])
 })
+
+test('at the limit, a new name replaces the one that expired first, and no name that can still be used', async () => {
+  const { metadata, tried, clock } = begin()
+  const { registers } = metadata
+  const expiries = { later: [20], earlier: [10], rotated: [5, clock.nowMs + 1], lasting: [5, null] }
+  const names = Object.keys(expiries)
+  for (const [name, times] of Object.entries(expiries))
+    registers.apply({ set: [[tokenKey(name), { tokens: times.map((expiresMs) => ({ expiresMs })) }]] })
+  for (let name = names.length + 1; name < NAMES_MAX; name++)
+    registers.apply({ set: [[tokenKey(`n${name}`), { tokens: [] }]] })
+  const create = async (name: string) => [
+    await tried('createToken', name, newToken({ keys: null })),
+    names.filter((each) => registers.get(tokenKey(each)) === undefined),
+  ]
+  expect(await create('a')).toEqual(['done', []])
+  expect(await create('b')).toEqual(['done', ['earlier']])
+  expect(await create('c')).toEqual(['done', ['later', 'earlier']])
+  expect(await create('d')).toEqual(['RESOURCE_EXHAUSTED', ['later', 'earlier']])
+})

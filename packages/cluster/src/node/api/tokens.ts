@@ -1,6 +1,6 @@
 // Answers the calls that create, list, grant and revoke tokens. Only callers with the secret reach this code.
 
-import { isDeepEqual, type PoolGauge, type PoolGauges, WalrusError } from '@walrus-log/core'
+import { isDeepEqual, maxOf, type PoolGauge, type PoolGauges, WalrusError } from '@walrus-log/core'
 import type { Metadata } from '../../controller/metadata.js'
 import type { Machine } from '../../machine.js'
 import type { Catalog } from '../../metadata/catalog.js'
@@ -42,20 +42,16 @@ export class TokenApi {
 
   constructor(options: TokenApiOptions) {
     const { machine, metadata, pools } = options
-    const hasExpired = ({ tokens }: TokenEntry): boolean =>
-      tokens.length > 0 && tokens.every(({ expiresMs }) => expiresMs !== null && expiresMs <= machine.dateMs())
+    // Expired names do not count, because new names replace them.
+    const valid = () => tokenEntries(metadata.registers).filter(([, entry]) => expiryOf(entry) > machine.dateMs())
     this.#options = options
     this.#gauge = pools.add({
       name: 'token_names',
       what: 'token names',
       max: NAMES_MAX,
-      used: () => tokenEntries(metadata.registers).length,
+      used: () => valid().length,
       // A name that is created for each deployment ends with a number or a hash.
-      users: () =>
-        tokenEntries(metadata.registers).map(([name, entry]) => [
-          hasExpired(entry) ? 'the names whose tokens have expired' : `the names '${name.replace(/[\d_.-].*/, '')}*'`,
-          1,
-        ]),
+      users: () => valid().map(([name]) => [`the names '${name.replace(/[\d_.-].*/, '')}*'`, 1]),
       remedy: "find unused names with 'walrus token list', and revoke them",
     })
   }
@@ -115,11 +111,9 @@ export class TokenApi {
       const entry = registers.get(key)?.value as TokenEntry | undefined
       const next = change(entry)
       if (isDeepEqual(next, entry)) break
-      if (entry === undefined && tokenEntries(registers).length >= NAMES_MAX) {
-        const message = `the cluster has reached the limit of ${NAMES_MAX} token names; revoke some`
-        throw new WalrusError('RESOURCE_EXHAUSTED', message)
-      }
       const set: [string, unknown][] = [[key, next ?? null]]
+      if (entry === undefined && tokenEntries(registers).length >= NAMES_MAX)
+        set.push([tokenKey(this.#nameToReplace()), null])
       if (usedKey !== undefined) set.push([usedKey, null])
       const expected = set.map(([each]): [string, number] => [each, registers.versionOf(each)])
       isDone = await metadata.change({ expected, set }, majority.signal).catch((cause) => {
@@ -132,10 +126,27 @@ export class TokenApi {
     return null
   }
 
+  /** The name that expired first. Throws if none has expired. */
+  #nameToReplace(): string {
+    const { machine, metadata } = this.#options
+    const [name, entry] = tokenEntries(metadata.registers).reduce((first, other) =>
+      expiryOf(other[1]) < expiryOf(first[1]) ? other : first,
+    )
+    if (expiryOf(entry) <= machine.dateMs()) return name
+    const message = `the cluster has reached the limit of ${NAMES_MAX} token names; revoke some`
+    throw new WalrusError('RESOURCE_EXHAUSTED', message)
+  }
+
   /** Pushes the change to all nodes before the answer is sent. A node with the old rights would refuse the client, and refusals are final. */
   async #spread(): Promise<void> {
     const { catalog, links, node, published } = this.#options
     const others = [...catalog.nodes.keys()].filter((id) => id !== node)
     await Promise.allSettled([published(), ...others.map((id) => links.to(id, SPREAD_MS).refreshTokens())])
   }
+}
+
+/** When the name's last token expires. A name without tokens is for a certificate or for anonymous clients, and never expires. */
+function expiryOf({ tokens }: TokenEntry): number {
+  const never = Number.POSITIVE_INFINITY
+  return tokens.length === 0 ? never : maxOf(tokens.map(({ expiresMs }) => expiresMs ?? never))
 }
