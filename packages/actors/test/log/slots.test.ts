@@ -3,6 +3,7 @@ import { currentPartitions } from '#actors/log/client/added-partitions.js'
 import type { TopicPlace } from '#actors/log/client/place.js'
 import { PartitionSlots } from '#actors/log/host/partition-slots.js'
 import { openLanes } from '#actors/log/lanes/lane-table.js'
+import { poolsOf } from '#actors/log/shared/pools.js'
 import { SharedPartition } from '#actors/log/shared/shared-partition.js'
 import { claimLaneSlot, releaseLaneSlot } from '#actors/runtime/lanes/lane-slots.js'
 import { PARTITIONS_OPEN_MAX } from '#actors/runtime/memory/layout.js'
@@ -14,23 +15,43 @@ import { expectRefusal, openLog, readValues } from './fixture.js'
 const LANE_BYTES = 16 << 20
 
 test("a closed partition's slot is reused after a delay, and stale references see the partition as deleted", () => {
+  onTestFinished(() => void vi.restoreAllMocks())
+  vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   const memory = SharedMemory.allocate(LANE_BYTES)
   let nowMs = 0
   const slots = new PartitionSlots(memory, () => nowMs)
-  for (let count = 0; count < PARTITIONS_OPEN_MAX; count++) slots.take()
+  for (let count = 0; count < PARTITIONS_OPEN_MAX; count++) slots.take('t')
   const old = new SharedPartition(memory, 7)
   old.addWaiter()
   old.moveDurable({ baseOffset: 0, position: 100, offset: 5 })
   slots.retire(7)
-  expect(() => slots.take()).toThrow('MAILBOX_FULL')
+  expect(() => slots.take('t')).toThrow('MAILBOX_FULL')
   nowMs = 60_000
-  const reused = new SharedPartition(memory, slots.take())
+  const reused = new SharedPartition(memory, slots.take('t'))
   expect([old.isDeleted, reused.isDeleted, reused.durableOffset]).toEqual([true, false, 0])
   reused.addWaiter()
   old.removeWaiter()
   expect(reused.hasWaiters).toBe(true)
   reused.setNext({ slot: 8, writer: 0 })
   expect(currentPartitions(memory, { partitions: [{ slot: 7 }] } as TopicPlace)).toHaveLength(1)
+})
+
+test('a topic that does not fit is refused whole, after a warning, and the internal topics still fit', () => {
+  onTestFinished(() => void vi.restoreAllMocks())
+  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  const memory = SharedMemory.allocate(LANE_BYTES)
+  let nowMs = 0
+  const slots = new PartitionSlots(memory, () => nowMs)
+  for (let slot = 0; slot < 65_520; slot++) slots.take(slot < 4096 ? 'wide' : `t${slot >> 4}`)
+  expect(warned.mock.calls).toEqual([[expect.stringContaining("topic 'wide', with 4096"), { code: 'WALRUS_POOL' }]])
+  expect(() => slots.requireRoom('t', 1)).toThrow('MAILBOX_FULL')
+  slots.requireRoom('__cursors', 1)
+  for (let slot = 0; slot < 100; slot++) slots.retire(slot)
+  expect(poolsOf(memory).usage()).toEqual([{ pool: 'open_partitions', used: 65_420, max: PARTITIONS_OPEN_MAX }])
+  expect(() => slots.requireRoom('t', 100)).toThrow('MAILBOX_FULL')
+  nowMs = 60_000
+  slots.requireRoom('t', 100)
+  expect(() => slots.requireRoom('t', 101)).toThrow('MAILBOX_FULL')
 })
 
 test('a new topic works in reused slots, and the producer and reader of the deleted topic that had those slots cannot access it', async () => {
@@ -44,8 +65,8 @@ test('a new topic works in reused slots, and the producer and reader of the dele
     this.used = PARTITIONS_OPEN_MAX
   })
   const taken: number[] = []
-  vi.spyOn(PartitionSlots.prototype, 'take').mockImplementation(function (this: PartitionSlots) {
-    taken.push(take.call(this))
+  vi.spyOn(PartitionSlots.prototype, 'take').mockImplementation(function (this: PartitionSlots, topic) {
+    taken.push(take.call(this, topic))
     return taken.at(-1)!
   })
   const walrus = await openLog(undefined, { durability: 'disk' }, Walrus)

@@ -146,6 +146,7 @@ export class ForwardingHost implements LogHost {
       await this.#drop(name)
       this.#untilSweep -= ends.length
       if (this.#untilSweep <= 0) void this.#sweep()
+      this.#slots.requireRoom(name, ends.length)
       const place = { config, partitions: await Promise.all(ends.map((end, index) => this.#open(config, index, end))) }
       this.#topics.set(name, place)
       // The loop ends when the forwarding thread does. That thread reports its own failure.
@@ -188,6 +189,7 @@ export class ForwardingHost implements LogHost {
     await this.#inOrder(async () => {
       const { length } = place.partitions
       const numbers = Array.from({ length: count - length }, (_, index) => length + index)
+      this.#slots.requireRoom(name, numbers.length)
       const added = await Promise.all(numbers.map((at) => this.#open(place.config, at, ends[at] ?? NO_RECORDS)))
       if (this.#topics.get(name) !== place) await this.#closePartitions(added)
       else if (added.length > 0) {
@@ -198,7 +200,7 @@ export class ForwardingHost implements LogHost {
   }
 
   async #open(config: TopicConfig, partition: number, { first, next }: PartitionEnds): Promise<PartitionPlace> {
-    const slot = this.#slots.take()
+    const slot = this.#slots.take(config.name)
     const shared = new SharedPartition(this.memory, slot)
     shared.setFirstOffset(first)
     shared.moveDurable({ baseOffset: 0, position: 0, offset: next })

@@ -60,6 +60,7 @@ export class OpenPartitions {
     leaseEpochMin = 0,
     from = 0,
   ): Promise<TopicPlace> {
+    this.#slots.requireRoom(config.name, config.partitions - from)
     const opening: Promise<PartitionPlace>[] = []
     const first = from === 0 ? undefined : this.#firstAssignment(config.name)
     for (let partition = from; partition < config.partitions; partition++)
@@ -137,7 +138,7 @@ export class OpenPartitions {
     producers: PartitionAssignment['producers'],
     leaseEpochMin: number,
   ): Promise<PartitionPlace> {
-    const slot = this.#slots.take()
+    const slot = this.#slots.take(config.name)
     const writer = this.#chooseWriter()
     const { segmentBytes, segmentEntries, durability } = config
     const directory = path.join(this.#directory, config.name, String(partition))

@@ -150,6 +150,7 @@ export class ReadOnlyHost implements LogHost {
   }
 
   #placesOf({ config, partitions }: TopicView, from: number): PartitionPlace[] {
+    this.#slots.requireRoom(config.name, partitions.length - from)
     return partitions.slice(from).map((view) => ({
       partition: view.partition,
       slot: this.#takeSlot(config, view),
@@ -193,7 +194,7 @@ export class ReadOnlyHost implements LogHost {
   }
 
   #takeSlot({ name, createdMs }: TopicConfig, { partition, readable, watermark }: PartitionView): number {
-    const slot = this.#slots.take()
+    const slot = this.#slots.take(name)
     this.#move(slot, readable)
     this.#follower.follow(slot, watermarkKey(name, createdMs, partition), watermark, (moved) =>
       this.#move(slot, moved).signal(),
