@@ -38,6 +38,8 @@ export interface PoolUsage {
 
 /** The pools of one thread of a log or a node. */
 export class PoolGauges {
+  /** The last report of another thread's pools, for `usage`. That thread gives their warnings. */
+  reported: readonly PoolUsage[] = []
   readonly #gauges = new Map<Pool, PoolGauge>()
   readonly #warn: (message: string, pool: string) => void
 
@@ -68,7 +70,7 @@ export class PoolGauges {
       const other = fullest.get(pool.name)
       if (other === undefined || usage.used / usage.max > other.used / other.max) fullest.set(pool.name, usage)
     }
-    return [...fullest.values()]
+    return [...fullest.values(), ...this.reported]
   }
 }
 

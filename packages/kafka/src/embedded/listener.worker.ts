@@ -44,7 +44,7 @@ async function serve({ handle, settings }: ListenerData, opened: { close(): unkn
   }).catch((error) => {
     throw cannotListen(settings, error)
   })
-  opened.push(listening)
+  opened.push(log.reportPools(pools), listening)
   const bound = listening.address
   const host = settings.advertise?.host ?? (['0.0.0.0', '::'].includes(bound.host) ? hostname() : bound.host)
   const advertisedPort = settings.advertise?.port ?? bound.port

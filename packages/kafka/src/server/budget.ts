@@ -1,3 +1,5 @@
+import type { PoolGauge } from '@walrus-log/core'
+
 /** A callback that makes a connection try to read again. It also identifies the connection. */
 type Reader = () => void
 
@@ -7,12 +9,18 @@ type Reader = () => void
  */
 export class Budget {
   usedBytes = 0
+  gauge: PoolGauge | undefined
   readonly #bytesMax: number
   readonly #waiting = new Set<Reader>()
   #overdrawn: Reader | undefined
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
+  }
+
+  hold(bytes: number): void {
+    this.usedBytes += bytes
+    this.gauge?.check()
   }
 
   /** If this returns false, `reader` is called when it should retry. `isStarved` means that its only request is incomplete. */

@@ -263,9 +263,13 @@ export class Connection implements DispatcherConnection {
     if (socket.writableNeedDrain) this.#options.unread.note(this.#evict, socket.writableLength)
   }
 
+  get heldBytes(): number {
+    return this.#heldBytes
+  }
+
   #hold(bytes: number): void {
     this.#heldBytes += bytes
-    this.#options.budget.usedBytes += bytes
+    this.#options.budget.hold(bytes)
   }
 
   #release(bytes: number): void {

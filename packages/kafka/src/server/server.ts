@@ -42,11 +42,20 @@ export class KafkaServer {
       users: () => [...this.#connections].map(({ clientHost }) => [`address ${clientHost}`, 1]),
       remedy: 'let each process share one producer, and close the clients that it no longer needs',
     })
+    const budget = new Budget(this.limits.bufferedBytesMax)
+    budget.gauge = pools?.add({
+      name: 'kafka_request_bytes',
+      what: 'bytes for unanswered Kafka requests',
+      max: this.limits.bufferedBytesMax,
+      used: () => budget.usedBytes,
+      users: () => [...this.#connections].map(({ clientHost, heldBytes }) => [`address ${clientHost}`, heldBytes]),
+      remedy: 'look for a slow partition, or let the producers keep fewer requests in flight',
+    })
     this.#options = {
       handlers,
       clock,
       limits: this.limits,
-      budget: new Budget(this.limits.bufferedBytesMax),
+      budget,
       unread: new UnreadAnswers(this.limits.unreadBytesMax),
       randomness: randomnessOf(clock),
       onError,
@@ -96,6 +105,7 @@ export class KafkaServer {
   close(): Promise<void> {
     this.#closed ??= new Promise((resolve) => {
       this.#gauge?.remove()
+      this.#options.budget.gauge?.remove()
       this.#onEmpty = resolve
       if (this.#connections.size === 0) resolve()
       for (const connection of this.#connections) connection.close()

@@ -4,6 +4,7 @@ import net from 'node:net'
 import tls from 'node:tls'
 import { fileURLToPath } from 'node:url'
 import { Walrus, withTestKit } from '@walrus-log/actors'
+import { measure } from '@walrus-log/actors/internal/views/measurements.js'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { type KafkaEvent, type KafkaOptions, listenKafka } from '#kafka/index.js'
 import { expectRefusal, openLog, readValues, temporaryDirectory } from '../../../actors/test/log/fixture.js'
@@ -27,6 +28,22 @@ async function listeningProcess(directory: string) {
 }
 
 describe('listenKafka', () => {
+  test("shows its pools in the log's metrics until it is closed", async () => {
+    const walrus = await openLog()
+    const kafka = await listening(walrus)
+    const ratios = async () => {
+      const all = (await measure(walrus)).get('walrus_pool_used_ratio')!
+      const pairs = all.map(({ labels, value }) => [String(labels['pool']), value] as const)
+      return Object.fromEntries(pairs.filter(([pool]) => pool.startsWith('kafka')))
+    }
+    await new PartitionClient(kafka, 't').newProducer()
+    await expect
+      .poll(ratios)
+      .toEqual({ kafka_connections: 0.001, kafka_groups: 0, kafka_group_bytes: 0, kafka_request_bytes: 0 })
+    await kafka.close()
+    await expect.poll(ratios).toEqual({})
+  })
+
   test('rejects invalid options without revealing the private key', async () => {
     const walrus = await openLog()
     const wrong: [string, unknown][] = [

@@ -216,6 +216,7 @@ describe('limits', () => {
       await settled()
     }
     expect(rig.server.bufferedBytes).toBeLessThan(600 * KIB)
+    expect(rig.warnings).toEqual([expect.stringMatching(/unanswered Kafka requests .* the largest user is address/)])
     await rig.connect().send('Heartbeat')
     // Waiting for memory does not count as a stall.
     await rig.advance(stalledMs)

@@ -2,7 +2,7 @@
 // they see it even if the host's thread blocks right afterwards.
 
 import { BroadcastChannel } from 'node:worker_threads'
-import type { Durability, TopicConfig, TopicOwner, TopicRequest } from '@walrus-log/core'
+import type { Durability, PoolUsage, TopicConfig, TopicOwner, TopicRequest } from '@walrus-log/core'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { PartitionPlace } from './place.js'
 
@@ -31,6 +31,8 @@ export interface TopicFeedCalls {
   /** Opens and broadcasts all topics. Later changes are broadcast until every caller has called `unfollowTopics`. */
   followTopics(): Promise<NewTopicDefaults>
   unfollowTopics(): Promise<void>
+  /** Shows the caller's pools in the log's metrics, in place of the last report. */
+  reportPools(usage: PoolUsage[]): Promise<void>
   /** Resolves to false, and changes nothing, if the topic exists. */
   createTopic(name: string, request: TopicRequest): Promise<boolean>
 }

@@ -302,6 +302,7 @@ export class Host implements LogHost, GroupHost {
 
   followTopics = () => this.#feed.followTopics()
   unfollowTopics = () => this.#feed.unfollowTopics()
+  reportPools: TopicFeed['reportPools'] = (usage) => this.#feed.reportPools(usage)
   createTopic = (name: string, request: TopicRequest) => this.#feed.createTopic(name, request)
 
   /** Returns the topic that owns the slot, after its pending changes. Throws if it was deleted, even if it has since been recreated. */

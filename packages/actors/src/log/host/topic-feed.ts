@@ -1,4 +1,11 @@
-import { isError, isWalrusError, SEGMENT_BYTES_DEFAULT, type TopicConfig, type TopicRequest } from '@walrus-log/core'
+import {
+  isError,
+  isWalrusError,
+  type PoolUsage,
+  SEGMENT_BYTES_DEFAULT,
+  type TopicConfig,
+  type TopicRequest,
+} from '@walrus-log/core'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { TopicPlace } from '../client/place.js'
 import {
@@ -10,6 +17,7 @@ import {
 } from '../client/topic-news.js'
 import { requireNotReserved } from '../groups/coordinator/cursor-log.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
+import { poolsOf } from '../shared/pools.js'
 import { openProducers, type ProducerHost } from './open-producers.js'
 
 /** A placeholder `producerId` for Kafka producers. It is needed because recovery rebuilds a producer table only where an id was opened. */
@@ -48,6 +56,10 @@ export class TopicFeed implements TopicFeedCalls {
 
   async unfollowTopics(): Promise<void> {
     this.#followers--
+  }
+
+  async reportPools(usage: PoolUsage[]): Promise<void> {
+    poolsOf(this.#host.memory).reported = usage
   }
 
   async createTopic(name: string, request: TopicRequest): Promise<boolean> {

@@ -2,7 +2,15 @@
 // the host's thread. This module is an entry point of the bundle, and not part of the public API.
 
 import { type BroadcastChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
-import { type FileSystem, loadLogId, type TopicRequest, WalrusError } from '@walrus-log/core'
+import {
+  type FileSystem,
+  isDeepEqual,
+  loadLogId,
+  type PoolGauges,
+  type PoolUsage,
+  type TopicRequest,
+  WalrusError,
+} from '@walrus-log/core'
 import { HEADER_FORWARDED_AT, HEADER_READ_ONLY_AT } from '../../runtime/memory/layout.js'
 import { clearTimeout, setTimeout } from '../../runtime/timers.js'
 import { RawAppender } from '../append/raw-appender.js'
@@ -27,6 +35,8 @@ export type { RawPartition }
 
 /** The interval between sweeps. A sweep closes the lanes and files that have not been used since the previous one. */
 const SWEEP_MS = 5000
+/** How often the pools are sampled for the metrics. */
+const POOLS_MS = 1000
 
 export interface RawTopic extends Omit<KnownTopic, 'partitions'> {
   /** Undefined if the topic could not be opened; see `reopen`. Each `RawPartition` object is kept for as long as its topic exists. */
@@ -134,6 +144,29 @@ export class RawLog {
     const request = { topic: name, slot: partitions[0].place.slot, partition: partition.place.partition, before }
     const [{ first }] = await this.#control.trim(request)
     return first
+  }
+
+  /** Shows this thread's pools in the log's metrics, until `close` is called on the result. */
+  reportPools(pools: PoolGauges): { close(): Promise<void> } {
+    let reported: PoolUsage[] = []
+    const report = async (usage: PoolUsage[]): Promise<void> => {
+      if (isDeepEqual(usage, reported)) return
+      reported = usage
+      // The call fails once the log is closing.
+      await this.#control.reportPools(usage).catch(() => {})
+    }
+    let timer: NodeJS.Timeout
+    const sample = (): void => {
+      void report(pools.usage())
+      timer = setTimeout(sample, POOLS_MS).unref()
+    }
+    sample()
+    return {
+      close() {
+        clearTimeout(timer)
+        return report([])
+      },
+    }
   }
 
   /** Waits for the batches in flight, and detaches. */
