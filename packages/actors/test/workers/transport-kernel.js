@@ -62,5 +62,6 @@ export function makeStubKernel(services) {
       ended.push({ thread, reason, deadLetters })
     },
     run() {},
+    retire() {},
   }
 }

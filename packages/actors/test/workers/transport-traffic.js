@@ -65,5 +65,6 @@ runActorThread((services) => {
       dead += deadLetters
     },
     run() {},
+    retire() {},
   }
 })

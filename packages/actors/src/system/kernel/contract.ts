@@ -82,7 +82,7 @@ export interface KernelServices {
     name: string
     bulkhead?: string | undefined
   }): Promise<number>
-  /** Releases a pinned actor's thread. With `isNow`, terminates it even if it is busy. */
+  /** Releases a pinned actor's thread, or one child's place in a bulkhead. With `isNow`, terminates a pinned thread even if it is busy. */
   releaseThread(thread: number, isNow: boolean): void
   /** Replaces an ended thread with a new one that has the same number. Resolves once the new thread accepts messages. */
   replaceThread(thread: number): Promise<void>

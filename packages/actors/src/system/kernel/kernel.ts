@@ -75,6 +75,7 @@ export class Kernel implements Inbox, KernelParts {
   readonly #onUnnoticed: KernelOptions['onUnnoticed']
   /** The parent's thread, if this thread's pinned actor failed to restart. The parent may retry the restart. */
   #leftTo: number | undefined
+  #isRetired = false
   #isRunning = false
   #isRunWanted = false
   #wantedAtMs = Number.POSITIVE_INFINITY
@@ -332,6 +333,13 @@ export class Kernel implements Inbox, KernelParts {
     this.outbox.forget(this.addressOf(cell))
     const isPinned = cell.parent === null && cell !== this.root && cell.options.placement === 'pinned'
     if (isPinned) this.leaveThread(cell.extras?.leftTo)
+    else if (this.#isRetired) this.retire()
+  }
+
+  /** Releases a bulkhead's thread as soon as only the root is left. */
+  retire(): void {
+    this.#isRetired = true
+    if (this.cells.count === 1) this.leaveThread(undefined)
   }
 
   /**

@@ -66,6 +66,7 @@ export interface KernelParts {
   }
   readonly spawner: {
     respawn(child: RemoteChild): void
+    leaveBulkhead(child: RemoteChild): void
     spawnKeyed(parent: Cell, definition: AnyDefinition, key: string, args: unknown, options: FilledOptions): Cell
   }
   readonly watches: {

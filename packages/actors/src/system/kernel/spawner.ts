@@ -140,6 +140,11 @@ export class Spawner {
     )
   }
 
+  /** Call this once for each child that is removed from its parent. */
+  leaveBulkhead({ options, thread }: RemoteChild): void {
+    if (options.bulkhead !== undefined && thread !== undefined) this.#kernel.services.releaseThread(thread, false)
+  }
+
   onThreadEnded(thread: number): void {
     this.#threadsEnded.set(thread, this.#endedBefore(thread) + 1)
     for (const [request, { child, settle }] of [...this.#requests]) {
@@ -240,6 +245,7 @@ export class Spawner {
     } catch (error) {
       // An unwanted child that was spawned successfully remains a child until it ends.
       if (child.address === undefined && parent.children.delete(child)) {
+        this.leaveBulkhead(child)
         freeName(parent, child.name)
         kernel.lifecycle.onChildEnded(parent)
       }

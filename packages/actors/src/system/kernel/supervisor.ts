@@ -124,6 +124,7 @@ export class Supervisor {
       kernel.reportEndOf(child, end)
       if (child.options.placement === 'pinned') kernel.services.releaseThread(child.thread!, false)
     }
+    kernel.spawner.leaveBulkhead(child)
     if (child.name !== undefined) parent.extras?.names?.delete(child.name)
     kernel.watches.notifyEnd(child.watchers, end)
     kernel.lifecycle.onChildEnded(parent)

@@ -31,6 +31,7 @@ export interface ActorThreadData {
 /** One thread's kernel, as its thread drives it. */
 export interface ThreadKernel extends Inbox, RefCodec {
   run(): void
+  retire(): void
 }
 
 export type MakeKernel = (services: KernelServices) => ThreadKernel
@@ -74,7 +75,7 @@ export function wireThread(
 function remoteThreads(transport: LaneTransport): Threads {
   transport.onSystemMessage = (_from, message) => transport.receiveSystem(message)
   return {
-    place: (options) => transport.calls.ask(0, 'place', options),
+    place: (options) => transport.calls.ask(0, 'place', options, transport.thread),
     release: (thread, isNow) => transport.sendSystem(0, ['release', thread, isNow]),
     replace: (thread) => transport.calls.ask(0, 'replace', thread),
   }
@@ -103,6 +104,7 @@ export function runActorThread(makeKernel: MakeKernel, walrus?: () => unknown): 
   const { transport, loop } = runtime
   const others = transport.onSystemMessage
   transport.onSystemMessage = (from, message) => {
+    if (message[0] === 'retire') return runtime.kernel.retire()
     if (message[0] !== 'stop') return others(from, message)
     // Finish sending before exiting.
     transport.whenSent(() => {

@@ -6,12 +6,14 @@ import { takeWarnings } from '../../runtime/threads/thread-warnings.js'
 import { clearTimeout, setTimeout } from '../../runtime/timers.js'
 import type { End } from '../kernel/definition.js'
 import type { ActorMemory } from '../transport/actor-memory.js'
+import { ringBytesAt } from '../transport/lane-rings.js'
 import type { LaneTransport } from '../transport/lane-transport.js'
 import {
   HEADER_STATE_AT,
   HEADER_THREADS_AT,
   LOOP_BLOCKING,
   LOOP_EVENTED,
+  laneAt,
   SYSTEM_CLOSED,
   THREAD_DONE,
   THREAD_ENDED,
@@ -89,7 +91,7 @@ export class ThreadHost implements Threads {
     this.#memory = memory
     this.#transport = transport
     this.#options = options
-    this.#shared = new SharedThreads(options.sharedThreadsMax)
+    this.#shared = new SharedThreads(options.sharedThreadsMax, (thread) => this.#retire(thread))
     this.#gauge = options.pools?.add({
       name: 'actor_threads',
       what: 'threads of the actor system',
@@ -98,16 +100,28 @@ export class ThreadHost implements Threads {
       users: () => Array.from(this.#entries.values(), (entry) => [userOf(entry), 1]),
       remedy: "use fewer bulkheads, and place actors with placement: 'shared'",
     })
+    const memoryGauge = options.pools?.add({
+      name: 'actor_memory',
+      what: 'bytes of memory for messages between threads',
+      max: memory.chunks.bytes,
+      used: () => memory.chunks.bytes - memory.chunks.free(),
+      users: () => this.#memoryUsers(),
+      remedy: 'send smaller messages, use fewer threads, or raise memoryBytes',
+    })
     transport.onSystemMessage = (from, message) => this.#receive(from, message)
     Object.assign(transport.methods, {
-      place: (placed: PlaceOptions) => this.place(placed),
+      place: (placed: PlaceOptions, from: number) => this.place(placed, from),
       replace: (thread: number) => this.replace(thread),
     })
     const ms = options.blockedMs ?? BLOCKED_MS_DEFAULT
     this.#watch = new ThreadWatch(
       memory,
       ms,
-      () => this.list().map(({ thread }) => thread),
+      () => {
+        // Every thread allocates, so the memory is sampled together with the threads.
+        memoryGauge?.check()
+        return this.threads
+      },
       (thread, isBlocked) => {
         const { name } = this.#entries.get(thread)!.options
         this.#emit(
@@ -118,13 +132,26 @@ export class ThreadHost implements Threads {
     transport.onSending = () => this.#watch.start()
   }
 
+  *#memoryUsers(): Iterable<[string, number]> {
+    const { chunks, words } = this.#memory
+    let rest = chunks.bytes - chunks.free()
+    for (let from = 0; from < words[HEADER_THREADS_AT]; from++) {
+      let bytes = 0
+      for (let to = 0; to < words[HEADER_THREADS_AT]; to++) bytes += ringBytesAt(this.#memory, laneAt(from, to))
+      rest -= bytes
+      const entry = this.#entries.get(from)
+      yield [`the lanes of ${entry === undefined ? 'the opening thread' : userOf(entry)}`, bytes]
+    }
+    yield ['large messages', rest]
+  }
+
   /** The numbers of running and starting threads, excluding 0. */
   get threads(): number[] {
     return [...this.#entries.values()].filter(({ isUp }) => isUp).map(({ thread }) => thread)
   }
 
-  /** Returns a thread for a new actor. Rejects with `SPAWN_FAILED` if the thread does not start. */
-  async place(options: PlaceOptions): Promise<number> {
+  /** Returns a thread for a new actor, whose parent is in thread `from`. Rejects with `SPAWN_FAILED` if the thread does not start. */
+  async place(options: PlaceOptions, from = 0): Promise<number> {
     if (this.#isClosing) throw closed()
     if (options.placement === 'pinned') {
       const { thread, ready } = this.#start(options)
@@ -134,15 +161,20 @@ export class ThreadHost implements Threads {
     }
     const thread = this.#shared.choose(options, (shared) => this.#start(shared).thread)
     const entry = this.#entries.get(thread)!
-    return entry.isUp ? entry.ready : this.#restart(entry)
+    const ready = entry.isUp ? entry.ready : this.#restart(entry)
+    this.#shared.addChild(thread, from)
+    ready.catch(() => this.#shared.removeChild(thread, from))
+    return ready
   }
 
-  /** With `isNow`, terminates the thread even if it is busy. Shared threads are never released. */
-  release(thread: number, isNow: boolean): void {
+  /** With `isNow`, terminates the thread even if it is busy. A shared thread ends only if it is retired, and releases itself. */
+  release(thread: number, isNow: boolean, from = 0): void {
     const entry = this.#entries.get(thread)
     if (entry === undefined) return
-    if (entry.options.placement === 'shared') {
+    const isLeaving = entry.isReleased && from === thread && !isNow && !this.#isClosing
+    if (entry.options.placement === 'shared' && !isLeaving) {
       if (isNow) this.#emit({ type: 'thread-not-ended', thread, name: entry.options.name })
+      else this.#shared.removeChild(thread, from)
       return
     }
     entry.isReleased = true
@@ -150,6 +182,15 @@ export class ThreadHost implements Threads {
     if (!entry.isUp) return this.#forget(entry)
     if (isNow) this.kill(thread)
     else this.#send(thread, ['stop'])
+  }
+
+  /** Ends an idle bulkhead's thread. The thread chooses the moment, because actors that have lost their parent may still be stopping. */
+  #retire(thread: number): void {
+    if (this.#isClosing) return
+    const entry = this.#entries.get(thread)!
+    entry.isReleased = true
+    if (entry.isUp) this.#send(thread, ['retire'])
+    else this.#forget(entry)
   }
 
   /** Terminates a thread that was started here, with all its actors. It can be replaced afterwards. */
@@ -280,6 +321,7 @@ export class ThreadHost implements Threads {
     for (const other of this.#entries.values()) this.#forgotten(other, thread)
     this.#emit({ type: 'thread-ended', thread, name: entry.options.name, end })
     if (entry.isReleased) this.#forget(entry)
+    this.#shared.onThreadEnded(thread)
     this.#transport.endTurn()
   }
 
@@ -323,7 +365,7 @@ export class ThreadHost implements Threads {
       case 'detached':
         return this.detached(from, message[1])
       case 'release':
-        return this.release(message[1], message[2])
+        return this.release(message[1], message[2], from)
       case 'forgotten': {
         const entry = this.#entries.get(message[1])
         if (entry !== undefined) this.#forgotten(entry, from)

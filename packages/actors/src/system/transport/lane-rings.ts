@@ -102,6 +102,12 @@ export function freeOldRing(memory: ActorMemory, at: number, isAlways = false): 
   return true
 }
 
+/** The bytes of a lane's rings. */
+export function ringBytesAt({ words }: ActorMemory, at: number): number {
+  const rings = [words[at + LANE_RING_AT], words[at + LANE_OLD_RING_AT]]
+  return rings.reduce((sum, ring) => sum + (ring === 0 ? 0 : ringBytesOf(ring)), 0)
+}
+
 /** Frees all rings of a lane that is no longer in use. */
 export function freeRings(memory: ActorMemory, at: number): void {
   freeOldRing(memory, at, true)

@@ -65,6 +65,8 @@ const METHODS_MAX = 4096
  */
 const PUBLISH_ENTRIES = 16
 const PUBLISH_BYTES = 2048
+/** Large messages stay in this first part of the arena. They can also be sent in parts, whereas a new lane fails without a ring. */
+const BIG_RATIO_MAX = 7 / 8
 
 /** A message that is queued until the lane has room. It owns a copy of its payload. */
 interface Waiting {
@@ -283,6 +285,10 @@ export class OutLane {
     const { chunks, region } = this.#memory
     const runAt = chunks.take(aligned(payloadBytes))
     if (runAt < 0) return false
+    if (runAt + payloadBytes > chunks.bytes * BIG_RATIO_MAX) {
+      chunks.give(runAt, aligned(payloadBytes))
+      return false
+    }
     this.#writePayload(region, runAt)
     writeHeader(
       this.#memory.region.u32,

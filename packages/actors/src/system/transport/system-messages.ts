@@ -13,8 +13,8 @@ export interface PlaceOptions {
 
 /** The calls between a system's threads. `system/system-part.ts` adds the calls that return snapshots. */
 export interface SystemCalls {
-  /** Answered by thread 0: returns the number of a thread for a new actor. */
-  place(options: PlaceOptions): number
+  /** Answered by thread 0: returns the number of a thread for a new actor, whose parent is in thread `from`. */
+  place(options: PlaceOptions, from: number): number
   /** Answered by thread 0: replaces a thread that has ended. */
   replace(thread: number): void
 }
@@ -25,7 +25,7 @@ export interface SystemCalls {
  *   a thread -> 0: `ready` once it accepts messages; `release`; `attached` and `detached` from a thread that thread 0 did not
  *     start; `forgotten` in reply to `forget`; `event` if there is a listener
  *   0 -> all: `ended` when a thread is gone; `forget` before its number is reused, to stop using the lanes to and from it
- *   0 -> a thread: `stop`, which asks it to exit
+ *   0 -> a thread: `stop`, which asks it to exit; `retire`, which asks a bulkhead's thread to send `release` once it has no actors
  */
 export type SystemMessage =
   | CallMessage
@@ -38,4 +38,5 @@ export type SystemMessage =
   | readonly ['forget', thread: number]
   | readonly ['forgotten', thread: number]
   | readonly ['stop']
+  | readonly ['retire']
   | readonly ['event', event: ActorEvent]
