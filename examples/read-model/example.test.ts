@@ -2,8 +2,11 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
+import { Walrus } from 'walrus-log'
+import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { testStore } from '../../packages/store/test/support/s3-server.js'
 import { copied, outputOf } from '../support/copied.js'
+import { catchUp, openDatabase } from './read-model.js'
 
 const STORY =
   /host is lost.*diverges at offset \d+: [1-9]\d* rows are removed.*none missing, none doubled, none left over/s
@@ -19,4 +22,15 @@ test('a read model matches the log after the service is killed and another host 
     env: { ...process.env, ...env },
   })
   expect(stdout).toMatch(STORY)
+})
+
+test('a redriven order is in the read model once', async () => {
+  await using walrus = await Walrus.open(temporaryDirectory())
+  const orders = await walrus.topic<{ id: string; amount: number }>('orders', { codec: 'json' })
+  await orders.append({ id: 'a', amount: 10 })
+  await orders.consumer('mail', { follow: false }).each(() => Promise.reject('no'), { deadLetters: 'orders.dead' })
+  expect(await (await walrus.topic('orders.dead')).redrive()).toMatchObject({ redriven: 1 })
+  const db = openDatabase(':memory:')
+  await catchUp(db, orders)
+  expect(db.prepare('SELECT id FROM orders').pluck().all()).toEqual(['a'])
 })

@@ -40,3 +40,8 @@ it('there are alerts for when one node is missing, and for when no node can be f
   expect(read('alerts.yaml')).toMatch(/expr: .*walrus_members_missing\) > 0/)
   expect(read('alerts.yaml')).toMatch(/expr: absent\(up\{job="walrus"\}\)/)
 })
+
+it('there are alerts for a pool that fills, and for stalled transactions, which name their topic', () => {
+  expect(read('alerts.yaml')).toContain('expr: walrus_pool_used_ratio >= 0.8')
+  expect(read('alerts.yaml')).toMatch(/topic\) \(walrus_transactions_stalled_seconds\).*(\n.*){1,3}\$labels\.topic/)
+})

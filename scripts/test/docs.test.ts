@@ -1,6 +1,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, sep } from 'node:path'
 import { expect, it } from 'vitest'
+import { FOLDERS } from '../../packages/cluster/test/released/folders.js'
+import { RELEASES } from '../bench/earlier-build.mjs'
 import { packageFolders, root } from '../prepare.mjs'
 import { deadLinksOf, linksOf, strayPathsOf } from './links.js'
 
@@ -18,6 +20,18 @@ it('docs/reference/errors.md lists exactly the error codes that exist', () => {
   const codes = codesIn(type, /'([A-Z_]+)'/g)
   expect(codes).toContain('INVALID_ARGUMENT')
   expect(codesIn(read('docs/reference/errors.md'), /^\| `([A-Z_]+)` \| .+ \| .+ \|$/gm)).toEqual(codes)
+})
+
+it('every earlier version in the changelog has a commit and stored data, and the packages have the newest', () => {
+  const [newest, ...earlier] = [...read('CHANGELOG.md').matchAll(/^## (\d\S+)/gm)].map(([, version]) => version)
+  expect(Object.keys(RELEASES).reverse()).toEqual(earlier)
+  for (const version of earlier) {
+    expect(RELEASES[version]).toMatch(new RegExp(`^${FOLDERS[version]}`))
+    expect(existsSync(join(root, 'packages/cluster/test/released', FOLDERS[version], 'data.tar.gz'))).toBe(true)
+    expect(read('docs/operating/upgrading.md')).toContain(`| ${version} | \`${FOLDERS[version]}\` |`)
+  }
+  for (const folder of [root, ...packageFolders()])
+    expect(JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')).version, folder).toBe(newest)
 })
 
 it('every link in the docs points to an existing file and heading', () => {

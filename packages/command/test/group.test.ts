@@ -69,3 +69,21 @@ test('walrus group resets and deletes a group, and rejects invalid arguments', a
   expect(await run('list', 'fares')).toMatchObject({ code: 2, stderr: expect.stringMatching(/^UNKNOWN_TOPIC/) })
   expect((await run('list')).stdout).toMatch(/^There are no groups in /)
 })
+
+test('walrus group list counts the dead letters of each group, also if one has over a thousand different errors', async () => {
+  const { log, json } = await handledLog()
+  await (await log.topic('trips')).consumer('mail', { follow: false }).each(() => {})
+  const dead = await log.topic('trips.dead', { codec: 'json' })
+  const appends = Array.from({ length: 1700 }, (_, offset) => {
+    const error = String(offset).replace(/\d/g, (digit) => 'ghijklmnop'[Number(digit)])
+    const group = offset < 1500 ? 'billing' : 'mail'
+    const cause = { topic: 'trips', group, partition: 0, offset, timestamp: 0, attempts: 1, error }
+    return dead.append(1, { headers: { 'walrus-dead-letter': cause } })
+  })
+  await Promise.all(appends)
+  await log.close()
+  expect((await json('list')).groups).toMatchObject([
+    { group: 'billing', pendingDeadLetters: [{ topic: 'trips.dead', count: 1500 }] },
+    { group: 'mail', pendingDeadLetters: [{ topic: 'trips.dead', count: 200 }] },
+  ])
+})

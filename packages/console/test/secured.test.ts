@@ -207,3 +207,16 @@ test('a read of one partition does not ask for the ends of the others, so a page
   for await (const batch of topic.read({ partition: 1, to: 1 })) expect(batch.partition).toBe(1)
   expect(topic.offsets().map(({ next }) => next)).toEqual([0, 1])
 })
+
+test("the overview counts a stage's dead letter once", async () => {
+  const { walrus } = await cluster()
+  const views = await walrus.topic('views', { codec: 'json' })
+  await views.append(1)
+  await views
+    .consumer('counter', { follow: false })
+    .transform(() => Promise.reject('no'), { deadLetters: 'views.dead' })
+  await using server = await listenConsole(walrus)
+  const summary = async () =>
+    (await call(server.url, 'overview')).result.topics.find(({ name }: { name: string }) => name === 'views.dead')
+  await expect.poll(summary).toMatchObject({ letters: { pending: 1 } })
+})

@@ -31,3 +31,12 @@ test("a node's metrics count the members that do not respond", async () => {
   await world.pass(4000)
   expect(await measured()).toEqual([3, 1])
 })
+
+test("a node's metrics show its pools", async () => {
+  const { world } = await quietCluster(1)
+  const [metrics] = await Promise.all([world.nodes[0].node!.measure(), world.pass(100)])
+  const ofPools = metrics.filter(({ name }) => name === 'walrus_pool_used_ratio')
+  expect(ofPools.map(({ values }) => values.map(({ labels }) => labels['pool']))).toEqual([
+    expect.arrayContaining(['client_connections', 'put_bytes', 'token_names']),
+  ])
+})
