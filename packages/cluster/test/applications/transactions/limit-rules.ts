@@ -119,6 +119,8 @@ export async function requireOutageContained(pipeline: Pipeline): Promise<void> 
     const answered = (): void => void unanswered--
     for (let count = 0; count < COMMITS_MAX; count++) send('sent').then(answered, answered)
     for (let count = 0; count < 40; count++) send('dropped', { signal: requests.signal }).catch(() => {})
+    // Transactions begin asynchronously and in order, so the commits above are waiting once this one has ended.
+    await walrus.transaction(() => {})
     requests.abort()
   })
   await write(healthy, '')
