@@ -17,6 +17,7 @@ import type { EncodedRecords, TransactionPort } from '#actors/log/shared/transac
 import { closedBatches } from '#actors/log/transaction/closed-batches.js'
 import { TransactionCoordinator } from '#actors/log/transaction/coordinator.js'
 import { PendingRecords } from '#actors/log/transaction/pending-records.js'
+import { ROUND_BYTES } from '#actors/log/transaction/staging.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random, randomBytes, randomOf } from '../../../core/test/support/random.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
@@ -41,6 +42,8 @@ class Host {
   readonly staged: Uint8Array[] = []
   first = 0
   isStuck = false
+  /** How many appends the stuck topic takes nevertheless. */
+  appendsLeft = 0
   /** The process dies at this write, before or after it takes effect. */
   writesLeft = Number.POSITIVE_INFINITY
   readonly #random: Random
@@ -109,7 +112,8 @@ class Host {
         sequenceFirst: this.topics[topic].length,
         append: (batches, sequenceFirst) =>
           write(() => {
-            if (this.isStuck && topic === 'stuck') throw new WalrusError('DISK_FULL', 'the disk is full')
+            if (this.isStuck && topic === 'stuck' && this.appendsLeft-- <= 0)
+              throw new WalrusError('DISK_FULL', 'the disk is full')
             expect(sequenceFirst).toBe(this.topics[topic].length)
             for (const number of batches.flatMap(numbersIn)) this.topics[topic].push(number)
             return []
@@ -176,6 +180,43 @@ async function story(seed: number): Promise<void> {
 test('recovery takes whatever was committed, and copies of stuck records change nothing', { timeout: 0 }, async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 20, only: 'transaction/shapes' }, story)
   expect(failed).toEqual([])
+})
+
+test('a transaction whose first value was copied behind its last keeps its plan until both are applied', async () => {
+  const host = new Host(randomOf(1))
+  const done = async <Result>(call: Promise<Result>): Promise<Result | string> => {
+    const outcome = call.catch(({ code }) => code)
+    await host.clock.pass(3000)
+    return outcome
+  }
+  const batchesOf = (place: TopicPlace, number: number, bytes = 8) => {
+    const records = new PendingRecords({ isForwarded: false })
+    const value = Buffer.alloc(bytes)
+    value.writeDoubleLE(number)
+    records.add(place, 0, undefined, undefined, value, 0)
+    return records.batches(0)
+  }
+  const kafka = () => host.coordinator.kafka
+  const sender = { name: 'sink', producerId: -1, epoch: -1 }
+  Object.assign(sender, await done(kafka().init(sender, 60_000)))
+  const other = { name: 'other', number: 0, dateMs: 0, source: null, cursors: [], awaitsRecords: true }
+  host.isStuck = true
+  await done(kafka().produce(sender, 0, batchesOf(STUCK, 1, ROUND_BYTES), true))
+  await done(host.coordinator.commit({ ...other, batches: batchesOf(HEALTHY, 0, ROUND_BYTES + 2 * TRIM_BYTES) }))
+  await done(kafka().produce(sender, 1, batchesOf(STUCK, 2), true))
+  await done(kafka().end(sender, 'commit', null, false))
+  await host.clock.pass(60_000)
+  expect([host.first, host.staged.length], 'only the first value was copied').toEqual([2, 4])
+
+  host.crash()
+  host.appendsLeft = 1
+  await done(kafka().produce(sender, 0, batchesOf(HEALTHY, 3), true))
+  await done(kafka().end(sender, 'commit', null, false))
+  host.crash()
+  host.isStuck = false
+  await host.clock.pass(3000)
+  expect(host.topics['stuck']).toEqual([1, 2])
+  host.coordinator.close()
 })
 
 test("in a cluster, a stage's commit stays within the limit on batches, although each of its calls has only one", () => {

@@ -239,7 +239,9 @@ export class Ledger {
     name.group = group
     return item.header.parts.map((part) => {
       const sequence = firsts[targetText(part)] + part.before
-      name.applying.set(this.#applier(part), sequence + part.recordCount)
+      const applier = this.#applier(part)
+      // Recovery finds a transaction's values out of order if only its first ones were copied forward.
+      name.applying.set(applier, Math.max(name.applying.get(applier) ?? 0, sequence + part.recordCount))
       return { sequence, item, part, commit }
     })
   }
