@@ -59,3 +59,15 @@ test('a thread that attaches too late is refused and exits, even if the applicat
   }
   expect(own).toHaveBeenCalledTimes(1)
 })
+
+test("a port stays open if the application's listener for worker messages throws at its offer", async () => {
+  const name = newPortName()
+  onTestFinished(takePorts(name, () => {}))
+  const own = (): never => {
+    throw new Error('unknown message')
+  }
+  process.on('workerMessage', own)
+  onTestFinished(() => void process.off('workerMessage', own))
+  const thread = new TestThread('port-offerer', { opener: threadId, to: name })
+  expect(await thread.next()).toBe('taken')
+})

@@ -37,19 +37,22 @@ function takers(): Takers {
   const made: Takers = {
     byName,
     receive(message) {
-      const offer = message as PortOffer & { kind: string; port: MessagePort }
+      const offer = message as PortOffer & { kind: string; port: MessagePort; accepted?: Int32Array }
       // Ignore messages that are not offers, since application threads use this event too.
       if (ownWords(offer?.kind) !== KIND) return
       const take = byName.get(offer.to)
       if (take === undefined) return offer.port.close()
       take(offer, offer.port)
+      // A copy of an earlier release sends no such word.
+      if (offer.accepted !== undefined) Atomics.store(offer.accepted, 0, 1)
       offer.port.postMessage('taken')
       offer.port.unref()
     },
   }
   shared[REGISTRY] = made
-  // Never removed, so that late offers are still refused. The listener does not keep the thread alive.
-  mainRealm.process.on('workerMessage', made.receive)
+  // Never removed, so that late offers are still refused. The listener does not keep the thread alive. It goes first, because a listener of
+  // the application may throw at an offer.
+  mainRealm.process.prependListener('workerMessage', made.receive)
   return made
 }
 
@@ -71,7 +74,7 @@ export function takePorts(name: number, take: Take): () => void {
  */
 export async function offerPort(opener: number, offer: PortOffer): Promise<MessagePort> {
   const { port1, port2 } = new MessageChannel()
-  const offered = { kind: KIND, ...offer, port: port2 }
+  const offered = { kind: KIND, ...offer, port: port2, accepted: new Int32Array(new SharedArrayBuffer(4)) }
   const keepAlive = new KeepAlive()
   keepAlive.hold()
   try {
@@ -81,7 +84,11 @@ export async function offerPort(opener: number, offer: PortOffer): Promise<Messa
     })
     // The log or system may belong to another copy of this package in the same thread.
     const sent = opener === threadId ? takers().receive(offered) : postMessageToThread(opener, offered, [port2])
-    await Promise.all([taken, sent])
+    // Node also rejects if another listener has thrown. Closing an accepted port would make the opener free this thread's lanes.
+    const delivered = Promise.resolve(sent).catch((error) => {
+      if (Atomics.load(offered.accepted, 0) === 0) throw error
+    })
+    await Promise.all([taken, delivered])
   } catch (error) {
     port1.close()
     throw error
