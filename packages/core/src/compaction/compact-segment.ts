@@ -6,6 +6,7 @@ import { BATCH_HEADER_BYTES, SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import type { Region } from '../format/region.js'
 import type { SegmentHeader } from '../format/segment-header.js'
 import { BATCH_BYTES_MAX, SEGMENT_BYTES_MAX } from '../limits.js'
+import { EVICTOR_FENCE } from '../log/producers/producer-names.js'
 import { IndexBuilder } from '../segment/index-builder.js'
 import { rebuildIndex } from '../segment/rebuild-index.js'
 import { finishReplacement, replaceSegment } from '../segment/replace-segment.js'
@@ -96,15 +97,23 @@ interface Survey {
   /** Upper bound on the length of the new segment. */
   bytes: number
   batchBytesMax: number
-  /** Base offset of each idempotent producer's last batch. Its header is kept, because it records the producer's last sequence. */
-  lastOfNamed: Map<number, number>
+  /**
+   * The base offsets of the batches whose headers are kept: each idempotent producer's last one, which records its last sequence, and its
+   * last one up to each eviction, so that a replica that is filled from this segment evicts the same names.
+   */
+  lastOfNamed: Set<number>
 }
 
-const STOPPED: Survey = { dropped: 0, tombstones: 0, bytes: 0, batchBytesMax: 0, lastOfNamed: new Map() }
+const STOPPED: Survey = { dropped: 0, tombstones: 0, bytes: 0, batchBytesMax: 0, lastOfNamed: new Set() }
 
 /** Counts the records that would be removed, and checks every batch. */
 function surveySegment({ file, name, index }: Source, options: CompactSegmentOptions): Survey {
-  const survey: Survey = { ...STOPPED, bytes: SEGMENT_HEADER_BYTES, lastOfNamed: new Map() }
+  const survey: Survey = { ...STOPPED, bytes: SEGMENT_HEADER_BYTES, lastOfNamed: new Set() }
+  const lastSinceEviction = new Map<number, number>()
+  const keepHeaders = (): void => {
+    for (const offset of lastSinceEviction.values()) survey.lastOfNamed.add(offset)
+    lastSinceEviction.clear()
+  }
   let isStopped = false
   const builder = new IndexBuilder()
   const { segmentId, baseOffset, sealedMs, generation } = index
@@ -118,7 +127,8 @@ function surveySegment({ file, name, index }: Source, options: CompactSegmentOpt
       if (isStopped) return false
       builder.add(region, at, position)
       const kept = keptOf(region, at, options)
-      if (isBatchOfNamed(region, at)) survey.lastOfNamed.set(batchProducerId(region, at), batchBaseOffset(region, at))
+      if (isBatchOfNamed(region, at)) lastSinceEviction.set(batchProducerId(region, at), batchBaseOffset(region, at))
+      if (batchProducerId(region, at) === EVICTOR_FENCE) keepHeaders()
       if (kept === undefined) {
         survey.bytes += batchLength(region, at)
         return true
@@ -132,6 +142,7 @@ function surveySegment({ file, name, index }: Source, options: CompactSegmentOpt
     },
   })
   if (isStopped) return STOPPED
+  keepHeaders()
   const found = builder.finish({ segmentId, baseOffset, dataBytes: scan.position, sealedMs, generation })
   if (Buffer.compare(encodeIndex(found), encodeIndex(index)) !== 0)
     throw indexMismatch(name, scan.position, scan.offsetNext)
@@ -192,7 +203,7 @@ function writeThinned(
 }
 
 const isLastOfNamed = (region: Region, at: number, { lastOfNamed }: Survey): boolean =>
-  lastOfNamed.get(batchProducerId(region, at)) === batchBaseOffset(region, at)
+  lastOfNamed.has(batchBaseOffset(region, at))
 
 /** Checks that the new file is an intact segment with the intended batches, and spans the same offsets as the old one. */
 function verifyThinned(file: OpenFile, rebuilt: SegmentIndex, index: SegmentIndex, name: string): void {

@@ -1,9 +1,19 @@
+import path from 'node:path'
 import { expect, test } from 'vitest'
+import { isBatchOfNamed } from '#core/format/batch.js'
 import { NAMED_PRODUCER_ID_MIN, UNNAMED_PRODUCER_ID_MIN } from '#core/format/layout.js'
 import { decodeProducers, encodeProducers } from '#core/format/producers-file.js'
 import { ADMIT, ProducerTable } from '#core/log/producers/idempotence.js'
 import { kafkaEpoch } from '#core/log/producers/kafka-producers.js'
 import { EVICTOR, fenceOf, producerIdOf } from '#core/log/producers/producer-names.js'
+import { noteBatch } from '#core/log/producers/producer-recovery.js'
+import { openSegmentFile } from '#core/segment/segment-file.js'
+import { segmentFileName } from '#core/segment/segment-name.js'
+import { walkHeaders } from '#core/segment/walk.js'
+import { appendKeyed, compact } from '../support/keyed.js'
+import { openPartition } from '../support/partition.js'
+import { temporaryDirectory } from '../support/temporary.js'
+import { UnsyncedFileSystem } from '../support/unsynced-file-system.js'
 
 const LIMITS = { named: 8, unnamed: 8, kafka: 8 }
 
@@ -63,6 +73,37 @@ test('replicas evict the same names, whenever they restart and whatever they kno
     expect(new Set(restarted.table.states())).toEqual(new Set(steady.table.states()))
   }
   expect(steady.table.epochForgotten).toBeGreaterThan(0)
+})
+
+test('a replica that is filled from a compacted segment evicts the same names', () => {
+  const directory = temporaryDirectory()
+  const log = openPartition(directory, { segmentEntries: 1000 })
+  const leader = new Replica()
+  const write = (producerId: number, producerEpoch: number): void => {
+    const sequenceFirst = leader.table.lastSequence(producerId) + 1
+    appendKeyed(log, [{ key: 'a', value: '' }], { producerId, producerEpoch, sequenceFirst })
+    leader.add(producerId, producerEpoch)
+  }
+  const reopened = producerIdOf('reopened')
+  write(reopened, 1)
+  for (let start = 1; start <= 12; start++) {
+    write(producerIdOf(`host-${start}`), 1)
+    if (leader.table.isFullOfNames) write(fenceOf(EVICTOR), start)
+    write(fenceOf(reopened), start)
+  }
+  for (let count = 0; count < 3; count++) appendKeyed(log, new Array(1000).fill({ key: 'a', value: '' }))
+  expect(compact(directory, log).rewritten).toBeGreaterThan(0)
+  log.close()
+
+  const follower = new Replica()
+  const file = openSegmentFile(new UnsyncedFileSystem(), path.join(directory, segmentFileName(0)), 'read')
+  walkHeaders(file, 0, leader.offset, (region, at) => {
+    if (isBatchOfNamed(region, at)) noteBatch(follower.table, region, at, 0)
+  })
+  file.close()
+  const summaryOf = ({ table }: Replica) => new Set(table.states().map((state) => ({ ...state, recent: [] })))
+  expect(follower.table.lastSequence(reopened)).toBe(0)
+  expect(summaryOf(follower)).toEqual(summaryOf(leader))
 })
 
 test('a table that still has an evicted name lets it begin again', () => {

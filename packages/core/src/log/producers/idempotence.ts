@@ -5,7 +5,7 @@ import { assert } from '../../errors.js'
 import type { StoredProducer } from '../../format/producers-file.js'
 import { NAMED_PRODUCERS_MAX } from '../../limits.js'
 import { isKafkaProducer, isRecentKafkaProducer, KAFKA_PRODUCERS_MAX, kafkaSequenceAfter } from './kafka-producers.js'
-import { EVICTOR, fencedBy, fenceOf, isReservedProducer } from './producer-names.js'
+import { EVICTOR, EVICTOR_FENCE, fencedBy, fenceOf, isReservedProducer } from './producer-names.js'
 
 /** Each kind has its own limit, so that one kind cannot displace another. */
 type Kind = 'named' | 'unnamed' | 'kafka'
@@ -14,7 +14,6 @@ type Kind = 'named' | 'unnamed' | 'kafka'
 const PRODUCERS_MAX = { named: NAMED_PRODUCERS_MAX, unnamed: 100_000, kafka: KAFKA_PRODUCERS_MAX }
 /** At its limit, a kind keeps this share of its producers. */
 const KEPT_SHARE = 3 / 4
-const EVICTOR_FENCE = fenceOf(EVICTOR)
 /** In a snapshot, the entry with this id holds `epochForgotten`. No producer has this id. */
 const FORGOTTEN_ID = 0
 

@@ -25,6 +25,7 @@ export const fencedBy = (fence: number): number => shifted(fence, NAMED_PRODUCER
 
 /** A cluster opens this producer to make every replica evict idle names at the same offset. No name is expected to have this id. */
 export const EVICTOR: number = NAMED_PRODUCER_ID_MIN + 2 ** 50 - 1
+export const EVICTOR_FENCE: number = fenceOf(EVICTOR)
 
 /** The scheduler, transactions and ingest append a number to these, which is below `PARTITIONS_MAX`. */
 const RESERVED_PREFIXES = [`${SCHEDULE_TOPIC}/`, `${STAGING_TOPIC}/`, 'walrus-ingest-']
