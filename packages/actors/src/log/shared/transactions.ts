@@ -190,6 +190,8 @@ export interface TransactionPort {
   readonly pools?: PoolGauges
   /** Creates the topic if necessary. */
   openStaging(): Promise<StagingLog>
+  /** Records the feature `copied-transactions`. Resolves to false while a node lacks it. Omitted if no other release can read the log. */
+  allowCopies?(): Promise<boolean>
   openWriter(target: PartitionKey): Promise<PartitionWriter>
   /** The topic's settings. Undefined if it is internal, has definitely been deleted, or has no such partition. */
   configOf(target: PartitionKey): Promise<TopicConfig | undefined>

@@ -289,6 +289,7 @@ export class Staging {
     this.#isCopying = true
     const end = this.#positionNext
     for (let items = this.#oldestCommitted(end); items.length > 0; items = this.#oldestCommitted(end)) {
+      if (!(await this.#mayCopy())) break
       const copied: Promise<void>[] = []
       for (const item of items) {
         if (!this.#needed.has(item.copy)) continue
@@ -303,6 +304,16 @@ export class Staging {
       if (!this.#isSparse) break
     }
     this.#isCopying = false
+  }
+
+  /** 0.5.0 can lose a transaction whose values are out of order, so it must be kept out first. After a failure, the next trim asks again. */
+  async #mayCopy(): Promise<boolean> {
+    try {
+      return ((await this.#port.allowCopies?.()) ?? true) && !this.#isClosed
+    } catch (error) {
+      if (!this.#isClosed) this.#port.onFailed(`trimming ${STAGING_TOPIC}`, error as Error)
+      return false
+    }
   }
 
   /** About one round of the committed items at the log's start, before the position `end`. */

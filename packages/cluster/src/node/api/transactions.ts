@@ -16,6 +16,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { partitionKey } from '../../metadata/catalog.js'
+import { featureRefusal } from '../../metadata/features.js'
 import { useFeature } from '../features.js'
 import type { Needs } from '../part.js'
 import { knownOwner } from '../topic-owners.js'
@@ -70,6 +71,12 @@ export class NodeTransactionPort implements TransactionPort {
   /** Records that the cluster uses transactions, and creates their topic. An older node, as coordinator, would never apply committed ones. */
   enable(): Promise<void> {
     return useFeature(this.#options, 'transactions')
+  }
+
+  async allowCopies(): Promise<boolean> {
+    if (featureRefusal(this.#options.catalog, 'copied-transactions') !== undefined) return false
+    await useFeature(this.#options, 'copied-transactions')
+    return true
   }
 
   async configOf({ topic, createdMs, partition }: PartitionKey): Promise<TopicConfig | undefined> {

@@ -19,6 +19,7 @@ export const FEATURES = {
   kafka: { since: '0.4.0', what: "Kafka's clients", topic: '__cursors' },
   scheduling: { since: '0.4.0', what: 'scheduled records', topic: '__walrus_scheduled' },
   'evicted-producers': { since: '0.6.0', what: 'evicted producerIds', topic: '__cursors' },
+  'copied-transactions': { since: '0.6.0', what: 'copies of stuck transactions', topic: '__walrus_staged' },
   jobs: { since: '0.5.0', what: 'ids and recurring records', topic: '__walrus_scheduled' },
   'paused-groups': { since: '0.5.0', what: 'paused groups', topic: '__cursors' },
   pruning: { since: '0.5.0', what: 'pruned leases' },
