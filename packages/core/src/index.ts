@@ -41,6 +41,7 @@ export {
   compactPartition,
 } from './compaction/compact-partition.js'
 export { fillerFrom } from './compaction/thin-batch.js'
+export { cleanedOffset } from './compaction/tombstone-mark.js'
 export { CODEC_NUMBERS, type Compression, codecOf } from './compression/codec.js'
 export { CompressedFile } from './compression/compressed-file.js'
 export { decompressZstd } from './compression/zstd.js'

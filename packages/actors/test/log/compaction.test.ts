@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { type Topic, type TopicOptions, Walrus } from '#actors/index.js'
 import { newName, sharedLog } from '../shared-log.js'
 import { type CopiedRecord, expectRefusal, openLog, readAll, temporaryDirectory } from './fixture.js'
-import { expectMissedTombstone, readFrom } from './missed-tombstones.js'
+import { expectMissedTombstone, expectOvertakenRebuild, readFrom } from './missed-tombstones.js'
 
 const logOf = sharedLog()
 
@@ -60,6 +60,8 @@ describe('compaction by key', () => {
       await copy.close()
     }
   })
+
+  test('a rebuild continues after a removal of tombstones has overtaken it', () => expectOvertakenRebuild(logOf()))
 
   test('can be enabled on an existing topic, together with compression', async () => {
     const walrus = logOf()

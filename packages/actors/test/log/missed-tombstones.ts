@@ -44,3 +44,23 @@ export async function expectMissedTombstone(walrus: Walrus): Promise<string> {
   expect(await readFrom(users, rebuilding)).not.toBe(rebuilding)
   return position
 }
+
+/** Checks that a rebuild continues after the removal of a tombstone whose key it has not seen. */
+export async function expectOvertakenRebuild(walrus: Walrus): Promise<void> {
+  const settings = { codec: 'utf8', cleanup: 'compact', segmentEntries: 2 } as const
+  const topic = await walrus.topic<string | null>('rebuilt', settings)
+  const appendUntil = async (isDone: () => Promise<boolean>): Promise<void> => {
+    while (!(await isDone())) {
+      await topic.append('busy', { key: 'busy' })
+      await new Promise((resolve) => setTimeout(resolve, 10))
+    }
+  }
+  await topic.append('kept', { key: 'kept' })
+  await topic.append('first', { key: 'ada' })
+  await topic.append(null, { key: 'ada' })
+  await appendUntil(async () => (await readFrom(topic, undefined, 1)).includes(':~'))
+  const position = await readFrom(topic, undefined, 1)
+  await topic.alter({ deleteGraceMs: 0 })
+  await appendUntil(async () => (await readAll(topic)).every(({ key }) => key !== 'ada'))
+  expect(await readFrom(topic, position)).not.toBe(position)
+}

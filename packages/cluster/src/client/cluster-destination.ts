@@ -249,6 +249,12 @@ export class ClusterDestination implements Destination {
     )
   }
 
+  cleaned(partition: DistantPartition): Promise<number> {
+    return this.#callLeader(partition, (leader, key) => leader.cleaned(key)).catch((error) =>
+      ['UNKNOWN_MESSAGE', 'FORBIDDEN'].includes(systemErrorCode(error)) ? 0 : Promise.reject(error),
+    )
+  }
+
   /** Each partition raises the producer's epoch. The highest of these epochs is then applied to all partitions. */
   async openProducer(name: string, partitions: readonly DistantPartition[]): Promise<NamedProducer> {
     const id = producerIdOf(name)

@@ -124,6 +124,7 @@ const CASES: Cases = {
   holdWrites: () => [1, 0],
   producersAt: (key) => [key, 3],
   purged: (key) => [key],
+  cleaned: (key) => [key],
   createToken: () => ['made', newToken(makeToken('made', caKey), rightsOf({}))],
   listTokens: () => [],
   grantRights: () => ['made', rightsOf({ monitor: true })],

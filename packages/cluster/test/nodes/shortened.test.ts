@@ -95,3 +95,7 @@ test('a read from a position before a removed tombstone is refused, also after a
     /LOG_DIVERGED.*deleteGraceMs/,
   )
 })
+
+test('a rebuild continues after a removal of tombstones has overtaken it', async () => {
+  await tombstones.expectOvertakenRebuild((await serve(temporaryDirectory())).walrus)
+})

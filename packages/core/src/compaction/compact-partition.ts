@@ -22,6 +22,7 @@ import { publishFile, readWholeFile } from '../storage/publish-file.js'
 import { compactSegment, indexMismatch } from './compact-segment.js'
 import { LatestKeys } from './latest-keys.js'
 import { chooseRecords } from './thin-batch.js'
+import { advanceMark, resetStaleMark } from './tombstone-mark.js'
 
 /** A pass rereads all clean data, so it waits until the new data is at least this fraction of the clean data. */
 const DIRTY_SHARE_MIN = 1 / 2
@@ -46,7 +47,7 @@ export interface CompactionPass {
   isMore: boolean
   /** When the next tombstone may be removed; infinite if there is none. */
   dueMs: number
-  /** Tombstones below this offset were kept only because of `tombstonesBelow`. No older record of their keys remains. */
+  /** Tombstones below this offset were kept only because of `tombstonesBelow`. Their keys have had no older record for a grace period. */
   heldBelow?: number
 }
 
@@ -62,6 +63,7 @@ export interface CompactionPass {
  */
 export function compactPartition(options: CompactionOptions): CompactionPass {
   const { fs, directory, openBase } = options
+  resetStaleMark(fs, directory)
   const bases = rewritableBases(fs, directory, openBase)
   const idle = { rewritten: 0, isMore: false, dueMs: Number.POSITIVE_INFINITY }
   const baseLast = bases.at(-1)
@@ -184,6 +186,8 @@ function rewriteBelow(
   const times = new SegmentTimes(fs, directory, segmentBases(fs.list(directory)), options)
   let state: CompactionState | undefined
   let isCleanBefore = true
+  const heldEnds: number[] = []
+  let graceOverBelow = 0
   for (const index of indexes) {
     if (endOf(index) > end) break
     const dueMs = times.sealedMs(index) + deleteGraceMs
@@ -195,7 +199,10 @@ function rewriteBelow(
     if (done.outcome === 'stuck') break
     if (done.outcome === 'unfit') isCleanBefore = false
     else if (done.hasTombstones && isCleanBefore) pass.dueMs = Math.min(pass.dueMs, dueMs)
-    if (isGraceOver && isCleanBefore && done.hasTombstones) pass.heldBelow = endOf(index)
+    if (isCleanBefore && done.hasTombstones && endOf(index) > tombstonesBelow) {
+      heldEnds.push(endOf(index))
+      if (isGraceOver) graceOverBelow = endOf(index)
+    }
     if (done.outcome === 'rewritten') pass.rewritten++
     state = { cleanedTo: endOf(index), digest: done.digest, tombstonesDueMs: pass.dueMs }
   }
@@ -204,6 +211,8 @@ function rewriteBelow(
   pass.dueMs = Math.max(pass.dueMs, nowMs + deleteGraceMs * GRACE_SHARE_MIN)
   state.tombstonesDueMs = pass.dueMs
   publishFile(fs, directory, COMPACTION_STATE_FILE, encodeCompactionState(state))
+  const heldBelow = Math.min(graceOverBelow, advanceMark(options, heldEnds))
+  if (heldBelow > 0) pass.heldBelow = heldBelow
   // If this pass stopped short of `end`, another pass would stop at the same place, so do not ask for one.
   return { ...pass, isMore: state.cleanedTo === end && end < endOf(indexes.at(-1)!) }
 }

@@ -6,6 +6,8 @@ import { FORMAT_VERSION } from './layout.js'
 import { Region, readU64, writeU64 } from './region.js'
 
 export const COMPACTION_STATE_FILE = 'compaction.state'
+/** Has the same layout, without a digest. See compaction/tombstone-mark.ts. */
+export const TOMBSTONE_MARK_FILE = 'tombstones.state'
 
 /** Compaction's progress, stored in the partition's `compaction.state`. If the file is missing, compaction starts over. */
 export interface CompactionState {

@@ -1,5 +1,5 @@
 import path from 'node:path'
-import { COMPACTION_STATE_FILE } from '../format/compaction-state.js'
+import { COMPACTION_STATE_FILE, TOMBSTONE_MARK_FILE } from '../format/compaction-state.js'
 import { encodeProducers, type StoredProducer } from '../format/producers-file.js'
 import { basesWithSuffix, PRODUCERS_SUFFIX, producersFileName, segmentBases } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
@@ -29,7 +29,8 @@ export function beginPartition(
 ): void {
   removeSegments(fs, directory, segmentBases(fs.list(directory)))
   const tables = basesWithSuffix(fs.list(directory), PRODUCERS_SUFFIX).map(producersFileName)
-  for (const name of [...tables, COMPACTION_STATE_FILE]) removeIfExists(fs, path.join(directory, name))
+  for (const name of [...tables, COMPACTION_STATE_FILE, TOMBSTONE_MARK_FILE])
+    removeIfExists(fs, path.join(directory, name))
   fs.syncDirectory(directory)
   // With the segments gone, it does not matter whether the WAL is complete.
   settleTicket(fs, directory, 'tail')

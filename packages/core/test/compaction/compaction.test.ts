@@ -1,6 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { cleanedOffset } from '#core/compaction/tombstone-mark.js'
 import { COMPACTION_STATE_FILE } from '#core/format/compaction-state.js'
 import type { PartitionLog } from '#core/log/partition-log.js'
 import { removeTrimmed } from '#core/log/retention/trim.js'
@@ -74,6 +75,29 @@ describe('compaction', () => {
     ])
     compact(directory, log, { deleteGraceMs: 0 })
     expect(short(readKeyed(directory, 0, 6))).toEqual(['0:null=1', '2:null=2', '3:a=', '4:null=null', '5:b='])
+    log.close()
+  })
+
+  it('gives a read from the start a whole grace period to reach the tombstones that it needs', () => {
+    const { directory, log } = logOf([])
+    const starts: { nowMs: number; cleaned: number }[] = []
+    let purged = 0
+    for (let step = 0; step < 30; step++) {
+      // All segments count as sealed long ago.
+      const nowMs = START_MS + 10_000 + 250 * step
+      appendKeyed(log, [put(`${step}`, '1'), put(`${step - 3}`, null), put('z', '1')])
+      const cleaned = cleanedOffset(nodeFs, directory)
+      starts.push({ nowMs, cleaned })
+      const values = readKeyed(directory, 0, log.offsetNext).filter(({ key, value }) => key !== 'z' && value !== null)
+      expect(
+        values.filter(({ offset }) => offset + 10 < cleaned),
+        'deleted below the mark',
+      ).toEqual([])
+      purged = compact(directory, log, { nowMs, tombstonesBelow: purged }).heldBelow ?? purged
+      expect(starts.filter((start) => start.nowMs > nowMs - 1000 && start.cleaned < purged)).toEqual([])
+    }
+    expect(purged).toBeGreaterThan(50)
+    expect(findings(directory)).toEqual([])
     log.close()
   })
 

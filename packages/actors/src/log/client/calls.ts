@@ -98,6 +98,8 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   histories(topic: TopicSlot): Promise<History[]>
   /** The offset below which compaction may have removed tombstones. It rises before they are removed. */
   purged(topic: TopicSlot, partition: number): Promise<number>
+  /** A read that begins after this call needs no tombstone below this offset. See `cleanedOffset`. */
+  cleaned(topic: TopicSlot, partition: number): Promise<number>
   deleteTopic(name: string): Promise<void>
   trim(request: TrimRequest): Promise<TrimmedPartition[]>
   openProducer(request: OpenProducerRequest): Promise<OpenedProducer>

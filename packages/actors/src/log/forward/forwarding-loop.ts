@@ -143,6 +143,7 @@ export class ForwardingLoop {
     deleteTopic: (name) => this.#options.destination.deleteTopic(name),
     trim: (slot, before, isOwner) => this.#trim(this.#require(slot), before, isOwner),
     sizeOf: (slot) => this.#options.destination.sizeOf(this.#require(slot).place),
+    cleaned: (slot) => this.#options.destination.cleaned?.(this.#require(slot).place) ?? 0,
     purged: (slot) => this.#options.destination.purged?.(this.#require(slot).place) ?? 0,
     topics: (wanted) => this.#options.destination.topics(wanted),
     openTopic: (...args) => this.#options.destination.openTopic(...args),

@@ -56,6 +56,7 @@ export interface ForwardingCalls
   trim(slot: number, before: number | { timestampMs: number }, isOwner?: boolean): number
   sizeOf(slot: number): PartitionSize
   purged(slot: number): number
+  cleaned(slot: number): number
 }
 
 export interface ForwardingThreadData {

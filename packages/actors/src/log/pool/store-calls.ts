@@ -5,6 +5,7 @@ import {
   type CompressStep,
   type CursorEntry,
   CursorTable,
+  cleanedOffset,
   cursorCopies,
   type EncodedError,
   encodeError,
@@ -69,6 +70,7 @@ export interface StoreCalls extends OpeningCalls {
   trimCursors(directory: string, before: number): void
   /** Applies retention or a trim; see `forget-task.ts`. */
   forget(request: ForgetRequest): ForgetReply
+  cleanedOffset(topic: string, partition: number): number
   /** Compacts a partition by key: see `rewrite-task.ts`. */
   compact(request: CompactRequest): CompactionPass
   /** Compresses one segment. */
@@ -109,6 +111,7 @@ export function storeCalls(fs: FileSystem, directory: string): StoreCalls {
     },
     trimCursors: (partition, before) => void trimCursorLog(fs, partition, before),
     forget: (request) => forget(fs, request),
+    cleanedOffset: (topic, partition) => cleanedOffset(fs, topics.partitionDirectory(topic, partition)),
     compact: (request) => compactPass(fs, request),
     compress(request) {
       const { error, ...step } = compressStep(fs, request)

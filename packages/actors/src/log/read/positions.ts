@@ -1,8 +1,8 @@
 // Reading from positions that an application stores outside the log.
 //
 // A position is `PARTITION:OFFSET:CREATED:EPOCH-FIRST...`: the next offset to read, the topic's `createdMs`, and the latest epochs before
-// that offset, each with its first offset. It ends with `:~PURGED` if the tombstones below that higher offset were removable before the
-// reader could need them. All fields after `OFFSET` are in base 36.
+// that offset, each with its first offset. It ends with `:~PURGED` if the tombstones below that higher offset had no older records left when
+// the reader began. All fields after `OFFSET` are in base 36.
 
 import { commonEnd, type Epoch, type History, shown, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
@@ -98,7 +98,7 @@ async function* readChecked<Value>(
     )
   const load = (): Promise<History[]> => ask(() => client.control.histories(slot))
   let histories = await load()
-  /** Each partition's `purged` offset at its last check. */
+  /** Each partition's `Position.purged`, as of its last check. */
   const purged: number[] = []
   const isUnchanged = async (): Promise<boolean> => {
     const before = histories
@@ -121,7 +121,11 @@ async function* readChecked<Value>(
     const position = positions.get(partition)
     if (position !== undefined && position.offset > 0 && below > Math.max(position.offset, position.purged))
       throw missedTombstones(name, position.offset, positionAt(partition, 0))
-    purged[partition] = below
+    // Only a reader that has read nothing may raise this offset. It falls if a new leader has compacted less.
+    const limit = position === undefined || position.offset === 0 ? Number.POSITIVE_INFINITY : position.purged
+    const isRebuilding = limit > Math.max(below, position?.offset ?? 0)
+    const cleaned = isRebuilding ? await ask(() => client.control.cleaned(slot, partition)) : 0
+    purged[partition] = Math.max(below, Math.min(limit, cleaned))
   }
   const readOptions = { ...options, onFill: (partition: number) => void unchecked.add(partition) }
   for (let isCurrent = false; !isCurrent; ) {

@@ -159,6 +159,8 @@ export interface Destination {
   histories(topic: Pick<TopicConfig, 'name' | 'createdMs' | 'partitions'>): Promise<History[]>
   /** The offset below which compaction may have removed tombstones. Omitted if the destination does not compact. */
   purged?(partition: DistantPartition): Promise<number>
+  /** See `ControlCalls.cleaned`. */
+  cleaned?(partition: DistantPartition): Promise<number>
   /** The nodes and replicas, if the destination is a cluster. */
   clusterState?(): Promise<SentClusterState>
   /** The size of one replica's files. */

@@ -94,6 +94,7 @@ export const RIGHTS_TABLE: Table = {
 
   read: { needs: 'consume', topic: partition, onCursors: 'backup' },
   follow: { needs: 'consume', topic: partition, onCursors: 'backup' },
+  cleaned: { needs: 'consume', topic: partition },
   purged: { needs: 'consume', topic: partition, onCursors: 'backup' },
   offsetOfTime: { needs: 'consume', topic: partition },
   scheduledRecords: { needs: 'consume', topic: ([query]) => query.topic },

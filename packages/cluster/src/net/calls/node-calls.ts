@@ -150,6 +150,8 @@ export interface NodeCalls {
   producersAt(partition: string, offset: number): Uint8Array | null
   /** Sent to a partition leader. Returns the offset below which compaction may have removed tombstones. */
   purged(partition: string): number
+  /** Sent to a partition leader. Returns the offset below which a read that begins now needs no tombstone. */
+  cleaned(partition: string): number
 
   // Sent by a client to the leader of the cursor partition. Other nodes reject these calls with `ASK_TIMEOUT`.
   /** A member's heartbeat. Returns once the assignment differs from the one sent, or after 1 s. Returns null until the member has joined. */
@@ -211,6 +213,8 @@ export interface OpenedProducer {
 
 /** The leaders and followers of a topic's partitions. */
 export interface Whereabouts {
+  /** The features that an internal topic records. Nodes before 0.6.0 omit it. */
+  features?: readonly string[]
   /** The id that is used instead of the topic's name in the keys of its partitions. */
   id: string
   createdMs: number
@@ -475,6 +479,7 @@ const ARGUMENT_SCHEMAS: { [Name in keyof NodeMethods]: z.ZodType } = {
   holdWrites: z.tuple([count, count.max(60_000)]),
   producersAt: z.tuple([z.string(), count]),
   purged: z.tuple([z.string()]),
+  cleaned: z.tuple([z.string()]),
   attend: z.tuple([member]),
   leave: z.tuple([count]),
   groups: z.tuple([z.string().nullable()]),

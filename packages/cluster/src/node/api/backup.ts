@@ -1,6 +1,6 @@
 // Answers the calls that a cluster backup makes to this node.
 
-import { encodeProducers, loadState, systemErrorCode, TopicStore } from '@walrus-log/core'
+import { cleanedOffset, encodeProducers, loadState, systemErrorCode, TopicStore } from '@walrus-log/core'
 import type { WriteHold } from '../../backup/write-hold.js'
 import { partitionOf } from '../../metadata/catalog.js'
 import type { Needs, Part } from '../part.js'
@@ -31,6 +31,7 @@ export class BackupApi implements Part {
     producersAt: (partition: string, offset: number) => this.#producersAt(partition, offset),
     purged: async (partition: string) =>
       loadState(this.#options.machine.fs, await this.#folderOf(partition)).offsetPurged ?? 0,
+    cleaned: async (partition: string) => cleanedOffset(this.#options.machine.fs, await this.#folderOf(partition)),
   }
 
   async #producersAt(partition: string, offset: number): Promise<Uint8Array | null> {

@@ -2,7 +2,7 @@ import path from 'node:path'
 import { maxOf } from '../../arrays.js'
 import { isWalrusError } from '../../errors.js'
 import { batchEpoch } from '../../format/batch.js'
-import { COMPACTION_STATE_FILE } from '../../format/compaction-state.js'
+import { COMPACTION_STATE_FILE, TOMBSTONE_MARK_FILE } from '../../format/compaction-state.js'
 import type { SegmentGap, SegmentGaps } from '../../format/gaps-file.js'
 import type { SegmentIndex } from '../../format/index-file.js'
 import { ALIGNMENT_BYTES, SEGMENT_HEADER_BYTES } from '../../format/layout.js'
@@ -109,8 +109,8 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
   for (const base of options.isExclusive ? basesWithSuffix(names, NEXT_INDEX_SUFFIX + TEMPORARY_SUFFIX) : []) {
     fs.remove(path.join(directory, nextIndexFileName(base) + TEMPORARY_SUFFIX))
   }
-  const compaction = COMPACTION_STATE_FILE + TEMPORARY_SUFFIX
-  if (options.isExclusive && names.includes(compaction)) fs.remove(path.join(directory, compaction))
+  for (const name of [COMPACTION_STATE_FILE + TEMPORARY_SUFFIX, TOMBSTONE_MARK_FILE + TEMPORARY_SUFFIX])
+    if (options.isExclusive && names.includes(name)) fs.remove(path.join(directory, name))
   const bases = segmentBases(names)
   const sealed = new Set(basesWithSuffix(names, INDEX_SUFFIX))
   const { offsetFirst, producersSince, trimmed } = excludeTrimmed(options, bases, sealed)
