@@ -1,3 +1,4 @@
+import { CURSOR_TOPIC, NodeFileSystem, TopicStore } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import type { Producer } from '#actors/index.js'
 import { NAMED_PRODUCERS_MAX } from '../../../core/dist/limits.js'
@@ -18,11 +19,14 @@ test('new names replace idle ones, and no fenced producer returns when the write
   await fenced.append('fenced')
   await open('fenced')
   await idle.appendBatch(['idle 0', 'idle 1'])
+  const store = new TopicStore(new NodeFileSystem(), walrus.directory)
+  expect(store.has(CURSOR_TOPIC)).toBe(false)
   for (let from = 0; from < NAMED_PRODUCERS_MAX; from += NAMED_PRODUCERS_MAX / 4) {
     await busy.append('busy')
     const names = Array.from({ length: NAMED_PRODUCERS_MAX / 4 }, (_, at) => `host-${from + at}`)
     await Promise.all(names.map(async (name) => (await open(name)).close()))
   }
+  expect(store.get(CURSOR_TOPIC).features).toEqual(['evicted-producers'])
   const again = await open('idle')
   expect(again.lastSequence).toBe(-1)
 

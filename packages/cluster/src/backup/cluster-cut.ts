@@ -109,8 +109,12 @@ async function readTopic(cluster: BackupSource, config: TopicConfig): Promise<To
 /** Reads an internal topic, which the list of topics omits. */
 function readOwnTopic(cluster: BackupSource, topic: string, request: TopicRequest): Promise<TopicCut> {
   return cluster.askLeader({ topic, partition: 0 }, async (leader, key) => {
-    const [{ createdMs }, ends] = await Promise.all([leader.whereIs(topic), leader.ends(key, null)])
-    const config = newTopicConfig(topic, request, { durability: 'disk', createdMs })
+    const [{ createdMs, features }, ends] = await Promise.all([leader.whereIs(topic), leader.ends(key, null)])
+    const config = newTopicConfig(
+      topic,
+      { ...request, ...(features && { features }) },
+      { durability: 'disk', createdMs },
+    )
     return { config, ends: [ends] }
   })
 }

@@ -1,6 +1,6 @@
 import path from 'node:path'
 import { defineJournaledActor, Walrus } from '@walrus-log/actors'
-import { lockDirectory } from '@walrus-log/core'
+import { lockDirectory, NodeFileSystem, SCHEDULE_TOPIC, TopicStore } from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { startWalrus } from '../../../command/test/support/walrus-command.js'
@@ -98,4 +98,15 @@ test("backing up a node's files fails if the node has no replicas or cannot reac
   const warned = { code: 0, stderr: expect.stringContaining("a copy of a stopped node's files") }
   expect(await backUp()).toMatchObject(warned)
   expect(await run(...adopt)).toMatchObject(warned)
+})
+
+test("a cluster's backup records the features in use", async () => {
+  const nodes = new NodeProcesses()
+  await nodes.startAll(1)
+  const walrus = await connect(nodes)
+  await (await walrus.topic('mails', { codec: 'utf8' })).schedule('digest', { id: 'digest', afterMs: 3_600_000 })
+  const backup = temporaryDirectory()
+  await walrus.backup(backup)
+  const store = new TopicStore(new NodeFileSystem(), path.join(backup, 'default'))
+  expect(store.get(SCHEDULE_TOPIC).features).toContain('jobs')
 })

@@ -53,6 +53,8 @@ export interface OpenedInPartition {
   lastSequence: number
   /** The producers that the partition has evicted. */
   evicted: number[]
+  /** Also true if it has evicted only names that the assignment does not list. */
+  hasEvicted: boolean
 }
 
 /** Updates an assignment after a producer was opened. The writer and its supervisor each do this to their own copy. */

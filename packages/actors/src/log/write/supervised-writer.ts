@@ -73,6 +73,8 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
   syncThreads = 1
   /** The number of restarts since the log was opened. */
   restarts = 0
+  /** Whether a partition has evicted `producerId`s since the log was opened. */
+  hasEvicted = false
   /** The threads have ended and have not been restarted yet. */
   isRestarting = false
   readonly assignments = new Map<number, Assignment>()
@@ -136,6 +138,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
     const opened = await this.#ask('openProducer', slot, producerId, epoch, since)
     const assignment = this.assignments.get(slot)
     if (assignment !== undefined) noteProducer(assignment, { id: producerId, epoch, since }, opened)
+    this.hasEvicted ||= opened.hasEvicted
     return opened.lastSequence
   }
 

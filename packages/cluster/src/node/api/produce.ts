@@ -152,12 +152,14 @@ export class ProduceApi implements Part {
     if (entry === undefined || entry.createdMs !== (wantedMs ?? entry.createdMs))
       throw topicDeleted(catalog.keyOf(topic, 0))
     const { partitions, createdMs } = entry
+    const features = entry.settings?.features
     const leaders = Array.from({ length: partitions }, (_, index) => this.#leaderOf(catalog.keyOf(topic, index))!)
     return {
       id: catalog.idOf(topic),
       createdMs,
       holders: leaders.map(({ holder }) => holder),
       followers: leaders.map(({ followers }) => followers),
+      ...(features && { features }),
     }
   }
 

@@ -405,6 +405,11 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     if (this.#isClosed) throw closedError()
   }
 
+  /** Creates and opens the cursor log if necessary. Call it outside a change. */
+  async openLog(): Promise<void> {
+    await this.#loaded()
+  }
+
   async #loaded(): Promise<CursorLog> {
     this.#requireOpen()
     return this.#log ?? (await this.#host.change(CURSOR_TOPIC, async () => (await this.#load(true))!))
