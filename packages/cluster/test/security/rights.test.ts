@@ -38,7 +38,7 @@ describe('authorization', () => {
       any: 'probe nodes METRICS topicConfigs groups leaders appendMany leave transact',
       describe: 'whereIs ends sizeOf scheduledCount histories STATE openTopic openExistingTopic REGISTER',
       produce: 'append appendAll openProducer resumeProducer schedule scheduleJobs PUT',
-      consume: 'read follow purged cleaned offsetOfTime scheduledRecords FETCH GET attend changeGroup',
+      consume: 'read follow cleaned purged offsetOfTime scheduledRecords FETCH GET attend changeGroup',
       group: 'shortenCursors',
       admin: 'trim trimAs alterTopic deleteTopic',
       monitor: 'status threads balance /metrics',
