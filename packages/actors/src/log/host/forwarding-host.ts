@@ -302,6 +302,10 @@ export class ForwardingHost implements LogHost {
     return this.#calls.histories(this.#require(slot).config)
   }
 
+  async cleaned(slot: TopicSlot, partition: number): Promise<number> {
+    return this.#calls.cleaned(this.#require(slot).partitions[partition].slot)
+  }
+
   async purged(slot: TopicSlot, partition: number): Promise<number> {
     return this.#calls.purged(this.#require(slot).partitions[partition].slot)
   }

@@ -98,6 +98,7 @@ export class Host implements LogHost, GroupHost {
   #stats: StatsPublisher | undefined
   readonly #topics = new Map<string, OpenTopic>()
   readonly #changes = new Changes()
+  #isEvictionRecorded = false
   /** The `'store'` topics whose creation or alteration the bucket has not confirmed yet. */
   readonly #unconfirmed = new Set<string>()
   readonly #producers: ProducerOpenings
@@ -413,6 +414,10 @@ export class Host implements LogHost, GroupHost {
     return place.partitions.map(({ partition }) => this.#histories.of(place, partition))
   }
 
+  cleaned({ topic }: TopicSlot, partition: number): Promise<number> {
+    return this.#pool.store.cleanedOffset(topic, partition)
+  }
+
   async purged(topic: TopicSlot, partition: number): Promise<number> {
     return this.#histories.purgedOf((await this.#opened(topic)).partitions[partition])
   }
@@ -555,9 +560,19 @@ export class Host implements LogHost, GroupHost {
     return this.#openProducer(request, true)
   }
 
+  /** Must succeed before an evicted name can write again. */
+  async #recordEviction(): Promise<void> {
+    await this.groups.openLog()
+    await this.change(CURSOR_TOPIC, async () => {
+      if (!this.#isEvictionRecorded) await this.#openTopic(CURSOR_TOPIC, { features: ['evicted-producers'] })
+      this.#isEvictionRecorded = true
+    })
+  }
+
   async #openProducer(request: OpenProducerRequest, isPatient: boolean): Promise<OpenedProducer> {
     this.#requireUnfenced()
     const opened = await this.#producers.open(request)
+    if (this.#partitions.hasEvicted && !this.#isEvictionRecorded) await this.#recordEviction()
     const place = await this.placeOf(request.topic)
     if (place === undefined) return opened
     const partitions =

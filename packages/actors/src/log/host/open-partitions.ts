@@ -100,6 +100,10 @@ export class OpenPartitions {
     return this.#writers[writer].openProducer(slot, producerId, epoch, since)
   }
 
+  get hasEvicted(): boolean {
+    return this.#writers.some(({ hasEvicted }) => hasEvicted)
+  }
+
   /** Raises the partition's first offset, and resolves when the change is durable. */
   raiseFirstOffset({ writer, slot }: PartitionPlace, offset: number): Promise<void> {
     return this.#writers[writer].asking<StateCalls>().raiseFirstOffset(slot, offset)

@@ -306,6 +306,10 @@ export class ReadOnlyHost implements LogHost {
     return place.partitions.map(({ partition }) => historyOf(known, place.config.createdMs, partition))
   }
 
+  cleaned({ topic }: TopicSlot, partition: number): Promise<number> {
+    return this.#pool.store.cleanedOffset(topic, partition)
+  }
+
   async purged({ topic }: TopicSlot, partition: number): Promise<number> {
     return (await this.#pool.store.loadHistory(topic)).purged?.[partition] ?? 0
   }

@@ -234,7 +234,7 @@ export class PartitionWriter {
     const hasEvicted = producers.fence(id, epoch)
     const listed = hasEvicted ? [...(this.assignment.producers?.epochs.keys() ?? [])] : []
     const evicted = listed.filter((other) => !producers.knows(other))
-    const opened = { lastSequence: producers.lastSequence(id), evicted }
+    const opened = { lastSequence: producers.lastSequence(id), evicted, hasEvicted }
     noteProducer(this.assignment, { id, epoch, since }, opened)
     return opened
   }
