@@ -122,6 +122,8 @@ export class TransactionCoordinator {
     const progress = { isInDoubt: false }
     for (let attempt = 1; ; attempt++) {
       let ledger: Ledger | undefined
+      // An opening that began before this call may fail for a fault that has since ended.
+      const isOpeningOlder = attempt === 1 && this.#ledger !== undefined
       try {
         const current = await this.#open()
         ledger = current
@@ -129,7 +131,7 @@ export class TransactionCoordinator {
           this.#commit(current, name, request, cursors, progress),
         )
       } catch (error) {
-        if (ledger?.isOver && !this.#isClosed && attempt < ATTEMPTS_MAX) continue
+        if ((ledger?.isOver ?? isOpeningOlder) && !this.#isClosed && attempt < ATTEMPTS_MAX) continue
         throw progress.isInDoubt ? inDoubtError(error as Error) : error
       }
     }
