@@ -139,7 +139,7 @@ describe('a Ctrl-C', () => {
       waitForStderr: told,
       ended,
     } = startWalrus(['ingest', '-', '--format', 'ndjson', '--dir', temporaryDirectory()])
-    child.stdin!.write('[') // Send '[', because after '{' the command would wait for the whole line to check whether it is an export.
+    child.stdin!.write('[1') // After '{' or a bare '[', the command would wait for more, to check whether it is an export.
     await told('<stdin> (ndjson)')
     child.kill('SIGINT')
     const { code, stdout, stderr } = await ended

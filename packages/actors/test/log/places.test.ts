@@ -43,7 +43,7 @@ describe('a log on a file system', () => {
 
   test.runIf(canMount)('that is read-only cannot be opened for writing, and stays unchanged', async () => {
     const { code, isWholeAgain } = await outcomeIn('read-only')
-    expect(code).toBe('EROFS')
+    expect(code).toBe('INVALID_ARGUMENT')
     expect(isWholeAgain).toBe(true)
   })
 

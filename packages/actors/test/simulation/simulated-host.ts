@@ -77,7 +77,7 @@ export class SimulatedHosts {
 
   constructor() {
     const releases = this.#releases
-    const { existsSync, openSync } = fs
+    const { existsSync, openSync, statSync } = fs
     const { writeFile } = fs.promises
     const { prototype } = NodeFileSystem
     for (const name of FILE_CALLS) {
@@ -105,6 +105,9 @@ export class SimulatedHosts {
     releases.push(
       replace(fs, 'existsSync', (file) => this.#hostOf(file)?.fs.exists(String(file)) ?? existsSync(file)),
       replace(fs, 'openSync', (file, ...rest) => (this.#hostOf(file) ? openLock() : openSync(file, ...rest))),
+      // The lock looks up its directory's inode and owner.
+      replace(fs, 'statSync', ((file: string, options?: fs.StatSyncOptions) =>
+        statSync(this.#hostOf(file) ? os.tmpdir() : file, options)) as typeof statSync),
       // Keep simulated hosts from writing their statistics to the real disk.
       replace(fs.promises, 'writeFile', (file, ...rest) =>
         this.#hostOf(file) ? new Promise<void>(() => {}) : writeFile(file, ...rest),

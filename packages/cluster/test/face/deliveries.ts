@@ -77,8 +77,8 @@ export function deliveryTests(host: Host): void {
 
   test('the offset that opening a producerId may use counts neither as lag nor as a pending letter', async () => {
     const groups = ['loop', 'each', 'stopped']
-    const walrus = await host.walrus({ produce: ['marked'], consume: ['marked'], group: groups })
-    const topic = await walrus.topic<number>('marked', { codec: 'json' })
+    const walrus = await host.walrus({ produce: ['opened-idle'], consume: ['opened-idle'], group: groups })
+    const topic = await walrus.topic<number>('opened-idle', { codec: 'json' })
     await topic.producer().append(1)
     await topic.consumer('stopped', { follow: false }).each(() => {})
     {

@@ -96,6 +96,9 @@ test("a client over the connection limit is refused, and is admitted once a dead
   const { program, sockets } = connectMany(world, node, 1000)
   for (const socket of sockets) socket.write(frameOf('STATE trips'))
   await world.pass(100)
+  // Another host takes the reserve.
+  for (const socket of connectMany(world, node, 100).sockets) socket.write(frameOf('STATE trips'))
+  await world.pass(100)
   expect(await ask(node, 'PUT trips one')).toEqual([expect.stringMatching(/^ERR RESOURCE_EXHAUSTED/)])
   expect(lines.join('\n')).toContain('further ones are refused')
   program.isOver = true

@@ -218,7 +218,9 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
     async 'kafka-connection'(round) {
       const producer = (await kafkaClient(round)).producer({ idempotent: true })
       await producer.connect()
-      await producer.send({ topic: 'events', messages: [{ value: JSON.stringify(numbered('kafka')) }] })
+      // Without a key, KafkaJS sends a retry to another partition, which cannot recognize it.
+      const message = { key: `key ${round}`, value: JSON.stringify(numbered('kafka')) }
+      await producer.send({ topic: 'events', messages: [message] })
       await producer.disconnect()
     },
     async 'kafka-group'(round) {

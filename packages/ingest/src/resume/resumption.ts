@@ -311,7 +311,7 @@ async function checkReading(
   }
   if (bytes >= identity.bytes) return
   // Refuse a JSON document that has grown. It cannot have been simply appended to, because its closing brackets must have moved.
-  if (reading.format === 'json') {
+  if (reading.format === 'json' || input.layout.isReformatted) {
     throw changed(
       `${path} has grown, and a file of format json cannot be resumed once it grows`,
       'ingest it without --resume',
