@@ -219,6 +219,8 @@ it('an export that was indented, sorted or collected into an array is ingested l
     expect(await ingest(options)).toMatchObject({ records: 3, rejected: 0, verified: true })
     expect(await ingest({ ...options, resume: true })).toMatchObject({ records: 0, resumed: 3 })
     expect(await contentOf(await log.topic(options.topic))).toEqual(await contentOf(source))
+    fs.appendFileSync(options.files[0], `\n${text}`)
+    await expect(ingest({ ...options, resume: true })).rejects.toThrow('cannot be resumed once it grows')
   }
 })
 
