@@ -36,7 +36,7 @@ export class ReadOnlyGroups {
   readonly #client: LogClient
   readonly #shares = new Map<number, { place: TopicPlace; shares: Share[] }>()
   #log: CursorLog | undefined
-  /** At this offset the table is read anew, which drops the deleted groups and topics that the writer has forgotten. */
+  /** At this offset the table is reloaded, which drops the deleted groups and topics that the writer has forgotten. */
   #rereadAt = 0
   #members = 0
 
