@@ -359,6 +359,7 @@ export {
 export { type CompressOutcome, compressSegment } from './segment/compress-segment.js'
 export { loadGaps } from './segment/gaps.js'
 export type { RecoveryMode } from './segment/recovery.js'
+export { currentIndex, finishReplacements, listUnmerged } from './segment/replace-segment.js'
 export { type Damage, findSegmentId, type ScanOptions, type ScanResult, scanSegment } from './segment/scan.js'
 export { loadIndex, loadSegmentHeader, type RolledSegment } from './segment/seal.js'
 export { isCompressed, openSegmentFile } from './segment/segment-file.js'
@@ -370,6 +371,7 @@ export {
   PRODUCERS_SUFFIX,
   parseBaseOffset,
   producersFileName,
+  SEGMENT_FILE,
   segmentBases,
   segmentFileName,
   segmentStem,
@@ -390,7 +392,7 @@ export { type DirectoryLock, LOCK_FILE, lockDirectory } from './storage/director
 export type { FileSystem, OpenFile, OpenStub } from './storage/file-system.js'
 export { isLockHeld } from './storage/lock-holder.js'
 export { NodeFileSystem } from './storage/node-file-system.js'
-export { fileBytes, publishFile, readWholeFile } from './storage/publish-file.js'
+export { fileBytes, publishFile, readWholeFile, removeIfExists } from './storage/publish-file.js'
 export { TimeLimit } from './time-limit.js'
 export { usableCores } from './usable-cores.js'
 export { type DumpItem, dumpGaps, dumpIndex, dumpSegment } from './verify/dump.js'

@@ -71,8 +71,9 @@ describe('compaction by key', () => {
     await walrus.topic(topic.name, { cleanup: 'compact', compression: 'zstd' })
     await until(async () => (await readAll(topic)).length === 15)
     const header = (name: string) => fs.readFileSync(path.join(directory, name)).readUInt32LE(4)
-    const sealed = fs.readdirSync(directory).filter((name) => name.endsWith('.log'))
-    await until(() => sealed.slice(0, 8).every((name) => header(name) === 2))
+    const segments = () => fs.readdirSync(directory).filter((name) => name.endsWith('.log'))
+    // The first eight segments have no record left, and become one.
+    await until(() => segments().length === 3 && header(segments()[0]) === 2)
     expect(short(await readAll(topic))).toEqual(LEFT)
   })
 

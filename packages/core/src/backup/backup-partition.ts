@@ -10,7 +10,15 @@ import { loadState, writeState } from '../log/state-file.js'
 import type { PartitionView } from '../log/topics/view-topic.js'
 import { settleTicket } from '../log/wal/wal-replay.js'
 import { identifySegment, loadGaps } from '../segment/gaps.js'
-import { finishReplacement, isSegmentOf, loadNextIndex } from '../segment/replace-segment.js'
+import {
+  compactedOver,
+  currentIndex,
+  finishReplacement,
+  finishReplacements,
+  isSegmentOf,
+  listUnmerged,
+  loadNextIndex,
+} from '../segment/replace-segment.js'
 import { scanSegment } from '../segment/scan.js'
 import { loadIndex, loadSegmentHeader, readSegmentHeader } from '../segment/seal.js'
 import { openSegmentFile } from '../segment/segment-file.js'
@@ -88,8 +96,14 @@ export function backupBytes({ fs, view, target }: Pick<PartitionBackup, 'fs' | '
 /** Throws unless the backup is an earlier state of this partition. Writes nothing. */
 export function requireEarlierBackup({ fs, view, target }: Pick<PartitionBackup, 'fs' | 'view' | 'target'>): void {
   if (!fs.exists(target) || !fs.exists(view.directory)) return
-  const { bases, first } = liveSegments(fs, view)
-  requireSameLog({ fs, view, target }, segmentBases(fs.list(target)), bases, first.offsetFirst)
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const { bases, first } = liveSegments(fs, view)
+      return requireSameLog({ fs, view, target }, segmentBases(fs.list(target)), bases, first.offsetFirst)
+    } catch (error) {
+      if (systemErrorCode(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
+    }
+  }
 }
 
 /** Returns the source's first offset, and the source segments that contain records to back up. */
@@ -97,7 +111,7 @@ function liveSegments(
   fs: FileSystem,
   { directory, readable }: PartitionView,
 ): { bases: number[]; first: PartitionBegin } {
-  const bases = segmentBases(fs.list(directory)).filter((base) => base < readable.offset)
+  const bases = segmentBases(listUnmerged(fs, directory)).filter((base) => base < readable.offset)
   const { offsetFirst, producersSince } = loadState(fs, directory)
   return { bases, first: { offsetFirst: Math.max(readable.offsetFirst, offsetFirst, bases[0] ?? 0), producersSince } }
 }
@@ -110,15 +124,20 @@ function* copyNewSegments(backup: PartitionBackup, tally: BackupTally): Copying 
   const { offsetFirst } = first
   // A backup that was opened for writing may have a write-ahead log of its own, which must not be replayed over what is copied now.
   settleTicket(fs, target, 'strict')
+  finishReplacements(fs, target)
   const before = segmentBases(fs.list(target))
   requireSameLog(backup, before, bases, offsetFirst)
   // If the source has deleted every record in the backup, keeping those records would leave a hole before the new segments.
   const isLeftBehind = before.length > 0 && endOf(fs, target, before[before.length - 1]) < offsetFirst
   if (isLeftBehind) trimBackup(fs, target, first, bases)
   copyProducers(fs, directory, target, bases[0] ?? first.offsetFirst)
+  let copiedTo = 0
   for (const [place, base] of bases.entries()) {
+    // Since the listing, this segment may have been merged into the one before it.
+    if (base < copiedTo) continue
     try {
       yield* copySegment(backup, base, bases[place + 1], tally)
+      copiedTo = base + (loadIndex(fs, target, base)?.recordCount ?? 0)
     } catch (error) {
       // Corruption below the first offset does not prevent a log from opening, so it must not prevent a backup.
       const isTrimmed = (bases[place + 1] ?? readable.offset) <= offsetFirst
@@ -208,8 +227,9 @@ function* copySealed(backup: PartitionBackup, base: number, tally: BackupTally):
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
     fs.removeTree(stage)
     fs.makeDirectory(stage)
-    // List the files again, since they may have changed.
-    for (const name of filesOfSegment(fs.list(view.directory), base)) yield* copyCounted(backup, name, undefined, tally)
+    // List the files again, since they may have changed. If the segment is gone, copying it throws `ENOENT`.
+    for (const name of new Set([segmentFileName(base), ...filesOfSegment(fs.list(view.directory), base)]))
+      yield* copyCounted(backup, name, undefined, tally)
     const index = loadIndex(fs, stage, base)
     if (index !== undefined && isSegmentOf(fs, stage, index)) return
     // A crash interrupted the segment's replacement, which will not finish until the log is next opened. Use the pending index instead.
@@ -223,7 +243,9 @@ function* copySealed(backup: PartitionBackup, base: number, tally: BackupTally):
 
 /** Moves a segment's files into place, and syncs after each one. */
 function moveIn(fs: FileSystem, stage: string, target: string, base: number): void {
-  const isReplaced = fs.exists(path.join(target, indexFileName(base)))
+  // A compacted segment may also replace later ones, which were merged into it.
+  const isReplaced =
+    fs.exists(path.join(target, indexFileName(base))) || loadIndex(fs, stage, base)?.generation !== undefined
   let own = filesOfSegment(fs.list(stage), base)
   if (isReplaced && own.includes(indexFileName(base))) {
     // Replace the segment and its index together, or a crash in between would leave files of different generations.
@@ -258,7 +280,7 @@ function* copyCounted(
 
 /** Whether the segment is sealed and identical in the source and the backup. */
 export function hasSealed(fs: FileSystem, directory: string, target: string, base: number): boolean {
-  const [inBackup, inSource] = [target, directory].map((place) => loadIndex(fs, place, base))
+  const [inBackup, inSource] = [loadIndex(fs, target, base), currentIndex(fs, directory, base)]
   return (
     inBackup !== undefined &&
     inSource !== undefined &&
@@ -370,11 +392,12 @@ function requireSameLog(
     if (base >= view.readable.offset)
       throw anotherLog(target, `it has records from offset ${base} on, which are not in the log`)
     if (!inSource.includes(base)) {
-      // The source lacks this segment. That is fine if it was trimmed. Otherwise the source lost its tail and has since written different
+      // The source lacks this segment. That is fine if it was trimmed or merged. Otherwise the source lost its tail and has since written different
       // segments, one of which would overlap this one.
       const place = inSource.findLastIndex((own) => own < base)
       const isTrimmed = place === -1 || inSource[place + 1] <= offsetFirst
-      if (!isTrimmed) throw anotherLog(target, `its segment of offset ${base} is not in the log`)
+      if (!isTrimmed && compactedOver(fs, view.directory, base) === undefined)
+        throw anotherLog(target, `its segment of offset ${base} is not in the log`)
       continue
     }
     const [copied, original] = [target, view.directory].map((directory) => idOf(fs, directory, base))

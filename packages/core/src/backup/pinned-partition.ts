@@ -2,7 +2,7 @@ import path from 'node:path'
 import { systemErrorCode } from '../errors.js'
 import { STATE_FILE } from '../log/state-file.js'
 import { loadSegmentHeader } from '../segment/seal.js'
-import { parseBaseOffset, segmentBases, segmentFileName } from '../segment/segment-name.js'
+import { parseBaseOffset, SEGMENT_FILE, segmentBases, segmentFileName } from '../segment/segment-name.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { readWholeFile } from '../storage/publish-file.js'
 
@@ -13,9 +13,6 @@ export interface FileBudget {
 
 /** Returns the folder of the caller's existing copy of a sealed segment, or undefined if there is none. */
 export type CopyOf = (base: number) => string | undefined
-
-/** Matches a segment's permanent files, but not temporary ones. */
-const SEGMENT_FILE = /^\d+\.(log|index|next-index|producers|gaps)$/
 
 /**
  * A partition's folder as it was just before a cut. Its files are held open, so a later trim or compaction does not affect reads through
@@ -76,6 +73,10 @@ export class PinnedPartition {
     const added = bases.filter((base) => base > (last ?? -1) && base < end)
     // Segments are deleted oldest first, so none is missing as long as the last pinned one exists.
     if (last !== undefined ? !bases.includes(last) : added.length > 0) return false
+    // The new segments may have been merged into the last pinned one.
+    const generationIn = (fs: FileSystem): number | undefined =>
+      loadSegmentHeader(fs, this.#directory, last!)?.generation
+    if (last !== undefined && generationIn(this.#fs) !== generationIn(this.fs)) return false
     for (const base of added) this.#hold(segmentFileName(base))
     return added.every((base) => loadSegmentHeader(this.fs, this.#directory, base)?.generation === undefined)
   }

@@ -7,12 +7,13 @@ import {
   decodeCompactionState,
   encodeCompactionState,
 } from '../format/compaction-state.js'
-import type { SegmentIndex } from '../format/index-file.js'
+import { offsetEndOfIndex as endOf, type SegmentIndex } from '../format/index-file.js'
 import { SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import type { Region } from '../format/region.js'
 import { type KnownTimes, SegmentTimes } from '../log/retention/segment-times.js'
 import { rewritableBases } from '../log/retention/trim.js'
 import { identifySegment } from '../segment/gaps.js'
+import { finishReplacements } from '../segment/replace-segment.js'
 import { scanSegment } from '../segment/scan.js'
 import { loadIndex } from '../segment/seal.js'
 import { openSegmentFile } from '../segment/segment-file.js'
@@ -21,6 +22,7 @@ import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, readWholeFile } from '../storage/publish-file.js'
 import { compactSegment, indexMismatch } from './compact-segment.js'
 import { LatestKeys } from './latest-keys.js'
+import { mergeSegments, runsToMerge } from './merge-segments.js'
 import { chooseRecords } from './thin-batch.js'
 import { advanceMark, resetStaleMark } from './tombstone-mark.js'
 
@@ -57,12 +59,14 @@ export interface CompactionPass {
  * that a power failure could lose. `countRemovable` decides which segments may be rewritten. Nothing else may remove or rewrite segments
  * during the pass.
  *
- * A tombstone is removed once its grace period is over and no earlier segment can contain an older record of its key.
+ * A tombstone is removed once its grace period is over and no earlier segment can contain an older record of its key. Neighbouring
+ * segments that have no record left become one.
  *
  * If the pass is interrupted, the next one starts over. Throws `SEGMENT_CORRUPT` for a corrupt segment, after compacting those before it.
  */
 export function compactPartition(options: CompactionOptions): CompactionPass {
   const { fs, directory, openBase } = options
+  finishReplacements(fs, directory)
   resetStaleMark(fs, directory)
   const bases = rewritableBases(fs, directory, openBase)
   const idle = { rewritten: 0, isMore: false, dueMs: Number.POSITIVE_INFINITY }
@@ -86,8 +90,6 @@ export function compactPartition(options: CompactionOptions): CompactionPass {
   if (options.isStopped()) return { ...idle, isMore: true }
   return rewriteBelow(options, indexes as SegmentIndex[], latest, Math.min(mappedTo, baseNewest))
 }
-
-const endOf = ({ baseOffset, recordCount }: SegmentIndex): number => baseOffset + recordCount
 
 /** The stored state if it matches the existing segments, or else the initial state. */
 function validState({ fs, directory }: CompactionOptions, indexes: readonly SegmentIndex[]): CompactionState {
@@ -187,6 +189,7 @@ function rewriteBelow(
   let state: CompactionState | undefined
   let isCleanBefore = true
   const heldEnds: number[] = []
+  const empty: SegmentIndex[] = []
   let graceOverBelow = 0
   for (const index of indexes) {
     if (endOf(index) > end) break
@@ -204,9 +207,16 @@ function rewriteBelow(
       if (isGraceOver) graceOverBelow = endOf(index)
     }
     if (done.outcome === 'rewritten') pass.rewritten++
+    if (done.empty !== undefined) empty.push(done.empty)
     state = { cleanedTo: endOf(index), digest: done.digest, tombstonesDueMs: pass.dueMs }
   }
   if (state === undefined) return pass
+  for (const run of runsToMerge(empty)) {
+    if (isStopped()) return { ...pass, isMore: true }
+    const merged = mergeSegments(fs, directory, run)
+    pass.rewritten++
+    if (endOf(merged) === state.cleanedTo) state.digest = merged.digest
+  }
   // A pass reads the whole partition, so delay it to remove the tombstones of several segments at once.
   pass.dueMs = Math.max(pass.dueMs, nowMs + deleteGraceMs * GRACE_SHARE_MIN)
   state.tombstonesDueMs = pass.dueMs

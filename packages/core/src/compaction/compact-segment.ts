@@ -1,21 +1,21 @@
 import path from 'node:path'
 import { WalrusError } from '../errors.js'
-import { batchBaseOffset, batchKeptCount, batchLength, batchProducerId, isBatchOfNamed } from '../format/batch.js'
-import { encodeIndex, type SegmentIndex } from '../format/index-file.js'
+import { batchKeptCount, batchLength } from '../format/batch.js'
+import { encodeIndex, offsetEndOfIndex, type SegmentIndex } from '../format/index-file.js'
 import { BATCH_HEADER_BYTES, SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import type { Region } from '../format/region.js'
 import type { SegmentHeader } from '../format/segment-header.js'
 import { BATCH_BYTES_MAX, SEGMENT_BYTES_MAX } from '../limits.js'
-import { EVICTOR_FENCE } from '../log/producers/producer-names.js'
 import { IndexBuilder } from '../segment/index-builder.js'
 import { rebuildIndex } from '../segment/rebuild-index.js'
-import { finishReplacement, replaceSegment } from '../segment/replace-segment.js'
+import { replaceSegment } from '../segment/replace-segment.js'
 import { scanSegment } from '../segment/scan.js'
 import { loadIndex, readSegmentHeader } from '../segment/seal.js'
 import { openSegmentFile } from '../segment/segment-file.js'
 import { gapsFileName, segmentFileName, TEMPORARY_SUFFIX } from '../segment/segment-name.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { writeTemporary } from '../storage/publish-file.js'
+import { KeptHeaders } from './kept-headers.js'
 import type { LatestKeys } from './latest-keys.js'
 import { chooseRecords, type KeptRecord, thinnedBytes } from './thin-batch.js'
 import { ThinnedSegment } from './thinned-segment.js'
@@ -42,6 +42,8 @@ export interface CompactedSegment {
   hasTombstones: boolean
   /** The digest of the current index. */
   digest: number
+  /** The current index, if the segment has no record left. */
+  empty?: SegmentIndex | undefined
 }
 
 /**
@@ -52,13 +54,12 @@ export interface CompactedSegment {
 export function compactSegment(options: CompactSegmentOptions): CompactedSegment {
   const { fs, directory, baseOffset } = options
   const name = path.join(directory, segmentFileName(baseOffset))
-  finishReplacement(fs, directory, baseOffset)
   const index = loadIndex(fs, directory, baseOffset)
   const unchanged = { hasTombstones: true, digest: index?.digest ?? 0 }
   if (index === undefined || fs.exists(path.join(directory, gapsFileName(baseOffset)))) {
     return { outcome: 'unfit', ...unchanged }
   }
-  let thinned: { index: SegmentIndex; hasTombstones: boolean }
+  let thinned: { index: SegmentIndex; survey: Survey }
   const file = openSegmentFile(fs, name, 'read')
   try {
     const header = readSegmentHeader(file, name)
@@ -67,22 +68,27 @@ export function compactSegment(options: CompactSegmentOptions): CompactedSegment
     }
     const source = { file, name, header, index }
     const survey = surveySegment(source, options)
-    const { tombstones } = survey
-    if (survey === STOPPED) return { outcome: 'stopped', ...unchanged }
-    if (survey.dropped === 0) return { outcome: 'clean', hasTombstones: tombstones > 0, digest: index.digest }
+    if (survey === undefined) return { outcome: 'stopped', ...unchanged }
+    if (survey.dropped === 0) return { outcome: 'clean', ...contentsOf(index, survey) }
     if (survey.bytes > SEGMENT_BYTES_MAX || survey.batchBytesMax > BATCH_BYTES_MAX)
       return { outcome: 'stuck', ...unchanged }
     const rebuilt = writeTemporary(fs, name + TEMPORARY_SUFFIX, (target) =>
       writeThinned(source, survey, options, target),
     )
     if (rebuilt === undefined) return { outcome: 'stopped', ...unchanged }
-    thinned = { index: rebuilt, hasTombstones: tombstones > 0 }
+    thinned = { index: rebuilt, survey }
   } finally {
     file.close()
   }
   replaceSegment(fs, directory, thinned.index)
-  return { outcome: 'rewritten', hasTombstones: thinned.hasTombstones, digest: thinned.index.digest }
+  return { outcome: 'rewritten', ...contentsOf(thinned.index, thinned.survey) }
 }
+
+const contentsOf = (index: SegmentIndex, { tombstones, kept }: Survey): Omit<CompactedSegment, 'outcome'> => ({
+  hasTombstones: tombstones > 0,
+  digest: index.digest,
+  empty: kept === 0 ? index : undefined,
+})
 
 interface Source {
   file: OpenFile
@@ -93,27 +99,26 @@ interface Source {
 
 interface Survey {
   dropped: number
+  kept: number
   tombstones: number
   /** Upper bound on the length of the new segment. */
   bytes: number
   batchBytesMax: number
-  /**
-   * The base offsets of the batches whose headers are kept: each idempotent producer's last one, which records its last sequence, and its
-   * last one up to each eviction, so that a replica that is filled from this segment evicts the same names.
-   */
-  lastOfNamed: Set<number>
+  headers: KeptHeaders
 }
 
-const STOPPED: Survey = { dropped: 0, tombstones: 0, bytes: 0, batchBytesMax: 0, lastOfNamed: new Set() }
+const emptySurvey = (): Survey => ({
+  dropped: 0,
+  kept: 0,
+  tombstones: 0,
+  bytes: SEGMENT_HEADER_BYTES,
+  batchBytesMax: 0,
+  headers: new KeptHeaders(),
+})
 
-/** Counts the records that would be removed, and checks every batch. */
-function surveySegment({ file, name, index }: Source, options: CompactSegmentOptions): Survey {
-  const survey: Survey = { ...STOPPED, bytes: SEGMENT_HEADER_BYTES, lastOfNamed: new Set() }
-  const lastSinceEviction = new Map<number, number>()
-  const keepHeaders = (): void => {
-    for (const offset of lastSinceEviction.values()) survey.lastOfNamed.add(offset)
-    lastSinceEviction.clear()
-  }
+/** Counts the records that would be removed, and checks every batch. Returns undefined if it was stopped. */
+function surveySegment({ file, name, index }: Source, options: CompactSegmentOptions): Survey | undefined {
+  const survey = emptySurvey()
   let isStopped = false
   const builder = new IndexBuilder()
   const { segmentId, baseOffset, sealedMs, generation } = index
@@ -127,8 +132,8 @@ function surveySegment({ file, name, index }: Source, options: CompactSegmentOpt
       if (isStopped) return false
       builder.add(region, at, position)
       const kept = keptOf(region, at, options)
-      if (isBatchOfNamed(region, at)) lastSinceEviction.set(batchProducerId(region, at), batchBaseOffset(region, at))
-      if (batchProducerId(region, at) === EVICTOR_FENCE) keepHeaders()
+      survey.headers.note(region, at)
+      survey.kept += kept?.records.length ?? Math.max(batchKeptCount(region, at), 1)
       if (kept === undefined) {
         survey.bytes += batchLength(region, at)
         return true
@@ -141,8 +146,7 @@ function surveySegment({ file, name, index }: Source, options: CompactSegmentOpt
       return true
     },
   })
-  if (isStopped) return STOPPED
-  keepHeaders()
+  if (isStopped) return undefined
   const found = builder.finish({ segmentId, baseOffset, dataBytes: scan.position, sealedMs, generation })
   if (Buffer.compare(encodeIndex(found), encodeIndex(index)) !== 0)
     throw indexMismatch(name, scan.position, scan.offsetNext)
@@ -187,7 +191,7 @@ function writeThinned(
       isStopped = options.isStopped()
       if (isStopped) return false
       const kept = keptOf(region, at, options)?.records
-      if (kept?.length === 0 && !isLastOfNamed(region, at, survey)) thinned.pass(region, at)
+      if (kept?.length === 0 && !survey.headers.has(region, at)) thinned.pass(region, at)
       else if (kept === undefined || kept.length === batchKeptCount(region, at)) thinned.copy(region, at)
       else thinned.thin(region, at, kept)
       return true
@@ -198,19 +202,16 @@ function writeThinned(
   const dataBytes = thinned.end()
   const rebuilt = thinned.builder.finish({ segmentId, baseOffset, dataBytes, sealedMs, generation })
   target.sync()
-  verifyThinned(target, rebuilt, index, name)
+  verifyThinned(target, rebuilt, offsetEndOfIndex(index), name)
   return rebuilt
 }
 
-const isLastOfNamed = (region: Region, at: number, { lastOfNamed }: Survey): boolean =>
-  lastOfNamed.has(batchBaseOffset(region, at))
-
-/** Checks that the new file is an intact segment with the intended batches, and spans the same offsets as the old one. */
-function verifyThinned(file: OpenFile, rebuilt: SegmentIndex, index: SegmentIndex, name: string): void {
+/** Checks that the new file is an intact segment with the intended batches, and ends at `offsetEnd`. */
+export function verifyThinned(file: OpenFile, rebuilt: SegmentIndex, offsetEnd: number, name: string): void {
   const { segmentId, baseOffset, sealedMs, generation } = rebuilt
   const { index: found, scan } = rebuildIndex(file, { segmentId, baseOffset, sealedMs, generation })
   const isSame = Buffer.compare(encodeIndex(found), encodeIndex(rebuilt)) === 0
-  if (!isSame || rebuilt.recordCount !== index.recordCount) throw indexMismatch(name, scan.position, scan.offsetNext)
+  if (!isSame || offsetEndOfIndex(rebuilt) !== offsetEnd) throw indexMismatch(name, scan.position, scan.offsetNext)
 }
 
 export function indexMismatch(file: string, position: number, offset: number): WalrusError {

@@ -104,7 +104,9 @@ export function beginFiller(region: Region, at: number, target: Region): void {
 /** Extends the filler in `target` over the batch at `at`, which directly follows it. */
 export function extendFiller(region: Region, at: number, target: Region): void {
   const [baseOffset, acknowledgedOffset] = [batchBaseOffset(target, 0), batchAcknowledgedOffset(target, 0)]
-  fill(target, batchRecordCount(target, 0) + batchRecordCount(region, at), batchTimestampFirst(target, 0))
+  // Take the later time, or retention would trim recent offsets along with old ones.
+  const timestamp = Math.max(batchTimestampFirst(target, 0), batchTimestampFirst(region, at))
+  fill(target, batchRecordCount(target, 0) + batchRecordCount(region, at), timestamp)
   // Lease epochs never decrease, so use the epoch of the later batch.
   const [leaseEpoch, segmentId] = [batchEpoch(region, at), batchSegmentId(region, at)]
   stampBatch(target, 0, { baseOffset, acknowledgedOffset, leaseEpoch, segmentId })
@@ -117,6 +119,12 @@ export function fillerFrom(region: Region, at: number, offset: number): Uint8Arr
   fill(target, batchBaseOffset(region, at) + batchRecordCount(region, at) - offset, batchTimestampFirst(region, at))
   stampBatch(target, 0, { baseOffset: offset, acknowledgedOffset: 0, leaseEpoch: batchEpoch(region, at), segmentId: 0 })
   return target.u8
+}
+
+/** Stamps the batch at `at` with another segment's id, in place. */
+export function moveToSegment(region: Region, at: number, segmentId: number): void {
+  const [baseOffset, acknowledgedOffset] = [batchBaseOffset(region, at), batchAcknowledgedOffset(region, at)]
+  stampBatch(region, at, { baseOffset, acknowledgedOffset, leaseEpoch: batchEpoch(region, at), segmentId })
 }
 
 function fill(target: Region, recordCount: number, timestamp: number): void {

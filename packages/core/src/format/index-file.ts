@@ -221,3 +221,6 @@ function corrupt(file: string, what: string): WalrusError {
 export function hex(word: number): string {
   return `0x${(word >>> 0).toString(16).padStart(8, '0')}`
 }
+
+/** The offset after the last one that the segment spans. */
+export const offsetEndOfIndex = ({ baseOffset, recordCount }: SegmentIndex): number => baseOffset + recordCount

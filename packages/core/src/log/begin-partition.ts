@@ -1,6 +1,7 @@
 import path from 'node:path'
 import { COMPACTION_STATE_FILE, TOMBSTONE_MARK_FILE } from '../format/compaction-state.js'
 import { encodeProducers, type StoredProducer } from '../format/producers-file.js'
+import { finishReplacements } from '../segment/replace-segment.js'
 import { basesWithSuffix, PRODUCERS_SUFFIX, producersFileName, segmentBases } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, removeIfExists } from '../storage/publish-file.js'
@@ -27,6 +28,7 @@ export function beginPartition(
   directory: string,
   { offset, producers, offsetPurged }: Beginning,
 ): void {
+  finishReplacements(fs, directory)
   removeSegments(fs, directory, segmentBases(fs.list(directory)))
   const tables = basesWithSuffix(fs.list(directory), PRODUCERS_SUFFIX).map(producersFileName)
   for (const name of [...tables, COMPACTION_STATE_FILE, TOMBSTONE_MARK_FILE])

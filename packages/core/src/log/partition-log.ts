@@ -75,7 +75,8 @@ export class PartitionLog {
   readonly kept: readonly string[]
   /** The partition's first offset when it was opened. */
   readonly offsetFirst: number
-  readonly bases: number[]
+  /** May still list segments that another thread has removed. */
+  bases: number[]
   /** The idempotent producers' state at `offsetNext`. Do not stage batches that it rejects. */
   readonly producers: ProducerTable
   /** Whether the producers' state was lost and the recovery mode allowed continuing. Retried batches may then be stored twice. */

@@ -101,7 +101,14 @@ function publishSeal(
 export function loadIndex(fs: FileSystem, directory: string, baseOffset: number): SegmentIndex | undefined {
   const name = path.join(directory, indexFileName(baseOffset))
   if (!fs.exists(name)) return undefined
-  const file = fs.open(name, 'read')
+  let file: OpenFile
+  try {
+    file = fs.open(name, 'read')
+  } catch (error) {
+    // A trim or a merge has just removed the segment.
+    if (systemErrorCode(error) === 'ENOENT') return undefined
+    throw error
+  }
   try {
     return file.stub === undefined
       ? decodeIndex(readWhole(file, name, INDEX_BYTES_MAX), name)

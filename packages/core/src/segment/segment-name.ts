@@ -10,6 +10,9 @@ export const NEXT_INDEX_SUFFIX = '.next-index'
 /** Marks a file that is still being written, such as an open segment's partial index. The next open removes it. */
 export const TEMPORARY_SUFFIX = '.tmp'
 
+/** Matches a segment's permanent files, but not temporary ones. */
+export const SEGMENT_FILE = /^\d+\.(log|index|next-index|producers|gaps)$/
+
 const DIGITS = 20
 
 /** The file name without its suffix. Zero-padding to 20 digits makes names sort by offset. */

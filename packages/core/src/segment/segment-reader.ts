@@ -17,6 +17,7 @@ import type { WalEntry } from '../format/wal-file.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { identifySegment, unlessDamaged } from './gaps.js'
 import { findOffset, findTimestamp, type IndexedBatch } from './index-builder.js'
+import { compactedOver } from './replace-segment.js'
 import { findNextBatch } from './scan.js'
 import { loadIndex, loadIndexParts } from './seal.js'
 import { isCompressed, openSegmentFile } from './segment-file.js'
@@ -32,6 +33,9 @@ export interface ReadPosition {
   /** The segment generation that `position` refers to. See `SegmentHeader`. */
   generation?: number
 }
+
+/** No file has this generation, so `fill` looks for the position's offset. */
+const GENERATION_UNKNOWN = -1
 
 /** The end of the acknowledged data in the open segment. */
 export interface WrittenEnd {
@@ -84,6 +88,8 @@ export class SegmentReader {
   #positionNext = SEGMENT_HEADER_BYTES
   /** The lost ranges of the current file. */
   #gaps: readonly SegmentGap[] = []
+  /** The merged segment to which the current fill last moved. */
+  #mergeFollowed: string | undefined
 
   constructor(fs: FileSystem, directory: string, { skip = false, unsyncedWrites }: SegmentReaderOptions = {}) {
     this.#fs = fs
@@ -186,6 +192,7 @@ export class SegmentReader {
 
   #fill(from: ReadPosition, region: Region, highWatermark: number, verify: boolean, written?: WrittenEnd): ReadFill {
     let { baseOffset, position, offset } = from
+    this.#mergeFollowed = undefined
     let hasRefetched = false
     let unsynced: readonly WalEntry[] | undefined
     let { generation } = from
@@ -196,9 +203,10 @@ export class SegmentReader {
       try {
         file = this.#openGeneration({ baseOffset, position, offset, generation })
       } catch (error) {
-        // A fully read segment may be removed before the reader asks for the next one.
-        if (systemErrorCode(error) !== 'ENOENT' || !this.#isNext(offset, baseOffset)) throw error
-        ;({ baseOffset, position, generation } = readPosition(offset, undefined))
+        // A fully read segment may be removed before the reader asks for the next one, and an empty one at any time.
+        const moved = systemErrorCode(error) === 'ENOENT' ? this.#continuation(offset, baseOffset) : undefined
+        if (moved === undefined) throw error
+        ;({ baseOffset, position, generation } = moved)
         continue
       }
       if (file === undefined) {
@@ -245,9 +253,10 @@ export class SegmentReader {
         if (needed > region.byteLength) {
           return { bytes: 0, next: { baseOffset, position, offset, generation }, bytesNeeded: needed }
         }
-        // The file ends below the watermark, so the segment must have been rolled. The next segment has this offset as its name.
-        if (this.#isNext(offset, baseOffset)) {
-          ;({ baseOffset, position, generation } = readPosition(offset, undefined))
+        // The file ends below the watermark, so the segment must have been rolled.
+        const moved = this.#continuation(offset, baseOffset)
+        if (moved !== undefined) {
+          ;({ baseOffset, position, generation } = moved)
           continue
         }
         damage = 'the end of the file'
@@ -283,9 +292,17 @@ export class SegmentReader {
     }
   }
 
-  /** Whether a later segment begins at `offset`. */
-  #isNext(offset: number, baseOffset: number): boolean {
-    return offset !== baseOffset && this.#fs.exists(this.#path(offset))
+  /** Finds `offset` when the file of `baseOffset` is gone or has ended: in the segment of that name, or in one that it was merged into. */
+  #continuation(offset: number, baseOffset: number): ReadPosition | undefined {
+    if (offset !== baseOffset && this.#fs.exists(this.#path(offset))) return readPosition(offset, undefined)
+    const merged = compactedOver(this.#fs, this.#directory, offset)
+    if (merged === undefined || (merged.baseOffset === baseOffset && merged.generation === this.#generation))
+      return undefined
+    // A file that is shorter than its index is damaged, and must not be tried for ever.
+    const attempt = `${merged.baseOffset} ${merged.generation}`
+    if (attempt === this.#mergeFollowed) return undefined
+    this.#mergeFollowed = attempt
+    return { baseOffset: merged.baseOffset, position: 0, offset, generation: GENERATION_UNKNOWN }
   }
 
   /** A sequential read fills the buffer. A seek in a compressed segment reads only one block. */
@@ -344,6 +361,8 @@ export class SegmentReader {
 
   /** Moves past a missing segment file. */
   #skipMissing(from: ReadPosition, highWatermark: number): ReadFill {
+    const moved = this.#continuation(from.offset, from.baseOffset)
+    if (moved !== undefined) return { bytes: 0, next: moved }
     const bases = segmentBases(this.#fs.list(this.#directory))
     const base = bases.find((base) => base >= from.offset)
     const isTrimmed = base !== undefined && base === bases[0]

@@ -7,6 +7,7 @@ import { recoverPartition } from '../log/recovery/partition-recovery.js'
 import { loadState, publishState, STATE_FILE } from '../log/state-file.js'
 import { settleTicket } from '../log/wal/wal-replay.js'
 import { inflateSegment } from '../segment/compress-segment.js'
+import { finishReplacements } from '../segment/replace-segment.js'
 import {
   GAPS_SUFFIX,
   gapsFileName,
@@ -104,6 +105,7 @@ const isReplaceable = ({ kind }: Finding): boolean => kind === 'producers' || ki
 /** Moves aside all segments after the first loss, newest first, so that the log is always a prefix of the original. */
 function cutAfterLoss(fs: FileSystem, directory: string, losses: readonly Finding[], aside: Aside): void {
   if (losses.length === 0) return
+  finishReplacements(fs, directory)
   const first = minOf(losses.map(baseOf))
   aside.copy(segmentFileName(first))
   const later = segmentBases(fs.list(directory)).filter((base) => base > first)

@@ -16,7 +16,7 @@ import { checkState, loadState, STATE_FILE } from '../log/state-file.js'
 import { checkName } from '../log/topics/names.js'
 import { hasHeaderGap, identifySegment, loadGaps, type SegmentIdentity, unlessDamaged } from '../segment/gaps.js'
 import { IndexBuilder } from '../segment/index-builder.js'
-import { loadNextIndex } from '../segment/replace-segment.js'
+import { listUnmerged, loadNextIndex } from '../segment/replace-segment.js'
 import { contentEnd, type DamageReason, scanSegment } from '../segment/scan.js'
 import { loadIndex, readSegmentHeader } from '../segment/seal.js'
 import { isCompressed, openSegmentFile } from '../segment/segment-file.js'
@@ -95,7 +95,7 @@ class PartitionCheck {
   run(): PartitionReport {
     const { directory } = this.#place
     if (!this.#fs.exists(directory)) return this.#report
-    const names = this.#fs.list(directory)
+    const names = listUnmerged(this.#fs, directory)
     this.#bases = segmentBases(names)
     this.#report.segments = this.#bases.length
     for (const [place, base] of this.#bases.entries()) this.#checkSegment(base, this.#bases[place + 1])

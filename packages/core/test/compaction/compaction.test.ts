@@ -7,7 +7,8 @@ import type { PartitionLog } from '#core/log/partition-log.js'
 import { removeTrimmed } from '#core/log/retention/trim.js'
 import { publishState } from '#core/log/state-file.js'
 import { loadGaps } from '#core/segment/gaps.js'
-import { indexFileName, segmentFileName } from '#core/segment/segment-name.js'
+import { loadIndex } from '#core/segment/seal.js'
+import { indexFileName, segmentBases, segmentFileName } from '#core/segment/segment-name.js'
 import { dumpSegment } from '#core/verify/dump.js'
 import { verifyPartition } from '#core/verify/verify-partition.js'
 import { compressAll, compressedBases } from '../support/compressed.js'
@@ -54,7 +55,8 @@ describe('compaction', () => {
     // Compaction considers the open segment's keys only after that segment is sealed and another one follows it.
     appendKeyed(log, [put('x', '1')])
     appendKeyed(log, [put('x', '2'), put('x', '3'), put('x', '4')])
-    expect(compact(directory, log).rewritten).toBe(1)
+    // The second segment is emptied, and then merged into the first.
+    expect(compact(directory, log).rewritten).toBe(2)
     expect(short(readKeyed(directory, 0, 16)).slice(0, 5)).toEqual(['6:d=1', '7:e=1', '8:f=1', '9:a=4', '10:b=3'])
     log.close()
     for (let times = 0; times < 2; times++) {
@@ -420,8 +422,9 @@ describe('after a crash or a failure during compaction', () => {
         checkAgainst(records, read, 0)
         const names = disk.list(DIRECTORY)
         expect(names.filter((name) => name.endsWith('.tmp'))).toEqual([])
-        expect(names.filter((name) => name.endsWith('.log')).length).toBe(4)
-        for (const base of [0, 6, 12]) expect(names).toContain(indexFileName(base))
+        const bases = segmentBases(names)
+        expect(bases).toEqual(loadIndex(disk, DIRECTORY, 0)!.recordCount === 12 ? [0, 12, 18] : [0, 6, 12, 18])
+        for (const base of bases.slice(0, -1)) expect(names).toContain(indexFileName(base))
         expect(verifyPartition(disk, { topic: 't', partition: 0, directory: DIRECTORY }).findings).toEqual([])
         return short(read)
       })

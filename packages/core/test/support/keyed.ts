@@ -64,8 +64,8 @@ export class KeyedReader {
   #next: ReadPosition | undefined
   #region = Region.allocate(4096)
 
-  constructor(directory: string, from: number, fs: FileSystem = new NodeFileSystem()) {
-    this.#reader = new SegmentReader(fs, directory)
+  constructor(directory: string, from: number, fs: FileSystem = new NodeFileSystem(), options = { skip: false }) {
+    this.#reader = new SegmentReader(fs, directory, options)
     this.#from = from
     this.offset = from
   }

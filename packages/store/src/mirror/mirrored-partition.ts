@@ -112,11 +112,19 @@ export class MirroredPartition {
     // Scan newest first, the reverse of compaction's order, so that we never see a deleted record after its tombstone has been removed.
     for (const base of bases.toReversed()) {
       const known = this.#segments.get(base)
-      const isCurrent = !isAll && known?.seal !== undefined && !(this.#rewritten as Set<number>).has(base)
+      // A segment that no longer meets the next one has had others merged into it.
+      const isJoined = known?.seal !== undefined && known.seal.offsetEnd === segments.at(-1)?.baseOffset
+      const isCurrent = !isAll && isJoined && !(this.#rewritten as Set<number>).has(base)
       const segment = isCurrent ? known : inspectSegment(folder, base)
       if (segment === undefined) continue
       isAll ||= segment.generation !== known?.generation
       if (!isCurrent && !this.#pending.has(base)) this.#pending.set(base, undefined)
+      // Drop the segments that a merge has yet to remove.
+      while (
+        segment.generation !== undefined &&
+        (segments.at(-1)?.baseOffset ?? Infinity) < (segment.seal?.offsetEnd ?? 0)
+      )
+        segments.pop()
       segments.push(segment)
     }
     const before = basesWithSuffix(names, PRODUCERS_SUFFIX).findLast((base) => base < (bases[0] ?? Infinity))
@@ -213,11 +221,11 @@ export class MirroredPartition {
     const bases = segmentBases(this.#fs.list(this.#directory)).filter(
       (base) => base > (last ?? -1) && base < end.offset,
     )
-    // Segments are removed oldest first, so none is missing as long as the last known one exists.
+    // Segments are removed oldest first, so none is missing as long as the last known one exists, and nothing was merged into it.
     const isJoined =
       last === undefined
         ? bases[0] <= this.#begin.offsetFirst
-        : this.#fs.exists(path.join(this.#directory, segmentFileName(last)))
+        : inspectSegment(this.#folder(), last)?.generation === this.#segments.get(last)?.generation
     if (!isJoined || (baseNeeded !== undefined && !bases.includes(baseNeeded))) throw outdated(this.#directory)
     for (const base of bases) {
       this.#inspectAfterCut(base)

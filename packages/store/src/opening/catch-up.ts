@@ -6,6 +6,7 @@
 import path from 'node:path'
 import {
   CONFIG_FILE,
+  currentIndex,
   DELETION_MARK_PREFIX,
   deletionMark,
   encodePartitionState,
@@ -22,6 +23,8 @@ import {
   publishFile,
   REGISTRY_FILE,
   readStub,
+  removeIfExists,
+  SEGMENT_FILE,
   STATE_FILE,
   saveHistory,
   segmentBases,
@@ -30,7 +33,8 @@ import {
   TopicStore,
   writeState,
 } from '@walrus-log/core'
-import { offsetEndOf } from '../mirror/layout.js'
+import { headOf, offsetEndOf } from '../mirror/layout.js'
+import { decodeHead } from '../mirror/local-segment.js'
 import type { StoredFile } from '../protocol/index.js'
 import { compareSegment, hasCompanion } from './compare-segment.js'
 import { downloadAll, localPath, type Tail, type Transfer } from './downloads.js'
@@ -66,6 +70,8 @@ class CatchUp {
   readonly #tails: Tail[] = []
   /** Segments that are about to be overwritten. */
   readonly #damaged: string[] = []
+  /** The files of segments that the bucket has merged into earlier ones. */
+  readonly #merged: string[] = []
   /** Topics that end earlier on the disk than in the bucket. */
   readonly #shortened = new Set<StoredTopic>()
 
@@ -90,6 +96,8 @@ class CatchUp {
     // Do this before the downloads, which erase the evidence of the loss.
     if (this.#options.isResume) for (const topic of topics) this.#maybeNoteLoss(topic)
     for (const name of this.#damaged) fs.rename(name, `${name}.damaged-${timeMs}`)
+    for (const name of this.#merged) removeIfExists(fs, name)
+    for (const folder of new Set(this.#merged.map(path.dirname))) fs.syncDirectory(folder)
     if (!(await downloadAll(this.#options, this.#downloads, this.#tails))) return false
     for (const file of this.#stubs) {
       writeFile(fs, localPath(directory, file), stubOf(file))
@@ -144,11 +152,19 @@ class CatchUp {
     const baseFirst = segments.find(({ log }) => log !== undefined)?.base ?? range.offset
     const isUnknown = (base: number): boolean =>
       base > baseFirst && base < range.offset && !files.has(segmentFileName(base))
-    if (segmentBases([...names]).some(isUnknown)) return false
+    if (segmentBases([...names]).some((base) => isUnknown(base) && !isMergedIn(segments, base))) return false
     const offsetFirst = firstOffset(fs, folder)
     const lastSealed = segments.findLast(({ companions }) => companions.length > 0)
+    for (const name of names) {
+      const base = Number.parseInt(name, 10)
+      if (SEGMENT_FILE.test(name) && isUnknown(base) && isMergedIn(segments, base))
+        this.#merged.push(path.join(folder, name))
+    }
+    let mergedTo = 0
     for (const segment of segments) {
       const { base, log, companions } = segment
+      // On the disk, this segment has been merged into an earlier one.
+      if (base < mergedTo) continue
       const isTrimmed = offsetFirst > range.offsetFirst && (log === undefined || offsetEndOf(log) <= offsetFirst)
       const fetch = (file: StoredFile): void => {
         if (isTrimmed && !names.has(file.name)) return
@@ -165,7 +181,10 @@ class CatchUp {
       if (comparison === 'lost') {
         if (names.has(log!.name)) this.#keepIfDamaged(segment)
         filesOf(segment).forEach(fetch)
-      } else if (comparison !== 'later') {
+      } else if (comparison === 'later') {
+        const index = currentIndex(fs, folder, base)
+        if (index?.generation !== undefined) mergedTo = base + index.recordCount
+      } else {
         if (comparison !== 'same') this.#tails.push(comparison)
         companions.filter((file) => !hasCompanion(fs, directory, file)).forEach(fetch)
       }
@@ -225,6 +244,14 @@ class CatchUp {
     for (const file of missing.sort((left, right) => Number(left === CONFIG_FILE) - Number(right === CONFIG_FILE)))
       publish(file)
   }
+}
+
+/** Whether a compacted segment in the bucket spans the segment at `base`. */
+function isMergedIn(segments: readonly StoredSegment[], base: number): boolean {
+  const log = segments.findLast((segment) => segment.base < base)?.log
+  return (
+    log !== undefined && base < offsetEndOf(log) && decodeHead(headOf(log), log.name).header?.generation !== undefined
+  )
 }
 
 /** Returns NaN if the state file is damaged, so that no trim is applied and recovery handles the damage. */

@@ -19,7 +19,7 @@ import {
   TopicStore,
   WATERMARKS_FILE,
 } from '@walrus-log/core'
-import { type PartitionRange, partitionPath } from '../mirror/layout.js'
+import { offsetEndOf, type PartitionRange, partitionPath } from '../mirror/layout.js'
 import type { Manifest, StoredFile } from '../protocol/index.js'
 import {
   encodeWatermarks,
@@ -138,7 +138,11 @@ export class StubDirectory {
 
   #writeStubs(local: LocalPartition, { files }: TopicPartition, baseMin: number): void {
     const changed = [...files.values()].filter((file) => local.files.get(file.name) !== file)
-    for (const segment of segmentsOf(changed).filter(({ base }) => base >= baseMin)) {
+    const segments = segmentsOf(changed)
+    // The segment of `baseMin` may have been merged into an earlier one.
+    for (const segment of segments.filter(
+      ({ base, log }) => base >= baseMin || (log !== undefined && offsetEndOf(log) > baseMin),
+    )) {
       for (const file of filesOf(segment)) {
         if (!isSameStub(local.files.get(file.name), file)) this.#replace(path.join(local.path, file.name), stubOf(file))
         local.files.set(file.name, file)

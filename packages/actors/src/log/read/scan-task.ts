@@ -19,6 +19,7 @@ import {
   SegmentReader,
   segmentBases,
   segmentFileName,
+  systemErrorCode,
   withCode,
 } from '@walrus-log/core'
 import { importDefault } from '../../runtime/threads/module-loader.js'
@@ -124,18 +125,13 @@ function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }
     if (baseOffset >= offsetTo) break
     let position = SEGMENT_HEADER_BYTES
     pass(position, { baseOffset, position, offset: baseOffset })
-    const index = loadIndex(fs, directory, baseOffset)
-    const name = path.join(directory, segmentFileName(baseOffset))
-    // Do not split a stub. Loading its index may need a request to the store, and the threads' read-ahead ranges would overlap.
-    const isStub = fs.local !== undefined && isStubFile(fs, name)
-    const entries = index === undefined || isStub ? [] : index.entries
+    const { entries, end, isStub } = layoutOf(fs, directory, baseOffset)
     isCold ||= isStub
     for (let entry = 0; entry < entries.length; entry += INDEX_ENTRY_NUMBERS) {
       const start = { baseOffset, position: entries[entry + 1], offset: entries[entry] }
       pass(position, start)
       position = start.position
     }
-    const end = index?.dataBytes ?? fileBytes(fs, name)
     bytes += end - position
   }
   const slices = starts.map((from, place): ScanSlice => {
@@ -143,6 +139,29 @@ function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }
     return { partition, directory, from, offsetFrom: Math.max(offsetFrom, from.offset), offsetTo: end, isCold }
   })
   return slices.filter((slice) => slice.offsetTo > slice.offsetFrom)
+}
+
+/** The index entries at which a segment may be split, and its length. */
+function layoutOf(
+  fs: FileSystem,
+  directory: string,
+  baseOffset: number,
+): { entries: ArrayLike<number>; end: number; isStub: boolean } {
+  try {
+    const index = loadIndex(fs, directory, baseOffset)
+    const name = path.join(directory, segmentFileName(baseOffset))
+    // Do not split a stub. Loading its index may need a request to the store, and the threads' read-ahead ranges would overlap.
+    const isStub = fs.local !== undefined && isStubFile(fs, name)
+    return {
+      entries: index === undefined || isStub ? [] : index.entries,
+      end: index?.dataBytes ?? fileBytes(fs, name),
+      isStub,
+    }
+  } catch (error) {
+    // The slice's reader finds out whether the segment was merged or trimmed.
+    if (systemErrorCode(error) === 'ENOENT') return { entries: [], end: SEGMENT_HEADER_BYTES, isStub: false }
+    throw error
+  }
 }
 
 /** The last slice's window. Shared memory does not hasten a garbage collection, so a window per slice would add up to gigabytes. */

@@ -172,6 +172,7 @@ export class ReplicaMaintenance {
     log.lend()
     this.#services.rewrite({ openBase, times, compaction, compression }, (step, error) => {
       log.maintenanceLock.end()
+      if (compaction !== undefined) partition.withFiles(() => log.forgetMerged())
       if (step === undefined) {
         this.#rewriteAtMs = error === undefined ? 0 : partition.nowMs + REWRITE_RETRY_MS
         return this.#failed(error)

@@ -10,7 +10,9 @@ import {
   batchRecordCount,
   beginPartition,
   cutPartition,
+  finishReplacements,
   type KnownGood,
+  listUnmerged,
   loadState,
   type OpenPlace,
   type PartitionLog,
@@ -22,6 +24,7 @@ import {
   removeTrimmed,
   SEGMENT_HEADER_BYTES,
   type StoredProducer,
+  segmentBases,
   WalrusError,
   writeState,
 } from '@walrus-log/core'
@@ -304,6 +307,7 @@ export class ReplicaLog {
       throw new WalrusError('SEGMENT_CORRUPT', message, { offset })
     }
     this.#release()
+    finishReplacements(fs, directory)
     // If the truncation fails halfway, `repair` must not expect anything past this point.
     if (offset < this.synced) this.#syncer.durable = point
     this.#mark?.lower(offset)
@@ -399,6 +403,13 @@ export class ReplicaLog {
   lend(): void {
     this.#reader.closeFile()
     this.maintenanceLock.begin()
+  }
+
+  /** Call after compaction, which may have merged segments. */
+  forgetMerged(): void {
+    const { fs, directory } = this.#options
+    const left = new Set(segmentBases(listUnmerged(fs, directory)))
+    this.#log.bases = this.#log.bases.filter((base) => left.has(base))
   }
 
   /** Reads whole batches, from the one that contains `offset` up to `end` or `bytesMax`. The first batch is returned even if it is larger. */

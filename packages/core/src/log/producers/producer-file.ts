@@ -1,5 +1,5 @@
 import path from 'node:path'
-import { systemErrorCode, WalrusError } from '../../errors.js'
+import { systemErrorCode } from '../../errors.js'
 import { decodeProducers, type StoredProducer } from '../../format/producers-file.js'
 import { loadSegmentId } from '../../segment/gaps.js'
 import { basesWithSuffix, indexFileName, PRODUCERS_SUFFIX, producersFileName } from '../../segment/segment-name.js'
@@ -31,7 +31,8 @@ export function loadProducers(
     // The snapshot is stale if the segment was since truncated, extended or replaced.
     return file.offsetEnd === offset && isOfSegment(fs, directory, base, file.segmentId) ? file.producers : undefined
   } catch (error) {
-    if (error instanceof WalrusError && error.code === 'SEGMENT_CORRUPT') return undefined
+    // A merge may remove the file at any time.
+    if (['SEGMENT_CORRUPT', 'ENOENT'].includes(systemErrorCode(error))) return undefined
     throw error
   }
 }
@@ -40,7 +41,7 @@ function isOfSegment(fs: FileSystem, directory: string, base: number, segmentId:
   try {
     return segmentId === (loadSegmentId(fs, directory, base) ?? ID_LOST)
   } catch (error) {
-    // The segment is gone but its snapshot remains, which can only be the result of a trim.
+    // The segment is gone but its snapshot remains, which can only be the result of a trim or a merge.
     if (systemErrorCode(error) === 'ENOENT') return true
     throw error
   }

@@ -11,7 +11,7 @@ import { hasHeaderGap, loadGaps, publishGaps, unlessDamaged } from '../../segmen
 import { IndexBuilder, type SealedSegment } from '../../segment/index-builder.js'
 import { OpenSegment } from '../../segment/open-segment.js'
 import { classifyDamage, decideRecovery } from '../../segment/recovery.js'
-import { finishReplacement } from '../../segment/replace-segment.js'
+import { finishReplacement, listUnmerged } from '../../segment/replace-segment.js'
 import { rewrite, UnprovenTail } from '../../segment/rewrite.js'
 import { contentEnd, type ScanResult, scanSegment } from '../../segment/scan.js'
 import { loadIndex, sealIfRoom, sealSegment } from '../../segment/seal.js'
@@ -93,14 +93,14 @@ function requireEnd(options: RecoveryOptions, { bases, offsetNext, open }: Recov
 function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPartition {
   const { fs, directory } = options
   fs.makeDirectory(directory)
-  const names = fs.list(directory)
+  const names = listUnmerged(fs, directory)
   for (const name of names) {
     if (COMPANION_BEING_WRITTEN.test(name)) fs.remove(path.join(directory, name))
   }
-  for (const base of basesWithSuffix(names, PRODUCERS_SUFFIX + TEMPORARY_SUFFIX)) {
+  // Skip this if the partition is in use, because the reader pool may be writing these files right now.
+  for (const base of options.isExclusive ? basesWithSuffix(names, PRODUCERS_SUFFIX + TEMPORARY_SUFFIX) : []) {
     fs.remove(path.join(directory, producersFileName(base) + TEMPORARY_SUFFIX))
   }
-  // Skip this if the partition is in use, because the reader pool may be writing these files right now.
   for (const base of options.isExclusive ? basesWithSuffix(names, SEGMENT_SUFFIX + TEMPORARY_SUFFIX) : []) {
     fs.remove(path.join(directory, segmentFileName(base) + TEMPORARY_SUFFIX))
   }
