@@ -2,6 +2,7 @@ import {
   Admin,
   ConfigResourceTypes,
   Consumer,
+  consumerOffsetsChannel,
   type GenericError,
   IncrementalAlterConfigOperationTypes,
   Producer,
@@ -33,6 +34,13 @@ async function consume(member: Member, topic: string): Promise<void> {
     else member.error = error
   }
   const stream = await member.consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' })
+  // Under KIP-848, the stream looks up offsets when it gains partitions. If that fails, it discards the error and stops fetching.
+  const onLookupFailed = (message: unknown): void => {
+    const { client, error } = message as { client: unknown; error: Error }
+    if (client === member.consumer) stream.destroy(error)
+  }
+  consumerOffsetsChannel.error.subscribe(onLookupFailed)
+  stream.on('close', () => consumerOffsetsChannel.error.unsubscribe(onLookupFailed))
   stream.on('error', fail)
   stream.on('data', ({ partition, offset, key, value, timestamp, headers }) => {
     if (member.hasLeft) return
