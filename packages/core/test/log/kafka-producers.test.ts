@@ -11,6 +11,7 @@ import {
 import {
   isKafkaProducerId,
   KAFKA_PRODUCER_IDLE_MS,
+  KAFKA_PRODUCERS_KEPT,
   KAFKA_PRODUCERS_MAX,
   kafkaEpoch,
   kafkaSequenceAfter,
@@ -97,7 +98,7 @@ describe('a Kafka producer', () => {
     expect(table.check(ID, FIRST, 0, 1, NOW_MS)).toBe(ADMIT)
   })
 
-  test('expires together with the other unnamed producers', () => {
+  test('is forgotten together with the other unnamed producers', () => {
     const table = new ProducerTable()
     table.add(ID, FIRST, 0, 1, 10, 0)
     table.add(ID + 1, FIRST, 0, 1, 20, 0)
@@ -105,6 +106,20 @@ describe('a Kafka producer', () => {
     table.add(ID + 2, 1, 0, 1, 5, 0)
     table.forgetNameless(20)
     expect(table.states().map(({ id }) => id)).toEqual([ID + 1, ID + 2])
+  })
+
+  test('expires only if it is idle and not among the most recent', () => {
+    const table = new ProducerTable()
+    const ids = Array.from({ length: KAFKA_PRODUCERS_KEPT + 2 }, (_, index) => ID + index)
+    for (const [offset, id] of ids.entries()) table.add(id, FIRST, 0, 1, offset, offset)
+    const unnamed = ID - 1
+    table.add(unnamed, 0, 0, 1, ids.length, ids.length)
+    const idsAfterExpiry = (offset: number): number[] => {
+      table.expireNameless(offset)
+      return table.states().map(({ id }) => id)
+    }
+    expect(idsAfterExpiry(1)).toEqual([...ids.slice(1), unnamed])
+    expect(idsAfterExpiry(ids.length + 1)).toEqual(ids.slice(2))
   })
 
   test('is evicted from a full table if it is the least recently used, but never while it has an unacknowledged batch', () => {

@@ -58,7 +58,18 @@ describe('an embedded partition', () => {
     expect(await send(1, 0)).toEqual(['NONE', 0])
   })
 
-  test('expires a producer that has been idle for hours, and then accepts any sequence number from it', async () => {
+  test('accepts the next batch of a producer that has been idle until the age of its id has wrapped', async () => {
+    const { walrus, trips } = await serve({ writers: 'inline' })
+    await walrus.topic('trips')
+    const [idle, busy] = [await trips.newProducer(), await trips.newProducer()]
+    onTestFinished(() => void vi.useRealTimers())
+    for (const [offset, producer] of [idle, busy, idle].entries()) {
+      expect(await trips.produce(encodeBatch(['a'], { ...producer, baseSequence: offset < 2 ? 0 : 1 }))).toBe(offset)
+      vi.setSystemTime(Date.now() + 128 * 3600 * 1000)
+    }
+  })
+
+  test('expires a producer that has been idle for hours while 256 others wrote, and then accepts any sequence number from it', async () => {
     // The inline writer runs in this thread, so it sees the fake system time.
     const { walrus, trips } = await serve({ writers: 'inline' })
     await walrus.topic('trips')
@@ -66,12 +77,13 @@ describe('an embedded partition', () => {
     const send = (producer: object, baseSequence: number) =>
       trips.produce(encodeBatch(['a'], { ...producer, baseSequence }))
     expect(await send(idle, 0)).toBe(0)
+    await Promise.all(range(256).map(async () => send(await trips.newProducer(), 0)))
     onTestFinished(() => void vi.useRealTimers())
     const passHours = (hours: number) => vi.setSystemTime(Date.now() + hours * 3600 * 1000)
     passHours(4)
-    expect([await send(busy, 0), await send(idle, 9)]).toEqual([1, 'OUT_OF_ORDER_SEQUENCE_NUMBER'])
+    expect([await send(busy, 0), await send(idle, 9)]).toEqual([257, 'OUT_OF_ORDER_SEQUENCE_NUMBER'])
     passHours(4)
-    expect([await send(busy, 0), await send(idle, 9)]).toEqual([1, 2])
+    expect([await send(busy, 0), await send(idle, 9)]).toEqual([257, 258])
   })
 
   test('deduplicates a batch that was split because its timestamps are far apart, and returns offset -1 if the parts are not contiguous', async () => {

@@ -220,11 +220,11 @@ export class PartitionWriter {
     return false
   }
 
-  /** Drops the state of Kafka producers that have been idle for a whole period. */
+  /** Drops the state of Kafka producers that have been idle for a whole period, except the most recent ones. */
   #forgetIdleProducers(log: PartitionLog, dateMs: number): void {
     const period = this.#idlePeriod
     if (dateMs < period.endMs) return
-    log.producers.forgetNameless(period.offsetFirst)
+    log.producers.expireNameless(period.offsetFirst)
     this.#idlePeriod = { offsetFirst: log.acknowledgedOffset, endMs: dateMs + KAFKA_PRODUCER_IDLE_MS }
   }
 

@@ -203,6 +203,6 @@ export class ReplicaMaintenance {
     if (marks.length > 0 && nowMs < marks.at(-1)!.atMs + MARK_MS) return
     marks.push({ atMs: nowMs, committed })
     const old = marks.findLastIndex(({ atMs }) => atMs + NAMELESS_MS <= nowMs)
-    if (old >= 0) log.producers.forgetNameless(marks.splice(0, old + 1)[old].committed)
+    if (old >= 0) log.producers.expireNameless(marks.splice(0, old + 1)[old].committed)
   }
 }

@@ -4,7 +4,13 @@
 import { assert } from '../../errors.js'
 import type { StoredProducer } from '../../format/producers-file.js'
 import { NAMED_PRODUCERS_MAX } from '../../limits.js'
-import { isKafkaProducer, isRecentKafkaProducer, KAFKA_PRODUCERS_MAX, kafkaSequenceAfter } from './kafka-producers.js'
+import {
+  isKafkaProducer,
+  isRecentKafkaProducer,
+  KAFKA_PRODUCERS_KEPT,
+  KAFKA_PRODUCERS_MAX,
+  kafkaSequenceAfter,
+} from './kafka-producers.js'
 import { EVICTOR, EVICTOR_FENCE, fencedBy, fenceOf, isReservedProducer } from './producer-names.js'
 
 /** Each kind has its own limit, so that one kind cannot displace another. */
@@ -187,6 +193,13 @@ export class ProducerTable {
     this.#forgetBefore('unnamed', offset)
   }
 
+  /** Like `forgetNameless`, but keeps the `KAFKA_PRODUCERS_KEPT` Kafka producers that wrote last. */
+  expireNameless(offset: number): void {
+    if (this.#counts.kafka > KAFKA_PRODUCERS_KEPT)
+      this.#forgetBefore('kafka', Math.min(this.#oldestOfLatest('kafka', KAFKA_PRODUCERS_KEPT), offset))
+    this.#forgetBefore('unnamed', offset)
+  }
+
   #forgetBefore(kind: Kind, offset: number): void {
     for (const [id, entry] of this.#entries) {
       if (entry.kind !== kind || lastOffsetOf(entry) >= offset) continue
@@ -197,10 +210,14 @@ export class ProducerTable {
 
   /** Evicts the Kafka or unnamed producers that have been idle longest, except those with unacknowledged batches. */
   #makeRoom(kind: Kind, acknowledgedOffset: number): void {
-    const entries = [...this.#entries.values()].filter((entry) => entry.kind === kind)
-    const lastOffsets = Float64Array.from(entries, lastOffsetOf).sort()
-    const oldestKept = lastOffsets[lastOffsets.length - this.#keptOf(kind)]
+    const oldestKept = this.#oldestOfLatest(kind, this.#keptOf(kind))
     this.#forgetBefore(kind, Math.min(oldestKept, acknowledgedOffset))
+  }
+
+  /** The lowest last offset among the `count` producers that wrote last. The table must have that many of this kind. */
+  #oldestOfLatest(kind: Kind, count: number): number {
+    const entries = [...this.#entries.values()].filter((entry) => entry.kind === kind)
+    return Float64Array.from(entries, lastOffsetOf).sort()[entries.length - count]
   }
 
   /** Evicts the names that have been idle longest, each with its fence. Ignores what is acknowledged, so that all replicas agree. */

@@ -15,6 +15,11 @@ const SEQUENCES = 2 ** 31
 export const KAFKA_PRODUCER_IDLE_MS = 3 * HOUR_MS
 /** The maximum number of Kafka producers per partition. It may be exceeded to keep producers that have unacknowledged batches. */
 export const KAFKA_PRODUCERS_MAX = 10_000
+/**
+ * This many of a partition's most recent Kafka producers never expire. An id's age wraps, so during 4 of every 256 hours an expired
+ * producer is mistaken for a new one whose first batch is missing. The number is small because each segment's snapshot repeats them.
+ */
+export const KAFKA_PRODUCERS_KEPT = 256
 
 /** `random` must have at least 6 bytes. */
 export function newKafkaProducerId(dateMs: number, random: Buffer): number {
