@@ -88,7 +88,7 @@ export class Authenticator {
       verdict.caller === undefined ? verdict.mayBeNew !== undefined : verdict.caller.kind === 'token'
     const isStale = dependsOnNames && !this.#state.isCurrent && !this.#hasRefreshed
     if (!isStale && (verdict.caller !== undefined || !verdict.mayBeNew)) return this.#admit(claim, verdict)
-    return this.#refresh().then(() => this.#admit(claim, this.#judge(claim)))
+    return this.refresh().then(() => this.#admit(claim, this.#judge(claim)))
   }
 
   /**
@@ -183,7 +183,8 @@ export class Authenticator {
     this.#expiry = undefined
   }
 
-  #refresh(): Promise<void> {
+  /** Resolves once this node knows every token created before the call. Rejects with `NOT_CONNECTED` if it cannot catch up. */
+  refresh(): Promise<void> {
     const { machine, refresh } = this.#options
     this.#nextRefresh ??= new Promise((resolve, reject) => {
       machine.after(Math.max(this.#refreshedMs + REFRESH_PAUSE_MS - machine.nowMs(), 0), () => {

@@ -6,9 +6,9 @@ import { Disconnected, errorName, type KafkaClient } from '../../../kafka/test/s
 import { newToken } from '../world/tokens.js'
 import { describeTopic, fetch, kafkaScene, produce, TOPIC } from './scene.js'
 
-async function securedScene(allowPlain = false) {
+async function securedScene(allowPlain = false, nodes = 1) {
   let secret = ''
-  const scene = await kafkaScene(1, {}, (world) => {
+  const scene = await kafkaScene(nodes, {}, (world) => {
     secret = world.useSecret({ allowPlain })
   })
   const { world, done } = scene
@@ -20,9 +20,9 @@ async function securedScene(allowPlain = false) {
     return token
   }
   const grant = (name: string, rights: Partial<Rights>) => done(operator.grantRights(name, { ...NO_RIGHTS, ...rights }))
-  const secured = (): Promise<KafkaClient> => scene.connectTls(node, { caKey: caKeyOf(secret) })
-  const logIn = async (how: 'plain' | 256 | 512, user: string, token: string) => {
-    const client = await secured()
+  const secured = (at = node): Promise<KafkaClient> => scene.connectTls(at, { caKey: caKeyOf(secret) })
+  const logIn = async (how: 'plain' | 256 | 512, user: string, token: string, at = node) => {
+    const client = await secured(at)
     const code = await done(how === 'plain' ? client.plain(user, token) : client.scram(user, token, how))
     return Object.assign(client, { outcome: errorName(code) })
   }
@@ -43,6 +43,22 @@ test.each(['plain', 256, 512] as const)(
     expect((await logIn(how, 'nobody', tokens[0].replace('till', 'nobody'))).outcome).toBe('SASL_AUTHENTICATION_FAILED')
     expect(linesWith("refused 'till'")).toHaveLength(2)
     expect(linesWith(tokens[0].slice(-43))).toEqual([])
+  },
+)
+
+test.each(['plain', 256] as const)(
+  'a cut-off node gives no verdict on a token that it has missed, and accepts it later (mechanism: %s)',
+  async (how) => {
+    const { world, node, create, logIn } = await securedScene(false, 3)
+    await create('till', {})
+    const cutOff = world.nodes.find((other) => other !== node)!
+    for (const { host } of world.nodes) world.net.cut.add(`${host}>${cutOff.host}`).add(`${cutOff.host}>${host}`)
+    await world.pass(8000)
+    const tokens = Object.entries({ till: await create('till', {}, true), billing: await create('billing', {}) })
+    for (const [name, token] of tokens) await expect(logIn(how, name, token, cutOff)).rejects.toThrow(Disconnected)
+    world.net.cut.clear()
+    await world.pass(8000)
+    for (const [name, token] of tokens) expect((await logIn(how, name, token, cutOff)).outcome).toBe('NONE')
   },
 )
 

@@ -1,7 +1,7 @@
 // The server side of SASL/PLAIN (RFC 4616) and SCRAM (RFC 5802), without channel binding. Error messages never quote the client's input.
 
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
-import type { ScramHash, Security, Verdict } from './security.js'
+import type { ScramCredential, ScramHash, Security, Verdict } from './security.js'
 
 /** One step of an exchange. It has `next` if another round follows, and `verdict` otherwise. `reply` is not sent on a refusal. */
 export type Step = { reply: string; next: Exchange } | { reply?: string; next?: undefined; verdict: Verdict }
@@ -60,11 +60,16 @@ async function scram(message: Buffer, hash: ScramHash, security: Security, rando
     const sign = (key: string): Buffer =>
       createHmac(hash, Buffer.from(key, 'base64')).update(`${clientFirst},${serverFirst},${clientFinal}`).digest()
     const proof = Buffer.from(encodedProof, 'base64')
-    const proven = credentials.find(({ keys }) => {
+    const isProven = ({ keys }: ScramCredential): boolean => {
       const clientKey = sign(keys.storedKey).map((byte, index) => byte ^ proof[index])
       const storedKey = createHash(hash).update(clientKey).digest()
       return proof.length === clientKey.length && timingSafeEqual(storedKey, Buffer.from(keys.storedKey, 'base64'))
-    })
+    }
+    let proven = credentials.find(isProven)
+    if (proven === undefined && security.refreshScram !== undefined) {
+      await security.refreshScram()
+      proven = (await security.scram!(user, hash)).find(isProven)
+    }
     if (proven === undefined) return { verdict: undefined }
     return { reply: `v=${sign(proven.keys.serverKey).toString('base64')}`, verdict: await proven.session() }
   }

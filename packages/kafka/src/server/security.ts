@@ -54,6 +54,8 @@ export interface Security {
   scram?:
     | ((user: string, hash: ScramHash) => readonly ScramCredential[] | Promise<readonly ScramCredential[]>)
     | undefined
+  /** Brings the credentials of `scram` up to date. Called before a proof is refused, because its credential may be new. */
+  refreshScram?(): Promise<void>
   /** Called when the connection gets a session, and again if SASL replaces an anonymous one. */
   onAuthenticated?(session: Session): void
   /** Called when the listener refuses the connection. The message is safe to log. */

@@ -104,6 +104,18 @@ describe('SCRAM', () => {
     expect(await new Rig(HANDLERS).connect(SECURITY).scram('ann', 'older')).toBe(0)
   })
 
+  it('accepts a password that becomes known by a refresh', async () => {
+    let password = 'older'
+    const security: Security = {
+      ...SECURITY,
+      scram: (user, hash) => [credential(user, password, hash)],
+      async refreshScram() {
+        password = PASSWORD
+      },
+    }
+    expect(await new Rig(HANDLERS).connect(security).scram('ann', PASSWORD)).toBe(0)
+  })
+
   it('gives an unknown user a stable salt, and fails only at the last step', async () => {
     const rig = new Rig(HANDLERS)
     async function challenge(): Promise<string[]> {

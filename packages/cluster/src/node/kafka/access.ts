@@ -90,6 +90,7 @@ export function securityOf(incoming: Incoming, { authenticator, registers, onBad
       session: () => verdictOf(() => authenticator.authenticateProven(user, token)),
     }))
   }
+  security.refreshScram = () => authenticator.refresh()
   return security
 }
 
