@@ -73,3 +73,33 @@ test('a large append that waits for room is not encoded again for each append be
     expect((await Promise.all(appends)).map(({ offset }) => offset)).toEqual([...appends.keys()])
     expect(toJSON).toHaveBeenCalledTimes(2)
   }))
+
+const WAITS = [
+  { what: 'room', count: 40, bytes: 100_000, through: (topic: Topic) => topic },
+  { what: 'a turn', count: 340, bytes: 2, through: (topic: Topic) => topic.producer() },
+]
+
+test.each(WAITS.flatMap((wait) => (['bytes', 'json', 'msgpack'] as const).map((codec) => ({ ...wait, codec }))))(
+  'appends that wait for $what store their arguments as they were during the call ($codec)',
+  ({ count, bytes, through, codec }) =>
+    withTestKit(async ({ walrus }) => {
+      const topic: Topic = await walrus.topic('events', { codec })
+      const value = codec === 'bytes' ? new Uint8Array(bytes) : [0, 'x'.repeat(bytes)]
+      const options = { key: new Uint8Array(1), headers: { nested: { n: 0 } }, timestamp: new Date(0) }
+      const expected: unknown[] = []
+      const appends = Array.from({ length: count }, async (_, index) => {
+        const n = index % 256
+        value[0] = options.key[0] = options.headers.nested.n = options.timestamp.setTime(n)
+        const given = index % 5 === 0 ? null : value
+        const sender = through(topic)
+        const [ack] = index % 2 ? [await sender.append(given, options)] : await sender.appendBatch([given], options)
+        expected[ack.offset] = [given && n, n, { nested: { n } }, n]
+      })
+      await Promise.all(appends)
+      const stored: unknown[] = []
+      for await (const batch of topic.read())
+        for (const { value, key, headers, timestamp } of batch)
+          stored.push([value && (value as number[])[0], key?.[0], headers, timestamp])
+      expect(stored).toEqual(expected)
+    }),
+)

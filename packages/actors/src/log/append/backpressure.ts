@@ -108,7 +108,7 @@ export class Backpressure {
     if (queue === undefined) return
     const { timeouts } = this.#lanes
     const mayFail = queue[0].timeoutCount !== timeouts.count || queue[0].signal?.aborted
-    // Each attempt encodes the value, which may be huge, and each further append causes a poll.
+    // An attempt may copy the value, which may be huge, and each further append causes a poll.
     if (!mayFail && !this.#records.hasRoom && this.#lanes.hasUnsettled) return
     let sent = 0
     for (const { send, reject, timeoutCount } of queue) {
@@ -139,7 +139,7 @@ export class Backpressure {
   }
 }
 
-/** Copies the argument of `appendBatch`, which may have to wait in the queue. */
+/** Checks and copies the argument of `appendBatch`, which its caller may change before the acknowledgement. */
 export function copyValues<Value>(values: readonly Value[]): Value[] {
   let cause: unknown
   try {

@@ -13,11 +13,12 @@ import type { PartitionLane } from '../lanes/partition-lane.js'
 import { closedError } from '../shared/errors.js'
 import { awaitEnd, signalOf } from '../shared/giving-up.js'
 import { type CallOptions, NO_RECORD_OPTIONS, type ProducerOptions, type RecordOptions } from '../shared/options.js'
+import { CODECS, type PreparedValue, type ValueCodec } from '../values/codec.js'
 import { type Ack, ackAfter } from './ack.js'
 import { Backpressure, copyValues } from './backpressure.js'
 import { blockForRoom, checkBlocking } from './blocking-backpressure.js'
 import { ProducerLanes } from './producer-lanes.js'
-import type { RecordWriter } from './record-writer.js'
+import type { Captured, RecordWriter } from './record-writer.js'
 import type { ShortLivedProducers } from './short-lived-producers.js'
 
 /** Given for a producer that the application has created, and may never close. */
@@ -212,7 +213,10 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     return this.#backpressure.block(timeoutMs)
   }
 
-  /** Appends one record. Resolves when it has the durability that the topic or the `durability` option requires. */
+  /**
+   * Appends one record. Resolves when it has the durability that the topic or the `durability` option requires. The value and options are
+   * encoded during the call, so they may be changed afterwards.
+   */
   append(value: Value | null, options: RecordOptions & CallOptions = NO_RECORD_OPTIONS): Promise<Ack> {
     const sending = this.#beginSending(options)
     if (sending === undefined) return this.#append(value, options)
@@ -272,26 +276,29 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     reject: (error: unknown) => void,
     signal?: AbortSignal,
   ): void {
+    let captured: Captured<PreparedValue | null>
     try {
-      if (this.#maySendNow() && this.#tryAppend(value, options, resolve, reject, signal)) return
+      signal?.throwIfAborted()
+      if (this.#maySendNow() && this.#records.send(value, options))
+        return this.#awaitAck(this.#records.lastLane, 1, resolve, reject)
+      captured = this.#records.capture(value, options)
     } catch (error) {
       reject(error)
       return
     }
     // Use `bind`: a closure would allocate on every call, even if the append is not queued.
-    this.#backpressure.enqueue(this.#tryAppend.bind(this, value, options, resolve, reject, signal), reject, signal)
+    this.#backpressure.enqueue(this.#sendQueued.bind(this, captured, resolve, reject, signal), reject, signal)
   }
 
-  #tryAppend(
-    value: Value | null,
-    options: RecordOptions,
+  #sendQueued(
+    captured: Captured<PreparedValue | null>,
     resolve: (ack: Ack) => void,
     reject: (error: unknown) => void,
     signal: AbortSignal | undefined,
   ): boolean {
     signal?.throwIfAborted()
     this.#requireOpen()
-    if (!this.#records.send(value, options)) return false
+    if (!this.#records.sendCaptured(captured)) return false
     this.#awaitAck(this.#records.lastLane, 1, resolve, reject)
     return true
   }
@@ -345,18 +352,19 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     const isFirst = this.#turn === 'due'
     const appended = new Promise<Ack[]>((resolve, reject) => {
       signal = signalOf(options)
-      // Copy the array now: the caller may change it while the batch waits for room.
       const records = copyValues(values)
       if (records.length === 0) return resolve([])
       if (isFirst) this.#takeTurn()
-      const send = (): boolean => {
+      const send = (batch: readonly unknown[], common: RecordOptions, codec?: ValueCodec): boolean => {
         signal?.throwIfAborted()
-        const lane = this.#records.sendBatch(records, options)
+        const lane = this.#records.sendBatch(batch, common, codec)
         if (lane === undefined) return false
         this.#awaitAck(lane, records.length, (ack) => resolve(records.map((_, index) => ackAfter(ack, index))), reject)
         return true
       }
-      if (!(this.#maySendNow() && send())) this.#backpressure.enqueue(send, reject, signal)
+      if (this.#maySendNow() && send(records, options)) return
+      const captured = this.#records.captureBatch(records, options)
+      this.#backpressure.enqueue(() => send(captured.encoded, captured.options, CODECS.bytes), reject, signal)
     })
     return unlessAborted(signal, isFirst ? this.#endTurnAfter(appended) : appended)
   }

@@ -11,7 +11,15 @@ import { decodeRefusal, encodeRefusal } from '../lanes/outcome.js'
 import { CLOSED, FULL, type PartitionLane, TOO_LARGE } from '../lanes/partition-lane.js'
 import { batchTooLargeError, recordTooLargeError } from '../shared/errors.js'
 import { NO_RECORD_OPTIONS, type RecordOptions } from '../shared/options.js'
-import { CODECS, isBytes, type PreparedValue, preparedBytes, putPrepared, type ValueCodec } from '../values/codec.js'
+import {
+  CODECS,
+  EncodedHeaders,
+  isBytes,
+  type PreparedValue,
+  preparedBytes,
+  putPrepared,
+  type ValueCodec,
+} from '../values/codec.js'
 import { closeWhenDue, type OpenBatches } from './batch-closing.js'
 import { type DurabilityMax, type GivenOptions, takeOptions } from './given-options.js'
 import type { PartitionGrowth } from './partition-growth.js'
@@ -37,6 +45,12 @@ export interface RecordWriterOptions {
   requireOpen: () => void
   /** Omitted if the topic can never gain partitions. */
   growth?: PartitionGrowth
+}
+
+/** An append that has to wait, in encoded form. It shares no memory with its caller's arguments. */
+export interface Captured<Encoded> {
+  encoded: Encoded
+  options: RecordOptions
 }
 
 /**
@@ -86,6 +100,47 @@ export class RecordWriter implements OpenBatches {
   sendEncoded(bytes: Uint8Array, options: RecordOptions): boolean {
     if (options === NO_RECORD_OPTIONS && this.#addPlain(bytes)) return true
     return this.#put(bytes, CODECS.bytes, options)
+  }
+
+  /** Encodes a record for a later `sendCaptured`, so that the caller may reuse its value, key and headers. */
+  capture(value: unknown, recordOptions: RecordOptions): Captured<PreparedValue | null> {
+    const { key, options } = this.#captureOptions(recordOptions)
+    if (isNoValue(value, key)) return { encoded: null, options }
+    const prepared = this.#codec.prepare(value, this.#options.topic)
+    return { encoded: typeof prepared === 'string' ? prepared : Buffer.from(prepared), options }
+  }
+
+  /** Like `capture`, for a later `sendBatch` with the `bytes` codec. */
+  captureBatch(values: readonly unknown[], recordOptions: RecordOptions): Captured<(Uint8Array | null)[]> {
+    const { key, headers, options } = this.#captureOptions(recordOptions)
+    const encoded = this.#encodeAll(values, key, this.#codec)
+    // Refuse an oversized batch before copying it. Only the `bytes` codec returns the caller's memory.
+    this.#checkedBatchBytes(encoded, key, headers)
+    return {
+      encoded: this.#codec === CODECS.bytes ? encoded.map((bytes) => bytes && Buffer.from(bytes)) : encoded,
+      options,
+    }
+  }
+
+  #captureOptions(options: RecordOptions): Pick<GivenOptions, 'key' | 'headers'> & { options: RecordOptions } {
+    if (options === NO_RECORD_OPTIONS) return { key: undefined, headers: undefined, options }
+    if (--this.#unchecked < 0) this.#checkNames(options)
+    const { takesSequences, durabilityMax } = this.#options
+    const { key, headers, timestamp, sequence } = takeOptions(options, takesSequences, durabilityMax)
+    const copy = {
+      key: key && Buffer.from(key),
+      headers: headers && EncodedHeaders.of(headers),
+      timestamp,
+      durability: options.durability,
+      sequence,
+    }
+    return { key, headers, options: copy }
+  }
+
+  /** Returns false if there is no room. */
+  sendCaptured({ encoded, options }: Captured<PreparedValue | null>): boolean {
+    if (options === NO_RECORD_OPTIONS && this.#addPlain(encoded)) return true
+    return this.#put(encoded, typeof encoded === 'string' ? CODECS.utf8 : CODECS.bytes, options)
   }
 
   get lastLane(): PartitionLane {
@@ -228,13 +283,16 @@ export class RecordWriter implements OpenBatches {
   }
 
   /** Sends values to one partition as one batch. Returns its lane, or undefined if there is no room. */
-  sendBatch(values: readonly unknown[], options: RecordOptions): PartitionLane | undefined {
+  sendBatch(
+    values: readonly unknown[],
+    options: RecordOptions,
+    codec: ValueCodec = this.#codec,
+  ): PartitionLane | undefined {
     this.#options.requireOpen()
     if (options !== NO_RECORD_OPTIONS && --this.#unchecked < 0) this.#checkNames(options)
     const given = { ...takeOptions(options, this.#options.takesSequences, this.#options.durabilityMax) }
     if (given.sequence !== undefined) this.keepSequences()
-    const { topic } = this.#options
-    const encoded = values.map((value) => (isNoValue(value, given.key) ? null : this.#codec.encode(value, topic)))
+    const encoded = this.#encodeAll(values, given.key, codec)
     const partition = this.#choosePartition(given.key)
     const lane = this.#lane(partition)
     if (!this.#sendEncodedBatch(lane, encoded, given)) {
@@ -245,9 +303,17 @@ export class RecordWriter implements OpenBatches {
     return lane
   }
 
-  #sendEncodedBatch(lane: PartitionLane, values: (Uint8Array | null)[], given: GivenOptions): boolean {
-    const { key, headers, sequence } = given
-    this.#requireLane(lane)
+  #encodeAll(values: readonly unknown[], key: Uint8Array | undefined, codec: ValueCodec): (Uint8Array | null)[] {
+    const { topic } = this.#options
+    return values.map((value) => (isNoValue(value, key) ? null : codec.encode(value, topic)))
+  }
+
+  /** Throws if the batch or one of its records is too large. */
+  #checkedBatchBytes(
+    values: (Uint8Array | null)[],
+    key: Uint8Array | undefined,
+    headers: Uint8Array | undefined,
+  ): number {
     const commonBytes = (key?.length ?? 0) + (headers?.length ?? 0)
     let batchBytes = BATCH_HEADER_BYTES
     for (const value of values) {
@@ -257,6 +323,13 @@ export class RecordWriter implements OpenBatches {
     }
     const { batchBytesMax } = this.#options
     if (batchBytes > batchBytesMax) throw batchTooLargeError(batchBytes, batchBytesMax)
+    return batchBytes
+  }
+
+  #sendEncodedBatch(lane: PartitionLane, values: (Uint8Array | null)[], given: GivenOptions): boolean {
+    const { key, headers, sequence } = given
+    this.#requireLane(lane)
+    const batchBytes = this.#checkedBatchBytes(values, key, headers)
     const isLarge = batchBytes > lane.batchBytesMax
     if (isLarge && !lane.canSendLarge()) return false
     if (lane.isNamed) lane.prepareSequence(sequence, values.length)
