@@ -97,7 +97,7 @@ export const STORE_TIER_RULES = [
     '«local <= catalog.trimmed(partition)»',
     'true',
   ]),
-  inTiered('reads that wait', 'cold reads are bounded', [TIER, '«this.#coldReads >= COLD_READS_MAX»', 'false']),
+  inTiered('reads that wait', 'cold reads are bounded', [TIER, '«!this.#readSlots.maybeTake(topic)»', 'false']),
   inClones('while the original is stopped', 'a node in a copied directory does not claim the store', [
     OWNERSHIP,
     'if («!isOriginal»)',

@@ -4,7 +4,7 @@ import { storedKey } from '../../metadata/catalog.js'
 import type { Needs } from '../part.js'
 import type { StoreBinding } from './store-binding.js'
 
-export interface TierParts extends Needs<'catalog' | 'metadata' | 'topics' | 'replicas' | 'isAlive'> {
+export interface TierParts extends Needs<'catalog' | 'metadata' | 'topics' | 'replicas' | 'isAlive' | 'pools'> {
   binding: StoreBinding
   /** Reports a failure other than an unavailable store. */
   onFailed(partition: string, message: string): void

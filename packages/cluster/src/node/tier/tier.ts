@@ -18,12 +18,11 @@ import type { Part, Phase } from '../part.js'
 import { topicDeleted } from '../topics.js'
 import { Collector } from './collector.js'
 import { Ownership } from './ownership.js'
+import { ReadSlots } from './read-slots.js'
 import { takeOver } from './takeover.js'
 import { storedPartition, type TierParts } from './tier-parts.js'
 import { Uploader } from './uploader.js'
 
-/** The node's limit on concurrent cold reads. It is below 16, the number of pending reads at which a client's connection is paused. */
-const COLD_READS_MAX = 12
 /** The timeout for a cold read. It is shorter than a client's timeout. */
 const COLD_READ_MS = 8000
 
@@ -38,11 +37,12 @@ export class Tier implements Part {
   readonly #collector: Collector
   /** Partitions for which `fetchProducers` is in progress. */
   readonly #fetching = new Set<string>()
-  #coldReads = 0
+  readonly #readSlots: ReadSlots
   #overdueReads = 0
 
   constructor(parts: TierParts) {
     this.#parts = parts
+    this.#readSlots = new ReadSlots(parts.pools)
     this.#ownership = new Ownership(parts, () => {
       for (const partition of parts.catalog.chains.keys()) this.#uploader.wake(partition)
       this.#uploader.beat()
@@ -74,12 +74,13 @@ export class Tier implements Part {
 
   tick(phase: Phase): void {
     if (phase !== 'serving') return
-    const { binding, catalog, metadata } = this.#parts
+    const { binding, catalog, machine, metadata } = this.#parts
     binding.beat(catalog, metadata)
     if (catalog.store === undefined) return
     this.#ownership.beat()
     this.#uploader.beat()
     this.#collector.beat()
+    this.#readSlots.beat(machine.nowMs())
   }
 
   readonly methods = {
@@ -209,11 +210,11 @@ export class Tier implements Part {
       const message = `these records of ${partition} are in the cluster's object store, which does not answer; retry later`
       return new WalrusError('STORE_UNAVAILABLE', message)
     }
-    if (this.#coldReads >= COLD_READS_MAX) {
+    const { topic } = partitionOf(partition)
+    if (!this.#readSlots.maybeTake(topic)) {
       if (this.#overdueReads > 0 || binding.isFailing('reads')) throw unavailable()
       throw retry('too many reads on this node are waiting for the object store')
     }
-    this.#coldReads++
     return new Promise((resolve, reject) => {
       let isOverdue = false
       const timer = machine.after(COLD_READ_MS, () => {
@@ -228,7 +229,7 @@ export class Tier implements Part {
         .then(resolve, reject)
         .finally(() => {
           timer.cancel()
-          this.#coldReads--
+          this.#readSlots.release(topic)
           if (isOverdue) this.#overdueReads--
         })
     })
