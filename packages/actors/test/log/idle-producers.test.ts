@@ -170,3 +170,13 @@ test('one topic cannot take the last lanes from the others, and the warning name
   await expect.poll(() => topic.offsets()[0].next).toBe(sent)
   expect(await topic.append(sent)).toMatchObject({ offset: sent })
 })
+
+test('a burst of topic.append over too many partitions is refused with advice that helps', async () => {
+  const { topic } = await scene({ laneBytesMax: 4 * MIB, ...INLINE }, 96)
+  const results = await Promise.allSettled(numbers(96).map((n) => topic.append(n)))
+  expect(results.find((result) => result.status === 'rejected')?.reason).toMatchObject({
+    code: 'MAILBOX_FULL',
+    message: expect.stringContaining('await earlier appends first'),
+  })
+  for (const n of numbers(96)) await topic.append(n)
+})

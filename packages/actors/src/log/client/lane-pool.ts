@@ -72,7 +72,7 @@ export class LanePool {
     if (lanes < SHARE_LANES) return
     throw new WalrusError(
       'MAILBOX_FULL',
-      `the memory for lanes is used up, and topic '${topic}' has records in flight in ${lanes} of them; use topic.append or fewer producers, or open the log with a larger laneBytesMax`,
+      `the memory for lanes is used up, and topic '${topic}' has records in flight in ${lanes} of them; each producer needs one for each partition that it writes to, so await earlier appends first, or open the log with a larger laneBytesMax`,
     )
   }
 
