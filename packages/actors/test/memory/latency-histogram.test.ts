@@ -56,6 +56,18 @@ describe('the latency histogram', () => {
     expect(summaryOf([]).percentile(0.99)).toBe(0)
   })
 
+  it('keeps its percentiles when a bucket gets more than 2^32 samples', () => {
+    const words = new Int32Array(LATENCY_WORDS)
+    const expected = [1, 100].map((ms) => summaryOf([ms]).percentile(1))
+    for (let round = 0; round < 64; round++) {
+      recordLatency(words, 0, 100, 2 ** 22)
+      recordLatency(words, 0, 1, 2 ** 28)
+      const summary = new LatencySummary()
+      summary.add(words, 0)
+      expect([summary.percentile(0.98), summary.percentile(0.99)]).toEqual(expected)
+    }
+  })
+
   it('sums several histograms, including counts above 2^31', () => {
     const words = new Int32Array(LATENCY_WORDS)
     recordLatency(words, 0, 1, 2 ** 31 - 1)

@@ -6,10 +6,20 @@ import { LATENCY_WORDS } from './layout.js'
  */
 const SUB_BUCKETS = 32
 const SUB_BITS = 5
+/** When a bucket reaches this count, all are halved, which keeps the quantiles. Other threads can add 2^30 meanwhile before it wraps. */
+const HALVING_COUNT = 3 * 2 ** 30
 
 /** Adds `count` samples of `ms`. Thread-safe, because a writer and its sync thread settle different partitions concurrently. */
 export function recordLatency(words: Int32Array, at: number, ms: number, count: number): void {
-  Atomics.add(words, at + bucketOf(Math.max(Math.round(ms * 1000), 0)), count)
+  const before = Atomics.add(words, at + bucketOf(Math.max(Math.round(ms * 1000), 0)), count) >>> 0
+  if (before < HALVING_COUNT && before + count >= HALVING_COUNT) halve(words, at)
+}
+
+function halve(words: Int32Array, at: number): void {
+  for (let word = at; word < at + LATENCY_WORDS; ) {
+    const count = Atomics.load(words, word)
+    if (Atomics.compareExchange(words, word, count, count >>> 1) === count) word++
+  }
 }
 
 function bucketOf(microseconds: number): number {
