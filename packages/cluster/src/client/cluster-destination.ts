@@ -17,7 +17,11 @@ import {
   type ScheduleReply,
   type ScheduleRequest,
 } from '@walrus-log/actors/internal/log/shared/schedule.js'
-import type { TransactionReply, TransactionRequest } from '@walrus-log/actors/internal/log/shared/transactions.js'
+import {
+  encodedBytes,
+  type TransactionReply,
+  type TransactionRequest,
+} from '@walrus-log/actors/internal/log/shared/transactions.js'
 import {
   backoffMs,
   CURSOR_TOPIC,
@@ -62,8 +66,10 @@ import { OpenReads } from './open-reads.js'
 /** The delay before the first retry. It is short, because usually the lease has just moved to another node. */
 const RETRY_MS_MIN = 5
 const RETRY_MS_MAX = 160
-/** A commit that the coordinator cannot take yet waits this long for itself and each other one that waits, and again for each 64 KiB. */
+/** A commit that the coordinator cannot take yet waits this long for itself and each other one that waits, and again for each `PACE_BYTES`. */
 const PACE_MS = 4
+/** Limits the repeats of large commits to about 16 MB/s. */
+const PACE_BYTES = 64 * 1024
 const PACE_MS_MAX = 5000
 /** How long the client falls back to `ends` after a node that runs an earlier release has refused `follow`. */
 const WITHOUT_FOLLOW_MS = 60_000
@@ -251,7 +257,8 @@ export class ClusterDestination implements Destination {
 
   cleaned(partition: DistantPartition): Promise<number> {
     return this.#callLeader(partition, (leader, key) => leader.cleaned(key)).catch((error) =>
-      ['UNKNOWN_MESSAGE', 'FORBIDDEN'].includes(systemErrorCode(error)) ? 0 : Promise.reject(error),
+      // Nodes of earlier releases lack the call.
+      systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? 0 : Promise.reject(error),
     )
   }
 
@@ -452,7 +459,7 @@ export class ClusterDestination implements Destination {
 
   /** Bounds the rate of repeats, or the commits to an unavailable topic would keep this thread and the coordinator busy. */
   async #paceRepeat({ batches }: TransactionRequest): Promise<void> {
-    const ms = PACE_MS * Math.ceil(batches.reduce((bytes, { records }) => bytes + records.length, 1) / 65_536)
+    const ms = PACE_MS * (1 + Math.floor(encodedBytes(batches) / PACE_BYTES))
     this.#paceMs += ms
     await pause(this.#machine, Math.min(this.#paceMs, PACE_MS_MAX))
     this.#paceMs -= ms

@@ -30,6 +30,10 @@ export interface EncodedRecords {
 /** A batch, and the partition that it is appended to. */
 export interface TargetedRecords extends EncodedRecords, PartitionKey {}
 
+/** The size that `TRANSACTION_BYTES_MAX` limits. */
+export const encodedBytes = (batches: readonly EncodedRecords[]): number =>
+  batches.reduce((bytes, { records }) => bytes + records.length, 0)
+
 export const targetText = ({ topic, createdMs, partition }: PartitionKey): string =>
   `${topic}/${createdMs}/${partition}`
 
