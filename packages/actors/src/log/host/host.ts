@@ -98,7 +98,6 @@ export class Host implements LogHost, GroupHost {
   #stats: StatsPublisher | undefined
   readonly #topics = new Map<string, OpenTopic>()
   readonly #changes = new Changes()
-  #isEvictionRecorded = false
   /** The `'store'` topics whose creation or alteration the bucket has not confirmed yet. */
   readonly #unconfirmed = new Set<string>()
   readonly #producers: ProducerOpenings
@@ -126,15 +125,15 @@ export class Host implements LogHost, GroupHost {
     this.#pool = pool
     this.#watermarks = watermarks
     this.#partitions = new OpenPartitions(directory, memory, this.#options, watermarks, startWriter, store, firstWriter)
+    this.#histories = new TopicHistories(
+      (topic, history) => pool.store.saveHistory(topic, history).finally(() => store?.notify({ type: 'topic', topic })),
+      (event) => this.#options.onEvent?.(event),
+    )
     this.maintenance = new Maintenance(
       memory,
       pool,
       (place, offset) => this.#partitions.raiseFirstOffset(place, offset),
-      {
-        get: (place) => this.#histories.purgedOf(place),
-        raise: (place, topic, offset) =>
-          this.change(topic, async () => this.#histories.raisePurged(await this.placeOf(topic), place, offset)),
-      },
+      this.#histories.purgedOffsets(this),
       this.#options.onEvent ?? (() => {}),
     )
     const producerHost: ProducerHost = {
@@ -156,10 +155,6 @@ export class Host implements LogHost, GroupHost {
       change: (topic, action) => this.change(topic, action),
       open: (name, request) => this.#openTopic(name, request),
     })
-    this.#histories = new TopicHistories(
-      (topic, history) => pool.store.saveHistory(topic, history).finally(() => store?.notify({ type: 'topic', topic })),
-      (event) => this.#options.onEvent?.(event),
-    )
     this.#store = store
     if (store === undefined) return
     this.maintenance.useStore(
@@ -560,19 +555,10 @@ export class Host implements LogHost, GroupHost {
     return this.#openProducer(request, true)
   }
 
-  /** Must succeed before an evicted name can write again. */
-  async #recordEviction(): Promise<void> {
-    await this.groups.openLog()
-    await this.change(CURSOR_TOPIC, async () => {
-      if (!this.#isEvictionRecorded) await this.#openTopic(CURSOR_TOPIC, { features: ['evicted-producers'] })
-      this.#isEvictionRecorded = true
-    })
-  }
-
   async #openProducer(request: OpenProducerRequest, isPatient: boolean): Promise<OpenedProducer> {
     this.#requireUnfenced()
     const opened = await this.#producers.open(request)
-    if (this.#partitions.hasEvicted && !this.#isEvictionRecorded) await this.#recordEviction()
+    if (this.#partitions.hasEvicted) await this.#producers.recordEviction(this.groups, this.#services)
     const place = await this.placeOf(request.topic)
     if (place === undefined) return opened
     const partitions =

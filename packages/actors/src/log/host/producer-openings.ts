@@ -1,5 +1,7 @@
-import { isError } from '@walrus-log/core'
+import { CURSOR_TOPIC, isError } from '@walrus-log/core'
 import type { OpenedProducer, OpenProducerRequest } from '../client/calls.js'
+import type { GroupService } from '../groups/coordinator/group-service.js'
+import type { HostServices } from './host-services.js'
 
 interface Opening {
   request: OpenProducerRequest
@@ -18,6 +20,7 @@ export class ProducerOpenings {
   readonly #change: (topic: string, action: () => Promise<void>) => Promise<void>
   readonly #openAll: OpenAll
   readonly #waiting = new Map<string, Opening[]>()
+  #evictionRecorded: Promise<unknown> | undefined
 
   constructor(change: (topic: string, action: () => Promise<void>) => Promise<void>, openAll: OpenAll) {
     this.#change = change
@@ -37,6 +40,18 @@ export class ProducerOpenings {
         for (const refused of this.#take(request.topic)) refused.reject(error)
       })
     })
+  }
+
+  /** Records the feature `evicted-producers`, once. Must succeed before an evicted name can write again. */
+  recordEviction(groups: Pick<GroupService, 'openLog'>, host: Pick<HostServices, 'open'>): Promise<unknown> {
+    this.#evictionRecorded ??= groups
+      .openLog()
+      .then(() => host.open(CURSOR_TOPIC, { features: ['evicted-producers'] }))
+      .catch((error) => {
+        this.#evictionRecorded = undefined
+        throw error
+      })
+    return this.#evictionRecorded
   }
 
   async #openWaiting(topic: string): Promise<void> {

@@ -14,6 +14,7 @@ import {
   withOpening,
 } from '@walrus-log/core'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
+import type { PurgedOffsets } from '../maintenance/maintenance.js'
 import type { DivergenceEvent } from '../shared/events.js'
 
 /** The steps that the host performs to open a topic. */
@@ -27,6 +28,11 @@ export interface TopicOpening {
   /** Whether records were lost, as shown by a watermark or a cursor that is past the end of its partition. */
   hasLost(place: TopicPlace): Promise<boolean>
   rewindGroups(place: TopicPlace): Promise<void>
+}
+
+interface OpenTopics {
+  change(topic: string, action: () => Promise<void>): Promise<void>
+  placeOf(topic: string): Promise<TopicPlace> | undefined
 }
 
 const NO_HISTORY: TopicHistory = { epochId: 0, leaderEpoch: 0, partitions: [] }
@@ -116,8 +122,17 @@ export class TopicHistories {
     return this.#purged.get(partition) ?? 0
   }
 
+  /** For compaction, which runs outside the changes of a topic. */
+  purgedOffsets(topics: OpenTopics): PurgedOffsets {
+    return {
+      get: (partition) => this.purgedOf(partition),
+      raise: (partition, topic, offset) =>
+        topics.change(topic, async () => this.#raisePurged(await topics.placeOf(topic), partition, offset)),
+    }
+  }
+
   /** The offset takes effect once it is durable. Does nothing if the partition's topic has been deleted. */
-  async raisePurged(place: TopicPlace | undefined, partition: PartitionPlace, offset: number): Promise<void> {
+  async #raisePurged(place: TopicPlace | undefined, partition: PartitionPlace, offset: number): Promise<void> {
     if (!place?.partitions.includes(partition)) return
     const purged = place.partitions.map((each) => Math.max(this.purgedOf(each), each === partition ? offset : 0))
     const history = { ...(this.#histories.get(place) ?? NO_HISTORY), purged }

@@ -41,7 +41,7 @@ const PAUSE_MS_MIN = 50
 type RaiseFirstOffset = (place: PartitionPlace, offset: number) => Promise<void>
 
 /** Reads and durably raises the offset below which a partition's tombstones may be removed. */
-interface PurgedOffsets {
+export interface PurgedOffsets {
   get(place: PartitionPlace): number
   raise(place: PartitionPlace, topic: string, offset: number): Promise<void>
 }
