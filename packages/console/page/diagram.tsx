@@ -139,23 +139,28 @@ function place(boxes: Box[], arrows: Arrow[]): { at: Map<string, [number, number
   const at = new Map<string, [number, number]>()
   for (const { id } of linked)
     at.set(id, [graph.node(numberOf(id)).x - WIDTH / 2, graph.node(numberOf(id)).y - HEIGHT / 2])
-  const top = Math.max(0, ...Array.from(at.values(), ([, y]) => y + HEIGHT + gapY))
+  const top = largest(Array.from(at.values(), ([, y]) => y + HEIGHT + gapY))
   const columns = Math.max(
     3,
-    Math.round((Math.max(0, ...Array.from(at.values(), ([x]) => x)) + WIDTH + gapX) / (WIDTH + gapX)),
+    Math.round((largest(Array.from(at.values(), ([x]) => x)) + WIDTH + gapX) / (WIDTH + gapX)),
   )
   for (const [index, { id }] of boxes.filter((box) => !at.has(box.id)).entries())
     at.set(id, [(index % columns) * (WIDTH + gapX), top + Math.floor(index / columns) * (HEIGHT + gapY)])
   const corners = [...at.values()]
   return {
     at,
-    width: Math.max(...corners.map(([x]) => x)) + WIDTH,
-    height: Math.max(...corners.map(([, y]) => y)) + HEIGHT,
+    width: largest(corners.map(([x]) => x)) + WIDTH,
+    height: largest(corners.map(([, y]) => y)) + HEIGHT,
   }
 }
 
+/** At least 0. The page runs in a browser, and cannot import core's `maxOf`. */
+function largest(values: readonly number[]): number {
+  return values.reduce((max, value) => Math.max(max, value), 0)
+}
+
 function Trend({ values = [] }: { values?: number[] | undefined }): JSX.Element | null {
-  const most = Math.max(...values)
+  const most = largest(values)
   if (values.length < 2 || most === 0) return null
   const line = values
     .map((value, index) => `${(index * 84) / (values.length - 1)},${22 - (value / most) * 20}`)
