@@ -334,7 +334,7 @@ export {
 export { type PartitionView, PID_OF_STORE, type TopicView, viewTopic } from './log/topics/view-topic.js'
 export { Wal, type WalCounts, type WalOptions } from './log/wal/wal.js'
 export { WalCheck } from './log/wal/wal-check.js'
-export { WAL_FOLDER } from './log/wal/wal-folder.js'
+export { maybeBarEarlierReleases, WAL_FOLDER } from './log/wal/wal-folder.js'
 export type { WalMember, WalOwner } from './log/wal/wal-member.js'
 export { WalSegmentReader as SegmentReader } from './log/wal/wal-reader.js'
 export { replayWal, settleTicket, type WalReplay } from './log/wal/wal-replay.js'

@@ -80,11 +80,11 @@ export class FrameBuilder {
   }
 
   /** Returns the frame to write at `position` of file `fileId`, and resets the builder. The result is valid until the next entry is added. */
-  finish(fileId: number, position: number): Uint8Array {
+  finish(fileId: number, position: number, version: number = FORMAT_VERSION): Uint8Array {
     const region = this.#region
     const { bytes } = this
     region.u32[MAGIC_AT >>> 2] = FRAME_MAGIC
-    region.u32[VERSION_AT >>> 2] = FORMAT_VERSION
+    region.u32[VERSION_AT >>> 2] = version
     region.u32[FILE_ID_AT >>> 2] = fileId
     region.u32[POSITION_AT >>> 2] = position
     region.u32[LENGTH_AT >>> 2] = bytes

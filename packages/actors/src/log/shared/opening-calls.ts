@@ -12,6 +12,7 @@ import {
   isError,
   loadHistory,
   loadRegistry,
+  maybeBarEarlierReleases,
   maybeNoteRestore,
   openKnownPartitions,
   openWatermarks,
@@ -81,6 +82,7 @@ export function openingCalls(fs: FileSystem, directory: string): OpeningCalls {
     },
     openTopic(name, request, defaults) {
       admitTopic(fs, directory, name, request)
+      maybeBarEarlierReleases(fs, directory, request.features ?? [])
       return {
         isNew: !topics.has(name),
         config: topics.open(name, request, defaults, Date.now()),

@@ -2,9 +2,12 @@
 
 import path from 'node:path'
 import { systemErrorCode } from '../../errors.js'
+import { FORMAT_VERSION } from '../../format/layout.js'
 import { Region } from '../../format/region.js'
-import { decodeWalFile, WAL_FILE_BYTES_MAX, type WalEntry } from '../../format/wal-file.js'
+import { decodeWalFile, FrameBuilder, WAL_FILE_BYTES_MAX, type WalEntry } from '../../format/wal-file.js'
 import type { FileSystem } from '../../storage/file-system.js'
+import { publishFile } from '../../storage/publish-file.js'
+import { FEATURES_OF_0_5, missingFeatures } from '../topics/features.js'
 
 /** The WAL's folder in the namespace's directory. It cannot clash with a topic, since no version has allowed topic names to begin with a dot. */
 export const WAL_FOLDER = '.wal'
@@ -26,6 +29,22 @@ export interface WalFileName {
 export const walFilePath = (namespace: string, writer: number, id: number): string =>
   path.join(namespace, WAL_FOLDER, `${writer}-${id}`)
 
+/** Named like a WAL file, of a writer beyond `WAL_WRITERS_MAX`. */
+const BARRIER_FILE = '9999-0'
+
+/**
+ * Keeps 0.4.0 and 0.5.0 out of a host's directory, if 0.5.0 lacks one of the features. Neither checks features, but both refuse a WAL frame
+ * of a later version when they open a log.
+ */
+export function maybeBarEarlierReleases(fs: FileSystem, namespace: string, features: readonly string[]): void {
+  if (missingFeatures(features, FEATURES_OF_0_5).length === 0) return
+  const folder = path.join(namespace, WAL_FOLDER)
+  if (fs.exists(path.join(folder, BARRIER_FILE))) return fs.syncDirectory(folder)
+  fs.makeDirectory(folder)
+  fs.syncDirectory(namespace)
+  publishFile(fs, folder, BARRIER_FILE, new FrameBuilder().finish(0, 0, FORMAT_VERSION + 1))
+}
+
 /** The WAL files of all writers. */
 export function listWalFiles(fs: FileSystem, namespace: string): WalFileName[] {
   const folder = path.join(namespace, WAL_FOLDER)
@@ -33,7 +52,8 @@ export function listWalFiles(fs: FileSystem, namespace: string): WalFileName[] {
   const files: WalFileName[] = []
   for (const name of fs.list(folder).sort()) {
     const match = /^(\d{1,4})-(\d{1,10})$/.exec(name)
-    if (match !== null) files.push({ file: path.join(folder, name), writer: Number(match[1]), id: Number(match[2]) })
+    if (match !== null && name !== BARRIER_FILE)
+      files.push({ file: path.join(folder, name), writer: Number(match[1]), id: Number(match[2]) })
   }
   return files
 }
