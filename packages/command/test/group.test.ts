@@ -87,3 +87,13 @@ test('walrus group list counts the dead letters of each group, also if one has o
     { group: 'mail', pendingDeadLetters: [{ topic: 'trips.dead', count: 200 }] },
   ])
 })
+
+test('a lag above zero is marked as an upper bound', async () => {
+  const { dir, log, run } = await handledLog()
+  const note = 'Lag is an upper bound'
+  expect((await run('list')).stdout).not.toContain(note)
+  await (await log.topic<number>('trips')).append(3)
+  await log.close()
+  for (const command of ['stats', 'group list', 'group describe trips billing'])
+    expect((await walrus([...command.split(' '), '--dir', dir])).stdout).toContain(note)
+})

@@ -58,7 +58,11 @@ export const METRICS: readonly Metric[] = [
   },
   { name: 'walrus_store_lag_bytes', help: 'Bytes that are not in the object store', isCounter: false },
   { name: 'walrus_store_requests_total', help: 'Requests to the object store, by method', isCounter: true },
-  { name: 'walrus_group_lag_records', help: 'Records that the group has not committed', isCounter: false },
+  {
+    name: 'walrus_group_lag_records',
+    help: 'Upper bound on the records that the group has not committed',
+    isCounter: false,
+  },
   {
     name: 'walrus_group_waiting_records',
     help: 'Records that later ones have overtaken, or that failed',

@@ -69,6 +69,7 @@ describe('the metrics of an actor system', () => {
     const text = await registry.metrics()
     expect(text).toMatch(/^walrus_log_records_total\{writer="0"\} [1-9]/m)
     expect(text).toMatch(/^walrus_log_ack_latency_seconds\{writer="0",quantile="0.99"\} 0\.\d/m)
+    expect(text).toContain('# HELP walrus_group_lag_records Upper bound')
     expect(text).toMatch(/^walrus_group_lag_records\{topic="trips",group="billing"\} 2$/m)
 
     const mailing = topic.consumer('mailing', { follow: false })

@@ -194,7 +194,7 @@ async function ofGroups({ groups }: Measured): Promise<Metric[]> {
       all.map(({ topic, group, [figure]: value }) => ({ labels: { topic, group }, value })),
     )
   return [
-    each('walrus_group_lag_records', 'Records not yet delivered to a consumer', 'lag'),
+    each('walrus_group_lag_records', 'Upper bound on the records that the group has not committed', 'lag'),
     each('walrus_group_waiting_records', 'Records that later ones have overtaken, or that failed', 'waiting'),
     each('walrus_group_retrying_records', 'Records that wait for a retry', 'retrying'),
     each('walrus_group_failed_tries_total', 'Failed delivery attempts', 'failed'),

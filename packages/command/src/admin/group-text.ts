@@ -4,7 +4,7 @@ import type { GroupDescription, GroupReset } from '@walrus-log/actors'
 import type { ListedGroup } from '@walrus-log/console/internal/operations/groups.js'
 import type { CommonOptions } from '../context.js'
 import { locationOf } from '../log/open-log.js'
-import { count } from '../output/numbers.js'
+import { count, lagNotes } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { printable } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
@@ -37,7 +37,7 @@ export function listText(
     stdout,
     2,
   )
-  return [table, ...lettersHints(groups)].join('\n')
+  return [table, ...lagNotes(groups), ...lettersHints(groups)].join('\n')
 }
 
 export const lettersHints = (groups: readonly ListedGroup[]): string[] =>
@@ -69,6 +69,7 @@ export function descriptionText(description: ListedGroup, { cluster }: CommonOpt
     `Group ${printable(group)} of topic ${topic}: ${facts.join(', ')}`,
     ...(outputs === undefined ? [] : [`Writes to ${printable(outputs.join(', '))}`]),
     renderTable(head, rows, stdout),
+    ...lagNotes([description]),
     ...(members.some(({ host }) => host !== undefined)
       ? [renderTable(['member', 'name', 'host', 'process'], named, stdout)]
       : []),

@@ -9,7 +9,7 @@ import { EXIT_OK } from '../exit-code.js'
 import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { addSettingOptions, type SettingFlags, settingRows, settingsOf } from '../options/topic-settings.js'
-import { count, counted } from '../output/numbers.js'
+import { count, counted, lagNotes } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { printable } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
@@ -96,6 +96,7 @@ function showContents({ partitions, groups }: TopicStats, stdout: Output): void 
   stdout.line(renderTable(['partition', 'first offset', 'next offset', 'records', 'bytes'], sizes, stdout))
   const lags = groups.map(({ group, lag }) => [printable(group), count(lag)])
   if (lags.length > 0) stdout.line(renderTable(['group', 'lag'], lags, stdout))
+  for (const note of lagNotes(groups)) stdout.line(note)
 }
 
 async function alterTopic(

@@ -31,3 +31,7 @@ export function timeLeft(value: number): string {
 export function durabilityText(durability: Durability): string {
   return typeof durability === 'string' ? durability : `synced every ${durability.everyMs} ms`
 }
+
+/** The lines to print below a table of groups. */
+export const lagNotes = (groups: readonly { lag: number }[]): string[] =>
+  groups.some(({ lag }) => lag > 0) ? ['Lag is an upper bound, because offsets without a record count too'] : []

@@ -10,7 +10,7 @@ import { hasStore } from '../log/mirrored-log.js'
 import { existingTopic, locationOf, withLog } from '../log/open-log.js'
 import { listedTopicStats } from '../log/topic-stats.js'
 import { parseCount, parseSeconds } from '../options/option-values.js'
-import { count } from '../output/numbers.js'
+import { count, lagNotes } from '../output/numbers.js'
 import { printable } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
 import type { Sample } from './watch.js'
@@ -147,5 +147,6 @@ async function showStats(
       3,
     ),
   )
+  for (const note of lagNotes(topics.flatMap((topic) => topic.groups))) stdout.line(note)
   return EXIT_OK
 }

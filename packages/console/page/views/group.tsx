@@ -128,7 +128,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
           <>
             <Figures
               figures={[
-                ['Lag in records', count(lag)],
+                ['Lag in records, at most', count(lag)],
                 ['Lag in time', lagSeconds === undefined ? '?' : duration(lagSeconds)],
                 ['Retrying', count(deliveries?.retrying ?? 0), Boolean(deliveries?.retrying) && 'warning'],
                 ['Failed attempts', count(deliveries?.failed ?? 0)],

@@ -46,7 +46,10 @@ export function OverviewView({ all }: Params): JSX.Element {
                 figures={[
                   ['Appends', rate(live.history.length === 0 ? undefined : sum(({ rate }) => rate))],
                   ['Records', compact(sum(({ records }) => records))],
-                  ['Lag in records', compact(sum(({ groups }) => groups?.reduce((total, { lag }) => total + lag, 0)))],
+                  [
+                    'Lag in records, at most',
+                    compact(sum(({ groups }) => groups?.reduce((total, { lag }) => total + lag, 0))),
+                  ],
                   ['Dead letters', bound + count(pending), pending > 0 && 'bad'],
                   ['Reminders', count(sum(({ reminders }) => reminders?.pending))],
                   store && ["Store's lag", duration(store.lagSeconds)],

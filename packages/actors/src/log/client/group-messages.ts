@@ -51,7 +51,7 @@ export interface GroupPartitionStats {
   partition: number
   /** The committed cursor: the offset of the group's next record. */
   cursor: number
-  /** Acknowledged records at or after the cursor, except those that `each` has handled. */
+  /** Acknowledged records at or after the cursor, except those that `each` has handled. An upper bound, like the group's `lag`. */
   lag: number
   /** Present only if `each` has handled records out of order, or an attempt has failed. */
   deliveries?: GroupDeliveries
@@ -63,7 +63,7 @@ export interface GroupStats {
   group: string
   /** The number of consumers: in this process, or in all clients of a cluster. */
   members: number
-  /** Acknowledged records that the group has not committed, in all partitions. */
+  /** Acknowledged records that the group has not committed, in all partitions. An upper bound, because offsets without a record count too. */
   lag: number
   /** The sum over all partitions, if any has deliveries. */
   deliveries?: GroupDeliveries

@@ -76,7 +76,7 @@ export interface GroupLag {
   group: string
   /** The topic's name. */
   topic: string
-  /** Acknowledged records that the group has not committed, in all partitions. */
+  /** Acknowledged records that the group has not committed, in all partitions. An upper bound, because offsets without a record count too. */
   lag: number
   /** Present only if `each` has handled records out of order, or an attempt has failed. */
   deliveries?: GroupDeliveries | undefined
