@@ -105,7 +105,9 @@ export class PinnedPartition {
     if (this.#unpinned.size === 0) return false
     try {
       const now = generationsOf(this.#fs, this.#directory)
-      return [...this.#unpinned].some(([base, generation]) => (now.get(base) ?? generation) !== generation)
+      const [baseFirst] = now.keys()
+      // A segment that is gone was merged, unless all earlier ones are gone too.
+      return [...this.#unpinned].some(([base, generation]) => base >= baseFirst && now.get(base) !== generation)
     } catch (error) {
       if (systemErrorCode(error) !== 'ENOENT') throw error
       return true

@@ -19,10 +19,8 @@ import { publishFile, writeTemporary } from '../storage/publish-file.js'
 import { indexMismatch, verifyThinned } from './compact-segment.js'
 import { KeptHeaders } from './kept-headers.js'
 import { moveToSegment } from './thin-batch.js'
-import { ThinnedSegment } from './thinned-segment.js'
+import { FILLER_OFFSETS_MAX, ThinnedSegment } from './thinned-segment.js'
 
-/** One batch may span a whole merged segment, and Kafka's clients read its span as a signed 32-bit number. */
-const MERGED_OFFSETS_MAX = 2 ** 30
 /** Limits the headers that one merge rewrites, because a merge cannot be stopped. */
 const MERGED_BYTES_MAX = 16 * 1024 * 1024
 
@@ -36,7 +34,7 @@ export function runsToMerge(empty: readonly SegmentIndex[]): SegmentIndex[][] {
     const fits =
       run !== undefined &&
       offsetEndOfIndex(run.at(-1)!) === index.baseOffset &&
-      offsetEndOfIndex(index) - run[0].baseOffset <= MERGED_OFFSETS_MAX &&
+      offsetEndOfIndex(index) - run[0].baseOffset <= FILLER_OFFSETS_MAX &&
       bytes <= MERGED_BYTES_MAX
     if (fits) run.push(index)
     else {

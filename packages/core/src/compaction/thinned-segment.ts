@@ -1,5 +1,5 @@
 import { assert } from '../errors.js'
-import { batchLength } from '../format/batch.js'
+import { batchLength, batchRecordCount } from '../format/batch.js'
 import { BATCH_HEADER_BYTES, SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import { Region } from '../format/region.js'
 import { encodeSegmentHeader, type SegmentHeader } from '../format/segment-header.js'
@@ -7,6 +7,9 @@ import { READ_CHUNK_BYTES } from '../limits.js'
 import { IndexBuilder } from '../segment/index-builder.js'
 import type { OpenFile } from '../storage/file-system.js'
 import { beginFiller, extendFiller, type KeptRecord, thinBatch, thinnedBytes } from './thin-batch.js'
+
+/** Keeps a filler's span well within its 32-bit field, and within the signed 32-bit numbers of Kafka's clients. */
+export const FILLER_OFFSETS_MAX = 2 ** 30
 
 /** Writes a compacted segment to a new file, batch by batch. */
 export class ThinnedSegment {
@@ -43,6 +46,8 @@ export class ThinnedSegment {
 
   /** Drops the batch, and covers its offsets with a filler. */
   pass(region: Region, at: number): void {
+    // A replica may have put the fillers of several merged segments into one of its own.
+    if (batchRecordCount(this.#filler, 0) + batchRecordCount(region, at) > FILLER_OFFSETS_MAX) this.#endFiller()
     if (this.#hasFiller) extendFiller(region, at, this.#filler)
     else beginFiller(region, at, this.#filler)
     this.#hasFiller = true

@@ -5,6 +5,7 @@ import { SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import type { Watermark } from '../format/watermarks-file.js'
 import { identifySegment, unlessDamaged } from '../segment/gaps.js'
 import { classifyDamage, decideRecovery, type Witness } from '../segment/recovery.js'
+import { currentIndex, listUnmerged } from '../segment/replace-segment.js'
 import { scanSegment } from '../segment/scan.js'
 import { loadIndex, readSegmentHeader } from '../segment/seal.js'
 import { openSegmentFile } from '../segment/segment-file.js'
@@ -67,7 +68,7 @@ function findOnce(options: ReadableOptions): ReadablePlace {
   if (!fs.exists(directory)) return { offsetFirst: 0, offset: 0, baseOffset: 0, position: SEGMENT_HEADER_BYTES }
   if (watermark !== undefined && isLive) return watermark
   walCheck.require(directory, skip)
-  const bases = segmentBases(fs.list(directory))
+  const bases = segmentBases(listUnmerged(fs, directory))
   // Read the first offset after listing the files, because a trim records the new offset before it removes segments.
   const trimmedTo = loadState(fs, directory).offsetFirst
   if (!skip) requireFirst({ fs, directory, mode: 'strict' }, bases[0], trimmedTo)
@@ -132,7 +133,8 @@ class Tail {
     const { fs, directory, watermark, skip } = this.#options
     for (let ordinal = this.#bases.length - 1; ordinal >= 0; ordinal--) {
       const base = this.#bases[ordinal]
-      const index = unlessDamaged(skip, () => loadIndex(fs, directory, base))
+      // An interrupted merge leaves an outdated index. Only `loadIndex` reports a damaged one.
+      const index = currentIndex(fs, directory, base) ?? unlessDamaged(skip, () => loadIndex(fs, directory, base))
       if (index === undefined) continue
       const offset = base + index.recordCount
       // A sealed segment may not be acknowledged yet, in which case its batches must be scanned.

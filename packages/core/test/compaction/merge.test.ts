@@ -1,13 +1,21 @@
 import { describe, expect, it } from 'vitest'
 import { backupLog } from '#core/backup/backup-log.js'
+import { PinnedPartition } from '#core/backup/pinned-partition.js'
 import { runsToMerge } from '#core/compaction/merge-segments.js'
+import { beginFiller } from '#core/compaction/thin-batch.js'
 import type { SegmentIndex } from '#core/format/index-file.js'
+import { BATCH_HEADER_BYTES, BATCH_RECORD_COUNT_AT } from '#core/format/layout.js'
+import { Region } from '#core/format/region.js'
 import { beginPartition } from '#core/log/begin-partition.js'
 import { ensureLogId } from '#core/log/log-id.js'
 import { loadProducers } from '#core/log/producers/producer-file.js'
+import { producersAt } from '#core/log/producers/producers-at.js'
+import { findReadable } from '#core/log/readable-end.js'
+import { removeTrimmed } from '#core/log/retention/trim.js'
+import { writeState } from '#core/log/state-file.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
 import { loadIndex } from '#core/segment/seal.js'
-import { segmentBases } from '#core/segment/segment-name.js'
+import { indexFileName, segmentBases, segmentFileName } from '#core/segment/segment-name.js'
 import type { FileSystem } from '#core/storage/file-system.js'
 import { verifyPartition } from '#core/verify/verify-partition.js'
 import { appendKeyed, compact, KeyedReader, type KeyedRecord, readKeyed } from '../support/keyed.js'
@@ -169,6 +177,68 @@ describe('merging empty segments', () => {
       merge(disk)
       expect(basesIn(disk)).toEqual(MERGED)
       expectWhole(disk, PARTITION)
+    }
+  })
+
+  it('is noticed by a cut that could not hold the merged segments open', () => {
+    const disk = fresh()
+    backUp(disk)
+    const pinned = new PinnedPartition(disk, PARTITION, { left: 0 })
+    pinned.pin((base) => (base === 4 ? undefined : COPY))
+    expect(pinned.isRewritten()).toBe(false)
+    merge(disk)
+    expect(pinned.isRewritten()).toBe(true)
+  })
+
+  it('does not overflow a filler in a replica that has received several merged segments', () => {
+    const disk = new SimulatedDisk()
+    const log = open(disk, { segmentEntries: Number.MAX_SAFE_INTEGER })
+    const [wide, filler] = [Region.allocate(BATCH_HEADER_BYTES), Region.allocate(BATCH_HEADER_BYTES)]
+    wide.u32[BATCH_RECORD_COUNT_AT >>> 2] = 2 ** 30
+    beginFiller(wide, 0, filler)
+    for (let n = 0; n < 5; n++) log.appendBatch(filler, 0)
+    for (let n = 0; n < 3; n++) {
+      if (n > 0) log.roll()
+      appendKeyed(log, [{ key: 'often', value: `${n}` }])
+    }
+    expect(compact(PARTITION, log, { fs: disk }).rewritten).toBe(1)
+    expect(readKeyed(PARTITION, 0, log.offsetNext, disk).map(({ value }) => value)).toEqual(['1', '2'])
+  })
+})
+
+describe('a merge whose removals were only partly durable', () => {
+  /** Yields a disk for each subset of the merged segments' logs and indexes. */
+  function* interrupted(): Generator<SimulatedDisk> {
+    const start = fresh()
+    const remove = start.remove.bind(start)
+    start.remove = (file) => (file.endsWith('.log') ? expect.unreachable() : remove(file))
+    expect(() => merge(start)).toThrow()
+    const names = [4, 6, 8].flatMap((base) => [segmentFileName(base), indexFileName(base)])
+    for (let subset = 0; subset < 2 ** names.length; subset++) {
+      const disk = start.clone(randomOf(1))
+      for (const [bit, name] of names.entries()) if (subset & (1 << bit)) disk.remove(`${PARTITION}/${name}`)
+      yield disk
+    }
+  }
+
+  it('hides nothing from a read-only process', () => {
+    for (const fs of interrupted()) {
+      const place = { fs, directory: PARTITION, partition: 0, watermark: undefined, isLive: false, skip: false }
+      expect(findReadable(place).offset).toBe(END)
+      // After a power failure, the watermark may be stale. The last batch then has no later one to confirm it.
+      const stale = { offset: 5, baseOffset: 4, position: 0, offsetFirst: 0, opening: 1, isSynced: true }
+      expect(findReadable({ ...place, watermark: { ...stale, leaseEpoch: filled.leaseEpoch } }).offset).toBe(END - 1)
+      expect(producersAt(fs, PARTITION, 9)).toHaveLength(1)
+      expectWhole(fs, PARTITION)
+    }
+  })
+
+  it('leaves no hole after a trim', () => {
+    for (const disk of interrupted()) {
+      writeState(disk, PARTITION, { offsetFirst: 7 })
+      removeTrimmed(disk, PARTITION, 14)
+      open(disk).close()
+      expect(liveOf(readKeyed(PARTITION, 7, END, disk))).toEqual(LIVE.slice(1))
     }
   })
 })

@@ -2,6 +2,7 @@ import path from 'node:path'
 import { WalrusError } from '../../errors.js'
 import { isBatchOfNamed } from '../../format/batch.js'
 import type { StoredProducer } from '../../format/producers-file.js'
+import { listUnmerged } from '../../segment/replace-segment.js'
 import { openSegmentFile } from '../../segment/segment-file.js'
 import { segmentBases, segmentFileName } from '../../segment/segment-name.js'
 import { walkHeaders } from '../../segment/walk.js'
@@ -17,7 +18,7 @@ import { noteBatch } from './producer-recovery.js'
  */
 export function producersAt(fs: FileSystem, directory: string, offset: number): StoredProducer[] | undefined {
   const { producersSince } = loadState(fs, directory)
-  const starts = [...segmentBases(fs.list(directory)).filter((base) => base < offset), offset]
+  const starts = [...segmentBases(listUnmerged(fs, directory)).filter((base) => base < offset), offset]
   for (let from = starts.length - 1; from >= 0; from--) {
     const known = loadProducers(fs, directory, starts[from]) ?? (starts[from] <= producersSince ? [] : undefined)
     if (known === undefined) continue

@@ -4,6 +4,7 @@
 
 import path from 'node:path'
 import { systemErrorCode, WalrusError } from '../../errors.js'
+import { finishReplacements } from '../../segment/replace-segment.js'
 import { loadIndex, type RolledSegment, sealIfRoom } from '../../segment/seal.js'
 import {
   basesWithSuffix,
@@ -59,6 +60,8 @@ export function removeOldest(fs: FileSystem, directory: string, bases: readonly 
  * idempotent producer has written below `since`, which defaults to the value in the topic's `producers.json`.
  */
 export function removeTrimmed(fs: FileSystem, directory: string, openBase: number, since?: number): number {
+  // The remains of an interrupted merge would look like damage once the segment that spans them is gone.
+  finishReplacements(fs, directory)
   const { offsetFirst } = loadState(fs, directory)
   const bases = segmentBases(fs.list(directory))
   const trimmed = countTrimmed(bases, countTrimmable(bases, openBase), offsetFirst)
