@@ -4,7 +4,7 @@ import type { TopicPlace } from '#actors/log/client/place.js'
 import { PartitionSlots } from '#actors/log/host/partition-slots.js'
 import { openLanes } from '#actors/log/lanes/lane-table.js'
 import { poolsOf } from '#actors/log/shared/pools.js'
-import { SharedPartition } from '#actors/log/shared/shared-partition.js'
+import { endReading, SharedPartition } from '#actors/log/shared/shared-partition.js'
 import { claimLaneSlot, releaseLaneSlot } from '#actors/runtime/lanes/lane-slots.js'
 import { PARTITIONS_OPEN_MAX } from '#actors/runtime/memory/layout.js'
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
@@ -34,6 +34,14 @@ test("a closed partition's slot is reused after a delay, and stale references se
   expect(reused.hasWaiters).toBe(true)
   reused.setNext({ slot: 8, writer: 0 })
   expect(currentPartitions(memory, { partitions: [{ slot: 7 }] } as TopicPlace)).toHaveLength(1)
+})
+
+test('deleting a topic ends the waits that its former readers left behind', () => {
+  const memory = SharedMemory.allocate(LANE_BYTES)
+  const { signalAt, signals } = new SharedPartition(memory, 0)
+  expect(Atomics.waitAsync(memory.words, signalAt, signals).async).toBe(true)
+  endReading(memory, [{ slot: 0 }])
+  expect(Atomics.notify(memory.words, signalAt)).toBe(0)
 })
 
 test('a topic that does not fit is refused whole, after a warning, and the internal topics still fit', () => {

@@ -505,5 +505,9 @@ export function readFirstOffset(memory: SharedMemory, slot: number): number {
 export function endReading(memory: SharedMemory, partitions: readonly { slot: number }[]): void {
   const ended = partitions.map(({ slot }) => new SharedPartition(memory, slot))
   for (const partition of ended) partition.setDeleted()
-  for (const partition of ended) partition.signal()
+  for (const partition of ended) {
+    partition.signal()
+    // A reader that has left no longer counts as a waiter, but its `waitAsync` stays in memory until it is notified.
+    notifyAll(memory.words, partition.signalAt)
+  }
 }
