@@ -55,13 +55,13 @@ function coordinatorOn(entries: NewEntry[], hasRemoteClients = true) {
     onFailed: (_what, error) => expect.unreachable(error.message),
   }
   const coordinator = new TransactionCoordinator({ port, log, writes: new SharedWrites(log), limits: { names: 100 } })
-  const commit = (name: string, number: number, cursors: NewEntry[] = []) => {
+  const commit = (name: string, number: number, cursors: NewEntry[] = [], source = SOURCE) => {
     const request: TransactionRequest = {
       name,
       number,
       dateMs: clock.dateMs(),
       batches: [],
-      source: SOURCE,
+      source,
       cursors: cursors.map((cursor) => encodeCursor(cursor)),
       awaitsRecords: true,
     }
@@ -93,6 +93,15 @@ test('a name expires an hour after its last use, and a clock that jumps does not
   await clock.pass(60 * MINUTE_MS)
   expect(names()).toEqual([])
   expect(clock.pending).toBe(0)
+})
+
+test('the coordinator forgets the groups that have no cursors any more', async () => {
+  const { commit, coordinator } = coordinatorOn([{ ...SOURCE, partition: 0, generation: 1, offset: 0 }])
+  await commit('stage', 0)
+  const groups = Array.from({ length: 1000 }, (_, index) => `deleted-${index}`)
+  for (const [index, group] of groups.entries()) await commit('stage', index + 1, [], { ...SOURCE, group })
+  expect(groups.filter((group) => coordinator.settle(group) !== undefined).length).toBeLessThan(100)
+  expect(coordinator.settle(SOURCE.group)).toBeDefined()
 })
 
 test('at the limit on names, known names commit and new ones are refused until others expire', async () => {

@@ -32,6 +32,8 @@ const REOPEN_MS_MIN = 50
 const REOPEN_MS_MAX = 2000
 /** How many ledgers a commit tries. After a failed write, the next ledger knows its outcome. */
 const ATTEMPTS_MAX = 3
+/** The fewest new groups between two searches for deleted ones. */
+const SWEEP_GROUPS_MIN = 64
 
 export interface TransactionCoordinatorOptions extends LedgerOptions {
   /** Omitted if the log cannot have Kafka clients. */
@@ -43,6 +45,9 @@ export class TransactionCoordinator {
   readonly #options: TransactionCoordinatorOptions
   /** The groups whose cursors transactions may have moved. The grants of other groups do not depend on the ledger. */
   readonly #groups = new Set<string>()
+  /** The groups that leave `#groups` once they are settled, unless a transaction uses them first. */
+  readonly #leaving = new Set<string>()
+  #untilSweep = SWEEP_GROUPS_MIN
   /** The names that only clients of earlier processes have used. */
   readonly #orphans = new Set<string>()
   #ledger: Promise<Ledger> | undefined
@@ -67,7 +72,7 @@ export class TransactionCoordinator {
         await port.refresh?.()
         await log.catchUp()
       },
-      onGroup: (group) => this.#groups.add(group),
+      onGroup: (group) => this.#noteGroup(group),
       settle: (group) => this.settle(group),
     })
     this.#wasUsed = log.table.has(groupDataKey('', 'transaction'))
@@ -118,7 +123,7 @@ export class TransactionCoordinator {
     const cursors = cursorsOf(request)
     // A refused first transaction must not even create the staging topic.
     if (!this.#wasUsed) await checkTargets(port, batches)
-    if (source !== null) this.#groups.add(source.group)
+    if (source !== null) this.#noteGroup(source.group)
     const progress = { isInDoubt: false }
     for (let attempt = 1; ; attempt++) {
       let ledger: Ledger | undefined
@@ -150,6 +155,8 @@ export class TransactionCoordinator {
     if (!progress.isInDoubt) {
       let lost: NewEntry[] = []
       const decide = (): NewEntry[] | undefined => {
+        // A sweep may have dropped the group while the records were staged.
+        if (source !== null) this.#noteGroup(source.group)
         lost = cursors.filter((cursor) => !this.#isOwned(cursor))
         progress.isInDoubt = lost.length === 0
         return lost.length === 0 ? cursors : undefined
@@ -198,6 +205,26 @@ export class TransactionCoordinator {
     await this.kafka.decided(group)
     await this.#options.writes.settled()
     await (await this.#open()).appliedFor(group)
+  }
+
+  #noteGroup(group: string): void {
+    const { size } = this.#groups
+    if (this.#groups.add(group).size > size && --this.#untilSweep === 0) void this.#sweepGroups()
+    this.#leaving.delete(group)
+  }
+
+  /** Drops the groups without cursors. Runs whenever the number of groups has doubled. After a failure, the next sweep catches up. */
+  async #sweepGroups(): Promise<void> {
+    const { table } = this.#options.log
+    for (const group of this.#groups)
+      if (table.entriesOf(group).every(({ isDeleted }) => isDeleted)) this.#leaving.add(group)
+    await Promise.allSettled(
+      Array.from(this.#leaving, async (group) => {
+        await this.#settle(group)
+        if (this.#leaving.delete(group)) this.#groups.delete(group)
+      }),
+    )
+    this.#untilSweep = Math.max(this.#groups.size, SWEEP_GROUPS_MIN)
   }
 
   /** Resolves when the committed records of this topic, or of all topics, are appended, or when that keeps failing. */
