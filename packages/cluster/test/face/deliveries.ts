@@ -33,6 +33,34 @@ export function deliveryTests(host: Host): void {
     expect(again).toEqual([7])
   })
 
+  test('each() without follow also handles the records after the end that its client last heard of', async () => {
+    const walrus = await host.walrus(uses('memos', 'clerk'))
+    const memos = await walrus.topic<number>('memos', { codec: 'json' })
+    await memos.append(0)
+    const consumer = memos.consumer('clerk', { follow: false })
+    await consumer.peek()
+    // Unlike an append, a transaction does not tell its client the new end.
+    await walrus.transaction((tx) => tx.append(memos, 1))
+    const handled: number[] = []
+    await consumer.each(({ value }) => void handled.push(value))
+    expect(handled).toEqual([0, 1])
+  })
+
+  test('a loop without follow asks for the true ends if the known offsets turn out to have no records', async () => {
+    const walrus = await host.walrus(uses('slips', 'teller'))
+    const slips = await walrus.topic<number>('slips', { codec: 'json', partitions: 2 })
+    const consumer = slips.consumer('teller', { follow: false })
+    await consumer.peek()
+    // In a cluster, opening a named producer takes an offset of each partition. The key belongs to partition 1, which is read first.
+    await slips.producer({ producerId: 'till' }).append(0, { key: 'd' })
+    const handled: number[] = []
+    for await (const { value } of consumer) {
+      handled.push(value)
+      if (value === 0) await walrus.transaction((tx) => tx.append(slips, 1, { key: 'd' }))
+    }
+    expect(handled).toEqual([0, 1])
+  })
+
   test('each() times out a hung handler, and a call interrupted by close() does not count as an attempt', async () => {
     const walrus = await host.walrus({ produce: ['faxes', 'faxes.dead'], consume: ['faxes'], group: ['fax'] })
     const faxes = await walrus.topic<number>('faxes', { codec: 'json' })

@@ -17,6 +17,8 @@ export class ConsumerFetch<Value> {
   readonly #calls: ConsumerCalls<Value>
   readonly #session: ConsumerSession<Value>
   readonly #watch: PartitionWatch
+  /** Whether the last `#settle` relied on known ends, which other processes may have advanced. */
+  #hasStaleEnds = false
 
   constructor(client: LogClient, options: FilledConsumerOptions, calls: ConsumerCalls<Value>) {
     this.#client = client
@@ -51,16 +53,18 @@ export class ConsumerFetch<Value> {
   /** See `StreamedRecords.take`. */
   nextForStream(isStreamed: boolean, signal: AbortSignal): Promise<LogRecord<Value> | undefined> {
     const take = async (): Promise<LogRecord<Value> | undefined> => {
-      await this.#session.settle(this.#isFollowing)
+      await this.#settle()
       const [record] = await this.#session.held.takeMany({ records: 1, bytes: Number.POSITIVE_INFINITY })
       return record
     }
     return this.#waitFor(this.#options.follow, signal, take, isStreamed)
   }
 
-  /** Whether the loop will continue after the current record: it follows the topic, or more records are known to exist. */
-  get #isFollowing(): boolean {
-    return this.#options.follow || this.#session.held.hasMore
+  /** A loop that does not follow the topic asks for the partitions' true ends only when it has reached the known ones. */
+  #settle(): Promise<void> {
+    const { follow } = this.#options
+    this.#hasStaleEnds = !follow && this.#session.held.hasMore
+    return this.#session.settle(follow || this.#hasStaleEnds)
   }
 
   /** The fast path of `for await`: the next record, if it is available without waiting. */
@@ -72,7 +76,7 @@ export class ConsumerFetch<Value> {
 
   async next(): Promise<IteratorResult<LogRecord<Value>, undefined>> {
     const value = await this.#waitFor(this.#options.follow, undefined, async () => {
-      await this.#session.settle(this.#isFollowing)
+      await this.#settle()
       return this.#session.held.take()
     })
     return value === undefined ? { done: true, value } : { done: false, value }
@@ -92,7 +96,10 @@ export class ConsumerFetch<Value> {
     const attempt = async (): Promise<Taken | undefined> => {
       // The signal may have aborted while the call was queued.
       signal?.throwIfAborted()
-      const found = await take()
+      this.#hasStaleEnds = false
+      let found = await take()
+      // The offsets up to the known ends may have had no record for this group.
+      while (found === undefined && this.#hasStaleEnds) found = await take()
       // Commit while idle, so that a crash redelivers fewer records.
       if (found === undefined && this.#options.checkpoint !== 'manual') {
         if (mayWait) this.#session.beginCommit()

@@ -63,6 +63,8 @@ export class EachRun implements Contender {
   #isDrained = false
   /** Without `follow`: true if the current partitions are finished, but more may still be assigned. */
   #awaitsAssignment = false
+  /** Whether the last read used known ends, which other processes may have advanced. */
+  #hasStaleEnds = false
   #isCommitting = false
   #isYielding = false
   #calls = 0
@@ -107,6 +109,7 @@ export class EachRun implements Contender {
         this.#proceed()
         this.#turnSoon()
         if (this.#isExhausted && !this.#isOver) {
+          if (this.#hasStaleEnds) continue
           await use(async () => {
             this.#awaitsAssignment = !(await session.isAssigned())
           })
@@ -183,7 +186,9 @@ export class EachRun implements Contender {
     this.#isDrained = false
     this.#awaitsAssignment = false
     // Without `follow`, stop at the partitions' true ends, which other processes may have advanced.
-    if ((!options.follow || client.isReadOnly) && !session.held.hasMore) await session.refresh()
+    const refreshes = (!options.follow || client.isReadOnly) && !session.held.hasMore
+    this.#hasStaleEnds = client.hasOtherWriters && !refreshes
+    if (refreshes) await session.refresh()
     await session.maybeRebalance()
     if (!this.#wantsRecords) return
     try {
