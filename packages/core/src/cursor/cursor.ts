@@ -142,11 +142,8 @@ function dataText({ group, data }: Pick<CursorEntry, 'group' | 'data'>): string 
 
 function withData(entry: CursorEntry): CursorEntry {
   const [id, data]: (Buffer | undefined)[] = entry.group.split(':', 2).map((part) => Buffer.from(part, 'base64url'))
-  return {
-    ...entry,
-    group: id!.toString(),
-    ...(data === undefined ? { isDeleted: true } : { data: new Uint8Array(data) }),
-  }
+  entry.group = id!.toString()
+  return Object.assign(entry, data === undefined ? { isDeleted: true } : { data: new Uint8Array(data) })
 }
 
 /** Decodes the cursor log record at `recordOffset`. Throws `SEGMENT_CORRUPT` or `FORMAT_VERSION`. */
@@ -178,12 +175,13 @@ export function decodeCursor(value: Uint8Array | null, recordOffset: number): Cu
   if (parts.length !== 4 || !Number.isSafeInteger(entry.partition) || !Number.isFinite(entry.createdMs))
     throw notACursor(recordOffset)
   if (form === FORM) return isGroupData(entry) ? withData(entry) : entry
-  if (form === FORM_TOMBSTONE) return { ...entry, isDeleted: true }
+  // V8 gives each spread copy with a further property its own hidden class, which is larger than the entry.
+  if (form === FORM_TOMBSTONE) return Object.assign(entry, { isDeleted: true })
   const body = value.subarray(FIXED_BYTES, keyAt)
   if (form === FORM_KAFKA) {
     if (body[0] !== 0 && body[0] !== 1) throw notACursor(recordOffset)
     if (body.length > 1) entry.metadata = region.bytes.toString('utf8', FIXED_BYTES + 1, keyAt)
-    return body[0] === 0 ? entry : { ...entry, offset: 0, negativeOffset: -entry.offset }
+    return body[0] === 0 ? entry : Object.assign(entry, { offset: 0, negativeOffset: -entry.offset })
   }
   entry.marks = decodeMarks(entry.offset, body, entry.group === REDRIVE_GROUP)
   if (entry.marks === undefined) throw notACursor(recordOffset)
@@ -214,8 +212,8 @@ const DROPPED: CursorKey = { group: 'tombstones', topic: '.dropped', createdMs: 
  */
 export class CursorTable {
   readonly #entries = new Map<string, CursorEntry>()
-  /** The keys of `#entries`, by group. */
-  readonly #keysByGroup = new Map<string, Set<string>>()
+  /** The keys of `#entries`, by group. A single key is stored without a set, which would take 200 bytes. */
+  readonly #keysByGroup = new Map<string, string | Set<string>>()
   /** The generations of grants that have been decided, and are not in `#entries` yet. */
   readonly #granting = new Map<string, number>()
 
@@ -231,8 +229,13 @@ export class CursorTable {
     this.#entries.set(key, entry)
     if (this.#granting.size > 0 && entry.generation >= (this.#granting.get(key) ?? 0)) this.#granting.delete(key)
     if (known === undefined)
-      this.#keysByGroup.set(entry.group, (this.#keysByGroup.get(entry.group) ?? new Set<string>()).add(key))
+      this.#keysByGroup.set(entry.group, this.#keysByGroup.has(entry.group) ? this.#keysOf(entry.group).add(key) : key)
     return true
+  }
+
+  #keysOf(group: string): Set<string> {
+    const keys = this.#keysByGroup.get(group)
+    return typeof keys === 'string' ? new Set([keys]) : (keys ?? new Set())
   }
 
   /** Returns undefined for a deleted cursor. */
@@ -274,7 +277,7 @@ export class CursorTable {
 
   /** The group's entries, including tombstones and group data. */
   entriesOf(group: string): CursorEntry[] {
-    return Array.from(this.#keysByGroup.get(group) ?? [], (key) => this.#entries.get(key)!)
+    return Array.from(this.#keysOf(group), (key) => this.#entries.get(key)!)
   }
 
   /**
@@ -303,7 +306,7 @@ export class CursorTable {
   #delete(key: string, group: string): void {
     this.#entries.delete(key)
     this.#granting.delete(key)
-    const keys = this.#keysByGroup.get(group)!
+    const keys = this.#keysOf(group)
     keys.delete(key)
     if (keys.size === 0) this.#keysByGroup.delete(group)
   }
