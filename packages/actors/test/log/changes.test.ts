@@ -95,3 +95,13 @@ test('all waiting requests to open a producer are rejected once changes are no l
   const answers = await Promise.allSettled([openings.open(requestOf('a')), openings.open(requestOf('b'))])
   expect(answers.map((answer) => (answer as PromiseRejectedResult).reason.message)).toEqual(['closed', 'closed'])
 })
+
+test('equal changes share a run, unless it has begun or another change lies between them', async () => {
+  const changes = new Changes()
+  let runs = 0
+  const run = (identity?: object) => changes.run('t', async () => ++runs, identity)
+  const identities = [{ create: true }, { create: true }, undefined, undefined, { create: true }, { create: false }]
+  expect(await Promise.all(identities.map(run))).toEqual([1, 1, 2, 3, 4, 5])
+  const [late] = await changes.run('t', async () => [run({})], {})
+  expect(await late).toBe(6)
+})

@@ -139,7 +139,7 @@ export class ForwardingHost implements LogHost {
   }
 
   #openTopic(name: string, request: TopicRequest, create = true): Promise<TopicPlace> {
-    return this.#change(name, async () => {
+    const open = async (): Promise<TopicPlace> => {
       const { config, ends } = await this.#calls.openTopic(name, request, create)
       const known = this.#topics.get(name)
       if (known?.config.createdMs === config.createdMs) return this.#reconfigure(known, config, ends)
@@ -152,7 +152,8 @@ export class ForwardingHost implements LogHost {
       // The loop ends when the forwarding thread does. That thread reports its own failure.
       this.#watching ??= this.#watchGrowth().catch(() => {})
       return place
-    })
+    }
+    return this.#change(name, open, { request, create })
   }
 
   async alterTopic(slot: TopicSlot, request: TopicRequest): Promise<TopicConfig> {
@@ -427,9 +428,9 @@ export class ForwardingHost implements LogHost {
     }
   }
 
-  #change<Result>(topic: string, action: () => Promise<Result>): Promise<Result> {
+  #change<Result>(topic: string, action: () => Promise<Result>, identity?: object): Promise<Result> {
     if (!this.memory.isOpen) return Promise.reject(closedError())
-    return this.#changes.run(topic, action)
+    return this.#changes.run(topic, action, identity)
   }
 }
 
