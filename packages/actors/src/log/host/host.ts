@@ -287,13 +287,14 @@ export class Host implements LogHost, GroupHost {
     // After a crash, the topic may lack records of committed transactions.
     const recovering = this.#topics.get(name)?.wasRequested ? undefined : this.groups.transactionsApplied(name)
     if (recovering !== undefined) await recovering
-    return this.change(name, async () => {
+    const open = async (): Promise<TopicPlace> => {
       // Throws `UNKNOWN_TOPIC` if the topic is missing. The topic cannot be deleted after this check, because changes run one at a time.
       if (!create) await this.#pool.store.topic(name)
       const place = await this.#openTopic(name, request)
       this.#topics.get(name)!.wasRequested = true
       return this.#feed.opened(place)
-    })
+    }
+    return this.change(name, open, { request, create })
   }
 
   followTopics = () => this.#feed.followTopics()
@@ -623,8 +624,8 @@ export class Host implements LogHost, GroupHost {
   }
 
   /** Runs `action` once no other change of the topic is in progress. */
-  change<Result>(topic: string, action: () => Promise<Result>): Promise<Result> {
+  change<Result>(topic: string, action: () => Promise<Result>, identity?: object): Promise<Result> {
     if (!this.memory.isOpen) return Promise.reject(closedError())
-    return this.#changes.run(topic, action)
+    return this.#changes.run(topic, action, identity)
   }
 }

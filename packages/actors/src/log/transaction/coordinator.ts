@@ -17,6 +17,7 @@ import {
 } from '@walrus-log/core'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import {
+  encodedBytes,
   inDoubtError,
   ownedTargetError,
   type TransactionPort,
@@ -118,7 +119,7 @@ export class TransactionCoordinator {
   async commit(request: TransactionRequest): Promise<TransactionReply> {
     const { port } = this.#options
     const { source, batches } = request
-    if (batches.reduce((bytes, { records }) => bytes + records.length, 0) > TRANSACTION_BYTES_MAX) throw tooLargeError()
+    if (encodedBytes(batches) > TRANSACTION_BYTES_MAX) throw tooLargeError()
     if (port.hasRemoteClients && batches.length > TRANSACTION_BATCHES_MAX) throw tooManyBatchesError()
     const cursors = cursorsOf(request)
     // A refused first transaction must not even create the staging topic.
