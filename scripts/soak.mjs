@@ -82,7 +82,7 @@ async function measure() {
     else for (const name of chosen) await deployment.call('repeat', { name, ...repeat })
     const snapshot = values.snapshots && count % (SAMPLES / 2) === 0 ? `sample-${count}` : undefined
     const usages = await deployment.probe({ snapshot })
-    samples.push(sampleOf(usages, deployment.dataDirectory))
+    samples.push(sampleOf(usages, deployment.dataDirectory, isTimed))
     cleanings.look()
     const heaps = Object.entries(usages).map(
       ([name, { threads }]) =>

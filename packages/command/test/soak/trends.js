@@ -24,8 +24,15 @@ const EMPTY_BYTES_MAX = 1024
 /** The topics that Walrus writes for itself, and the compacted topic of the workload. */
 const SELF_CLEANING = /^(__|counters|journal\.|profiles$)/
 
-/** @param {Record<string, Usage>} usages @param {string} dataDirectory @returns {Sample} */
-export function sampleOf(usages, dataDirectory) {
+/** The workload's topics that keep their records for two minutes. */
+const RETAINED = /^(events|jobs|jobs\.dead|orders)$/
+
+/**
+ * Unless the operations are paced, the size of the retained topics follows the machine's speed, and is left out.
+ *
+ * @param {Record<string, Usage>} usages @param {string} dataDirectory @param {boolean} isPaced @returns {Sample}
+ */
+export function sampleOf(usages, dataDirectory, isPaced) {
   /** @type {Sample} */
   const sample = {}
   /** Threads with the same name, and the replicas of a topic, share a series. @param {string} name @param {number} value @param {number} slack */
@@ -44,7 +51,9 @@ export function sampleOf(usages, dataDirectory) {
     if (lanes !== undefined) note(`${owner}: lanes`, lanes, COUNT_SLACK)
   }
   for (const log of entriesOf(dataDirectory)) {
-    const files = filesBelow(log)
+    const files = filesBelow(log).filter(
+      ({ file }) => isPaced || !RETAINED.test(path.relative(log, file).split(path.sep)[0]),
+    )
     note('disk: files of a log', files.length, 8 * COUNT_SLACK)
     note('disk: a log, MB', bytesOf(files) / MB, DISK_SLACK_MB)
     for (const topic of entriesOf(log).filter(isSelfCleaning))
