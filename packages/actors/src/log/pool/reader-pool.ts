@@ -32,6 +32,11 @@ export interface StandIn {
 const RENAMING_CALLS: readonly string[] = ['deleteTopic', 'compress', 'compact', 'offload']
 /** The thread limit for cold reads. A few are enough, because they mostly wait while the fetching thread reads ahead for them. */
 const COLD_THREADS_MAX = 3
+/**
+ * V8 keeps 8 bytes for each WebAssembly memory that a thread has ever received, and a busy pool's threads never end. So they are replaced
+ * after this many tasks that carry one.
+ */
+const AHEAD_TASKS_MAX = 32_768
 const IN_USE: readonly string[] = ['EPERM', 'EBUSY']
 
 /**
@@ -48,6 +53,7 @@ export class ReaderPool {
   readonly #directory: string
   readonly #fileSystem: string | undefined
   readonly #standIn: StandIn | undefined
+  #aheadTasks = 0
   #closesFiles = process.platform === 'win32'
   /** The `StoreCalls`, run on the pool. A failed call rejects with the error that its task threw. */
   readonly store = remoteOf<StoreCalls>(async (name, args) => {
@@ -95,6 +101,7 @@ export class ReaderPool {
   }
 
   ahead(request: AheadRequest): Promise<boolean> {
+    if (++this.#aheadTasks % AHEAD_TASKS_MAX === 0) for (const pool of [this.#pool, this.#cold]) pool?.replaceThreads()
     return this.#run(this.#closesFiles ? { ...request, closesFile: true } : request, { name: 'ahead' }, request.isCold)
   }
 

@@ -65,6 +65,11 @@ export class TaskPool {
   /** The pool and its queue are created by the first task, which also loads piscina. */
   #pool: Piscina | undefined
   #waiting!: WaitingTasks
+  /** The current pool, and those that it has replaced and that may still have threads. */
+  readonly #pools = new Set<Piscina>()
+  /** The work of the pools that are no longer in `#pools`. */
+  readonly #past = { done: 0, busyMs: 0 }
+  #isEnded = false
   /** The last error of a thread that had no task. */
   #failure: unknown
 
@@ -82,13 +87,27 @@ export class TaskPool {
     const library: typeof Piscina = require(PISCINA)
     const taskQueue = new WaitingTasks(new library.FixedQueue())
     this.#waiting = taskQueue
-    this.#pool = new library({ ...this.#options, minThreads: 0, idleTimeout: IDLE_MS, taskQueue })
+    const pool = new library({ ...this.#options, minThreads: 0, idleTimeout: IDLE_MS, taskQueue })
+    this.#pool = pool
+    this.#pools.add(pool)
     // A busy thread's error goes to its task. An idle thread's error arrives here, and matters only if no thread is left.
-    this.#pool.on('error', (error) => {
+    pool.on('error', (error) => {
       this.#failure = error
     })
-    this.#pool.on('workerDestroy', () => queueMicrotask(() => this.#rejectStranded()))
-    return this.#pool
+    pool.on('workerDestroy', () => queueMicrotask(() => this.#rejectStranded(pool, taskQueue)))
+    return pool
+  }
+
+  /** Gives later tasks to new threads. The present ones finish the tasks so far, and end once they are idle. */
+  replaceThreads(): void {
+    if (!this.wasUsed || this.#isEnded) return
+    for (const pool of this.#pools) {
+      if (pool.threads.length > 0) continue
+      this.#pools.delete(pool)
+      this.#past.done += pool.completed
+      this.#past.busyMs += busyMsOf(pool)
+    }
+    this.#create()
   }
 
   run<Reply>(task: unknown, options: { name: string; transferList?: MessagePort[] }): Promise<Reply> {
@@ -102,31 +121,40 @@ export class TaskPool {
   }
 
   /** Rejects the queued tasks if no thread is starting or running that could serve them. */
-  #rejectStranded(): void {
-    if (this.#waiting.size === 0 || this.#pool!.threads.length > 0) return
-    this.#waiting.rejectAll(threadNotStarted(this.#failure))
+  #rejectStranded(pool: Piscina, waiting: WaitingTasks): void {
+    if (waiting.size === 0 || pool.threads.length > 0) return
+    waiting.rejectAll(threadNotStarted(this.#failure))
   }
 
   get snapshot(): { threads: number; waiting: number; done: number } {
-    if (this.#pool === undefined) return { threads: 0, waiting: 0, done: 0 }
-    const { threads, queueSize, completed } = this.#pool
-    return { threads: threads.length, waiting: queueSize, done: completed }
+    return {
+      threads: this.#sum(({ threads }) => threads.length),
+      waiting: this.#sum(({ queueSize }) => queueSize),
+      done: this.#past.done + this.#sum(({ completed }) => completed),
+    }
+  }
+
+  #sum(figureOf: (pool: Piscina) => number): number {
+    return [...this.#pools].reduce((sum, pool) => sum + figureOf(pool), 0)
   }
 
   /** The total run time of completed tasks, in milliseconds. */
   get busyMs(): number {
-    if (this.#pool === undefined) return 0
-    const { completed, histogram } = this.#pool
-    return completed === 0 ? 0 : completed * histogram.runTime.mean
+    return this.#past.busyMs + this.#sum(busyMsOf)
   }
 
   /** Waits for running tasks and ends the threads. */
   async close(): Promise<void> {
-    await this.#pool?.close()
+    this.#isEnded = true
+    await Promise.all(Array.from(this.#pools, (pool) => pool.close()))
   }
 
   /** Ends the threads without waiting for running tasks. */
   async destroy(): Promise<void> {
-    await this.#pool?.destroy()
+    this.#isEnded = true
+    await Promise.all(Array.from(this.#pools, (pool) => pool.destroy()))
   }
 }
+
+const busyMsOf = ({ completed, histogram }: Piscina): number =>
+  completed === 0 ? 0 : completed * histogram.runTime.mean

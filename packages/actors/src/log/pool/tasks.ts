@@ -10,7 +10,6 @@ import {
   type ReadPosition,
   Region,
   SegmentReader,
-  type WasmMemory,
   type WrittenEnd,
   withCode,
 } from '@walrus-log/core'
@@ -37,7 +36,8 @@ export interface FillRequest {
   /** Report damage as gaps. */
   skip: boolean
   from: ReadPosition | { offset: number } | { timestampMs: number }
-  memory: WasmMemory | SharedArrayBuffer
+  /** A view of shared memory. It is not sent as a WebAssembly memory: see `AHEAD_TASKS_MAX`. */
+  memory: Uint8Array
   highWatermark: number
   written: WrittenEnd
 }
@@ -85,7 +85,14 @@ export async function fill(request: FillRequest): Promise<FillReply> {
   try {
     const reader = readerOf(await fileSystemOf(request), request)
     const start = locate(reader, request.from, request.highWatermark)
-    const filled = reader.fill(start, new Region(request.memory), request.highWatermark, true, request.written)
+    const { buffer, byteOffset, byteLength } = request.memory
+    const filled = reader.fill(
+      start,
+      new Region(buffer, byteOffset, byteLength),
+      request.highWatermark,
+      true,
+      request.written,
+    )
     const { isCold } = reader
     if (request.closesFile || (request.isCold && !isCold)) closeReader(request)
     return { ok: true, start, ...filled, isCold }

@@ -1,4 +1,4 @@
-import { allocateShared, READ_CHUNK_BYTES, Region, type WasmMemory } from '@walrus-log/core'
+import { READ_CHUNK_BYTES, Region } from '@walrus-log/core'
 import { WindowContent } from './window-content.js'
 import { WindowRing } from './window-ring.js'
 
@@ -6,7 +6,6 @@ import { WindowRing } from './window-ring.js'
 export interface ReadWindow {
   /** The requested size. */
   readonly bytes: number
-  readonly memory: WasmMemory | SharedArrayBuffer
   readonly region: Region
   /** Counts how often the window was filled; see `refill`. */
   readonly fills: Int32Array
@@ -66,8 +65,7 @@ export class WindowStore {
   takeWindow(bytes = READ_CHUNK_BYTES): ReadWindow {
     const known = this.#windows.get(bytes)?.take()
     if (known !== undefined) return known
-    const memory = allocateShared(bytes)
-    return { bytes, memory, region: new Region(memory), fills: new Int32Array(1) }
+    return { bytes, region: Region.allocateHashed(bytes), fills: new Int32Array(1) }
   }
 
   /**

@@ -76,8 +76,14 @@ export class RawReader {
     const request = { slot, directory, skip, fileSystem: this.#fileSystem, isCold: true }
     let window = windows.takeWindow()
     for (let start = from; ; ) {
-      const { memory, region } = window
-      const reply = await control.fill({ ...request, from: start, memory, highWatermark: end.offset, written: end })
+      const { region } = window
+      const reply = await control.fill({
+        ...request,
+        from: start,
+        memory: region.u8,
+        highWatermark: end.offset,
+        written: end,
+      })
       if (reply.ok && reply.bytesNeeded !== undefined) {
         window = windows.takeLarger(window, reply.bytesNeeded)
         start = reply.next

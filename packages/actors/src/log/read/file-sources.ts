@@ -150,12 +150,19 @@ export class PoolSource implements WindowSource {
       if (this.isCold) this.#signal?.throwIfAborted()
       this.#window ??= windows.takeWindow()
       const window = this.#window
-      const { memory, region } = window
+      const { region } = window
       const content = refill(window)
       this.#isFilling = true
       const { isCold } = this
       const reply = await this.#abortableIfCold(
-        control.fill({ ...this.#request, isCold, from: start, memory, highWatermark, written: this.#shared.durable }),
+        control.fill({
+          ...this.#request,
+          isCold,
+          from: start,
+          memory: region.u8,
+          highWatermark,
+          written: this.#shared.durable,
+        }),
       )
       this.#isFilling = false
       this.isCold = reply.ok ? reply.isCold === true : !isCold && reply.error.code === COLD_READ
