@@ -2,12 +2,14 @@ import {
   batchBaseOffset,
   batchLength,
   batchRecordCount,
+  currentIndex,
   type FileSystem,
   INDEX_INTERVAL_BYTES,
   type ReadFill,
   type ReadPosition,
   type Region,
   SegmentReader,
+  segmentBases,
   type WrittenEnd,
 } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
@@ -49,8 +51,10 @@ interface Stretch extends ReadPosition {
 
 /** The target size of a stretch. Reading a page costs no more than reading one record. */
 const STRETCH_BYTES = 2048
-/** The limit on cached stretches (about 8 MB). Above it the cache is cleared, which also drops entries that compaction has made stale. */
+/** The limit on cached stretches (about 8 MB). Above it the cache is cleared. */
 const STRETCHES_MAX = 100_000
+/** From this number on, outdated stretches are dropped whenever the list has doubled. */
+const PRUNE_MIN = 1024
 /** Up to about this many records, scanning from a known stretch is faster than loading the segment's index. */
 const SCAN_RECORDS_MAX = 4096
 const FILES_OPEN_MAX = 16
@@ -71,6 +75,7 @@ class FileLookup implements RecordLookup {
   /** One reader per segment, keyed by base offset, because a reader keeps only one file open. */
   readonly #readers = new Map<number, SegmentReader>()
   #stretches: Stretch[] = []
+  #pruneAt = PRUNE_MIN
   #window: ReadWindow | undefined
 
   constructor(client: LogClient, fs: FileSystem, place: PartitionPlace, codec: ValueCodec) {
@@ -128,7 +133,7 @@ class FileLookup implements RecordLookup {
   /** Caches the positions of the batches in the window, replacing any earlier stretches for their offsets. */
   #learn({ bytes, next }: ReadFill): void {
     if (bytes === 0) return
-    if (this.#stretches.length > STRETCHES_MAX) this.#stretches = []
+    if (this.#stretches.length > this.#pruneAt) this.#prune()
     const { region } = this.#window!
     const { baseOffset, generation } = next
     const learned: Stretch[] = []
@@ -144,6 +149,19 @@ class FileLookup implements RecordLookup {
     if (first > 0 && this.#stretches[first - 1].offsetEnd > learned[0].offset) first--
     // biome-ignore lint/plugin: one read holds few stretches, and the list is too long to copy at each lookup
     this.#stretches.splice(first, this.#indexAfter(next.offset - 1) - first, ...learned)
+  }
+
+  /** Forgets the stretches of segments that were compacted or removed, or all of them if there are too many. */
+  #prune(): void {
+    const { directory } = this.#place
+    if (this.#stretches.length > STRETCHES_MAX) this.#stretches = []
+    const cached = new Set(this.#stretches.map(({ baseOffset }) => baseOffset))
+    const bases = segmentBases(this.#fs.list(directory)).filter((base) => cached.has(base))
+    const generations = new Map(bases.map((base) => [base, currentIndex(this.#fs, directory, base)?.generation ?? 0]))
+    this.#stretches = this.#stretches.filter(
+      ({ baseOffset, generation = 0 }) => generations.get(baseOffset) === generation,
+    )
+    this.#pruneAt = Math.min(Math.max(2 * this.#stretches.length, PRUNE_MIN), STRETCHES_MAX)
   }
 
   /** Returns the index of the first stretch that starts after the offset. */
