@@ -125,6 +125,8 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
   const counters = lazy(async () => {
     const small = { partitions: 2, threads: 1, segmentBytes: 64 * 1024, keepBytes: 256 * 1024, replayMax: 64 }
     const entities = await walrus.entities(COUNTER, { ...small, topic: 'counters', awakeMax: 8, idleMs: 2000 })
+    // By default, the tombstones of deleted entities keep their segments for a day.
+    await walrus.topic('counters.states', { deleteGraceMs: 30_000 })
     return /** @type {import('@walrus-log/actors').Entities<import('./counter.actor.js').Counter>} */ (entities)
   })
   /** @param {string} key */
