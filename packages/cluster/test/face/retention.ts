@@ -140,7 +140,8 @@ export function clusterRetentionTests(cluster: ClusterHost): void {
     const folder = nodes.folderOf(3)
     await until(() => expect(readdirSync(folder)).toContain('missed-whole'))
     await nodes.stop(3)
-    await appendTens(topic, 0, 100, 5)
+    // Every segment keeps a record, so only the trim removes files.
+    await appendTens(topic, 0, 100, 95)
     await topic.trim({ before: 50 })
     await walrus.deleteTopic('missed-whole')
     await nodes.start(3)
