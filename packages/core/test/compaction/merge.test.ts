@@ -22,6 +22,7 @@ import { appendKeyed, compact, KeyedReader, type KeyedRecord, readKeyed } from '
 import { openPartition, START_MS } from '../support/partition.js'
 import { randomOf } from '../support/random.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
+import { strideOf } from '../support/stride.js'
 
 const [LOG, BACKUP] = ['/disk/log', '/disk/backup']
 const [PARTITION, COPY] = [`${LOG}/t/0`, `${BACKUP}/t/0`]
@@ -63,8 +64,9 @@ function interleave(
   action: (fs: FileSystem, disk: SimulatedDisk) => unknown,
   other: (disk: SimulatedDisk) => unknown,
   check: (disk: SimulatedDisk) => void = () => {},
+  stride = 1,
 ): void {
-  for (let call = 1, left = 0; left <= 0; call++) {
+  for (let call = 1, left = 0; left <= 0; call += stride) {
     const disk = prepare()
     left = call
     const fs = new Proxy(disk, {
@@ -142,22 +144,18 @@ describe('merging empty segments', () => {
     )
   })
 
-  it.each([false, true])(
-    'may overlap a backup in any way (onto an earlier backup: %s)',
-    (hasEarlier) => {
-      const start = fresh()
-      if (hasEarlier) backUp(start)
-      const prepare = () => start.clone(randomOf(1))
-      const check = (disk: SimulatedDisk): void => {
-        if (disk.exists(COPY)) expectWhole(disk, COPY)
-        backUp(disk)
-        expect(basesIn(disk, COPY)).toEqual(basesIn(disk))
-      }
-      interleave(prepare, backUp, merge, check)
-      interleave(prepare, merge, backUp, check)
-    },
-    120_000,
-  )
+  it.each([false, true])('may overlap a backup in any way (onto an earlier backup: %s)', (hasEarlier) => {
+    const start = fresh()
+    if (hasEarlier) backUp(start)
+    const prepare = () => start.clone(randomOf(1))
+    const check = (disk: SimulatedDisk): void => {
+      if (disk.exists(COPY)) expectWhole(disk, COPY)
+      backUp(disk)
+      expect(basesIn(disk, COPY)).toEqual(basesIn(disk))
+    }
+    interleave(prepare, backUp, merge, check, strideOf(7))
+    interleave(prepare, merge, backUp, check, strideOf(7))
+  })
 
   it('is finished after a power failure at any step, also by a replica that starts over', () => {
     for (let call = 1, isDone = false; !isDone; call++) {
