@@ -73,7 +73,7 @@ export function mergeSegments(fs: FileSystem, directory: string, run: readonly S
     }
     return index
   })!
-  replaceSegment(fs, directory, merged)
+  replaceSegment(fs, directory, merged, { isMerge: true })
   return merged
 }
 

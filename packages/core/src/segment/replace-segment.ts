@@ -23,10 +23,10 @@ import {
  * so the new index is first written as `<offset>.next-index`. After a crash or failure, `finishReplacement` finds it and completes
  * the swap. The segment has an index at all times.
  *
- * The new segment may span later ones, which are then *merged* into it. They are removed before its index is installed, so segments
+ * With `isMerge`, the new segment spans later ones, which are *merged* into it. They are removed before its index is installed, so segments
  * overlap only while a `.next-index` exists.
  */
-export function replaceSegment(fs: FileSystem, directory: string, index: SegmentIndex): void {
+export function replaceSegment(fs: FileSystem, directory: string, index: SegmentIndex, { isMerge = false } = {}): void {
   const name = path.join(directory, segmentFileName(index.baseOffset))
   try {
     publishFile(fs, directory, nextIndexFileName(index.baseOffset), encodeIndex(index))
@@ -36,17 +36,15 @@ export function replaceSegment(fs: FileSystem, directory: string, index: Segment
     removeQuietly(fs, name + TEMPORARY_SUFFIX)
     throw error
   }
-  installIndex(fs, directory, index)
+  installIndex(fs, directory, index, isMerge)
 }
 
-function installIndex(fs: FileSystem, directory: string, index: SegmentIndex): void {
+function installIndex(fs: FileSystem, directory: string, index: SegmentIndex, mayBeMerge = true): void {
   const { baseOffset } = index
   // The new segment must be durable before those that it spans are removed.
   fs.syncDirectory(directory)
-  const merged = fs
-    .list(directory)
-    .filter((name) => isMergedInto(index, name))
-    .sort()
+  // A listing for every rewritten segment would make a pass quadratic.
+  const merged = (mayBeMerge ? fs.list(directory) : []).filter((name) => isMergedInto(index, name)).sort()
   // A segment without its index would look unsealed, so the segments go first.
   const isSegment = (name: string): number => Number(name.endsWith(SEGMENT_SUFFIX))
   for (const name of merged.sort((left, right) => isSegment(right) - isSegment(left)))
