@@ -26,7 +26,7 @@ import { indexFileName, nextIndexFileName, segmentBases, segmentFileName } from 
 import { SegmentReader } from '../segment/segment-reader.js'
 import { isStubFile } from '../segment/stub-file.js'
 import type { FileSystem } from '../storage/file-system.js'
-import { fileBytes, publishFile } from '../storage/publish-file.js'
+import { fileBytes, publishFile, retryIfRemoved } from '../storage/publish-file.js'
 import { type Copying, copyBytes, copyProducers, filesOfSegment } from './backup-files.js'
 
 export interface PartitionBackup {
@@ -96,14 +96,10 @@ export function backupBytes({ fs, view, target }: Pick<PartitionBackup, 'fs' | '
 /** Throws unless the backup is an earlier state of this partition. Writes nothing. */
 export function requireEarlierBackup({ fs, view, target }: Pick<PartitionBackup, 'fs' | 'view' | 'target'>): void {
   if (!fs.exists(target) || !fs.exists(view.directory)) return
-  for (let attempt = 1; ; attempt++) {
-    try {
-      const { bases, first } = liveSegments(fs, view)
-      return requireSameLog({ fs, view, target }, segmentBases(fs.list(target)), bases, first.offsetFirst)
-    } catch (error) {
-      if (systemErrorCode(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
-    }
-  }
+  retryIfRemoved(() => {
+    const { bases, first } = liveSegments(fs, view)
+    requireSameLog({ fs, view, target }, segmentBases(fs.list(target)), bases, first.offsetFirst)
+  })
 }
 
 /** Returns the source's first offset, and the source segments that contain records to back up. */

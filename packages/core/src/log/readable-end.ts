@@ -1,5 +1,4 @@
 import path from 'node:path'
-import { systemErrorCode } from '../errors.js'
 import { batchAcknowledgedOffset, batchBaseOffset, batchEpoch, batchLength, batchRecordCount } from '../format/batch.js'
 import { SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import type { Watermark } from '../format/watermarks-file.js'
@@ -11,6 +10,7 @@ import { loadIndex, readSegmentHeader } from '../segment/seal.js'
 import { openSegmentFile } from '../segment/segment-file.js'
 import { segmentBases, segmentFileName } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
+import { retryIfRemoved } from '../storage/publish-file.js'
 import { corrupt, endsEarly, witnessAfter } from './recovery/recovered-segment.js'
 import { requireFirst } from './recovery/trimmed-segments.js'
 import { loadState } from './state-file.js'
@@ -40,9 +40,6 @@ export interface ReadableOptions {
   walCheck?: WalCheck
 }
 
-/** Limits retries when files are sealed, created or removed concurrently. */
-const ATTEMPTS_MAX = 16
-
 /**
  * Determines how far a partition is acknowledged. Read-only, and works with or without a running writer. Throws
  * `SEGMENT_CORRUPT` if a strict open would, or if some records exist only in the write-ahead log.
@@ -53,13 +50,7 @@ const ATTEMPTS_MAX = 16
  * Without a watermark, all intact records count, because the next open would keep them.
  */
 export function findReadable(options: ReadableOptions): ReadablePlace {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return findOnce(options)
-    } catch (error) {
-      if (systemErrorCode(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
-    }
-  }
+  return retryIfRemoved(() => findOnce(options))
 }
 
 function findOnce(options: ReadableOptions): ReadablePlace {

@@ -57,6 +57,19 @@ export function removeQuietly(fs: FileSystem, temporary: string): void {
   }
 }
 
+const LISTING_ATTEMPTS_MAX = 16
+
+/** Repeats `read` if a file that it has listed is gone, because a live writer has replaced or removed it meanwhile. */
+export function retryIfRemoved<Result>(read: () => Result): Result {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return read()
+    } catch (error) {
+      if (systemErrorCode(error) !== 'ENOENT' || attempt === LISTING_ATTEMPTS_MAX) throw error
+    }
+  }
+}
+
 export function removeIfExists(fs: FileSystem, name: string): void {
   try {
     fs.remove(name)

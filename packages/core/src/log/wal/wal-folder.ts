@@ -1,12 +1,11 @@
 // Locates and reads the WAL's files, and maps tickets to writers.
 
 import path from 'node:path'
-import { systemErrorCode } from '../../errors.js'
 import { FORMAT_VERSION } from '../../format/layout.js'
 import { Region } from '../../format/region.js'
 import { decodeWalFile, FrameBuilder, WAL_FILE_BYTES_MAX, type WalEntry } from '../../format/wal-file.js'
 import type { FileSystem } from '../../storage/file-system.js'
-import { publishFile } from '../../storage/publish-file.js'
+import { publishFile, retryIfRemoved } from '../../storage/publish-file.js'
 import { FEATURES_OF_0_5, missingFeatures } from '../topics/features.js'
 
 /** The WAL's folder in the namespace's directory. It cannot clash with a topic, since no version has allowed topic names to begin with a dot. */
@@ -67,18 +66,9 @@ export interface WalContents {
   damage: { file: string; position: number }[]
 }
 
-/** The maximum number of attempts to read the files. A live writer may replace a file between the listing and the read. */
-const ATTEMPTS_MAX = 8
-
 /** Reads a writer's files. With `ticket`, keeps only that ticket's writes. Throws `FORMAT_VERSION`. */
 export function readWal(fs: FileSystem, namespace: string, writer: number, ticket?: number): WalContents {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return readOnce(fs, namespace, writer, ticket)
-    } catch (error) {
-      if (systemErrorCode(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
-    }
-  }
+  return retryIfRemoved(() => readOnce(fs, namespace, writer, ticket))
 }
 
 function readOnce(fs: FileSystem, namespace: string, writer: number, ticket: number | undefined): WalContents {
