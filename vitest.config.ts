@@ -1,5 +1,7 @@
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { filesOf, testFiles } from './scripts/test-tiers.mjs'
+import { timesReporter } from './scripts/vitest-times.mjs'
 
 /** Without timings from an earlier run, Vitest starts large files first. These files are small but slow, and would run alone at the end. */
 const LONG = /\/(test\/face|examples)\//
@@ -12,26 +14,6 @@ class LongFirst extends BaseSequencer {
   }
 }
 
-const ALL = ['packages/*/test/**/*.test.ts', 'examples/**/*.test.ts', 'scripts/**/*.test.ts', 'bench/test/**/*.test.ts']
-
-/** `npm test`: the smoke tests, the pure parts, and most simulations with their fixed seeds. `npm run test:full` has all other files. */
-const QUICK = [
-  'packages/cluster/test/smoke/*.test.ts',
-  'packages/core/test/{cursor,format,log,segment}/*.test.ts',
-  'packages/actors/test/{kernel,simulation,testkit}/*.test.ts',
-  'packages/actors/test/journal/simulation/!(reminders).test.ts',
-  'packages/actors/test/entities/{failing-alone,own-offsets,source-marks}.test.ts',
-  'packages/cluster/test/{balancing,metadata,raft,raft/simulation,replication}/*.test.ts',
-  'packages/cluster/test/world/!(tier-backup|tier-copies|backup|balancing|many-clients|securing).test.ts',
-  'packages/cluster/test/{client/*,applications/denials}.test.ts',
-  'packages/cluster/test/security/{secret,certificates,own-certificates,tls,openssl-tls}.test.ts',
-  'packages/store/test/{protocol,simulation}/!(opening-crashes|mirror).test.ts',
-  'packages/store/test/s3/{settings,check-store}.test.ts',
-  'packages/kafka/test/{groups/*,wire/codec,server/connections,server/authentication}.test.ts',
-  'packages/cluster/test/runbook/pages.test.ts',
-  'scripts/test/{docs,world-rules}.test.ts',
-]
-
 /** `npm run bench:resources`: the files that also measure memory or processor time (packages/core/test/support/measured.ts). */
 const RESOURCES = [
   'packages/actors/test/{log/backpressure,log/leaks,system/process}.test.ts',
@@ -43,8 +25,8 @@ const tier = process.env['WALRUS_TEST_TIER'] ?? 'all'
 
 export default defineConfig({
   test: {
-    include: { quick: QUICK, resources: RESOURCES }[tier] ?? ALL,
-    exclude: ['**/node_modules/**', '**/dist/**', ...(tier === 'full' ? QUICK : [])],
+    include: { all: testFiles(), resources: RESOURCES }[tier] ?? filesOf(tier),
+    tags: [{ name: 'deep', description: 'runs only in the deep tier' }],
     globalSetup: 'scripts/vitest-setup.mjs',
     setupFiles: 'scripts/vitest-globals.mjs',
     // Tests block their thread while they wait for workers, so they run in processes. Files share processes, because starting one takes as
@@ -58,7 +40,7 @@ export default defineConfig({
     testTimeout: process.env['WALRUS_EXHAUSTIVE'] ? 0 : 180_000,
     hookTimeout: 60_000,
     expect: { poll: { timeout: 120_000 } },
-    reporters: ['default', 'json'],
+    reporters: ['default', 'json', timesReporter(tier)],
     outputFile: { json: process.env['WALRUS_TEST_RESULTS'] ?? 'node_modules/.cache/vitest-results.json' },
     // Test the published code: Node itself loads the built files once per process, in both tests and workers.
     server: { deps: { external: [/\/dist\//] } },

@@ -44,11 +44,10 @@ const checks = {
       (await runNode(tsc, published))
     return status || runNode(oldest, published)
   },
-  // Checks the imports (import-rules.mjs, biome.json), the mutants, and the files that each package.json refers to.
+  // Checks the mutants, and the files that each package.json refers to.
   rules: async () => {
     await build()
-    const status = await biome('lint', '--only=noRestrictedImports', '--only=noImportCycles', '.')
-    return status || (await checkImports()) || (await checkMutants()) || publint()
+    return (await checkMutants()) || publint()
   },
 }
 

@@ -20,10 +20,6 @@ export const [LAST_RELEASE] = Object.keys(RELEASES).slice(-1)
 /** @param {string} earlier a release's version, or a commit */
 const commitOf = (earlier) => (Object.hasOwn(RELEASES, earlier) ? RELEASES[earlier] : earlier)
 
-/** False in a shallow clone or outside a repository. @param {string} earlier */
-export const hasCommit = (earlier) =>
-  spawnSync('git', ['cat-file', '-e', commitOf(earlier)], { cwd: root }).status === 0
-
 /**
  * Exits if the commit cannot be built. The build is deleted when the process exits.
  *

@@ -1,19 +1,23 @@
-// Installs the Kafka clients before the full tier runs, so that no test times out on a download.
+// Installs the Kafka clients before the tests run, so that no test times out on a download.
 
-import { readOptions } from '../options.mjs'
+import { readOptions, refuse } from '../options.mjs'
 import { franzGo, java, kcat, python } from './kafka-clients.mjs'
 
-readOptions("Installs Kafka's clients for the tests. It needs kcat, Python with pip, a JDK 17 with Maven, and Go.", {})
-
+/** @type {Record<string, () => unknown>} */
 const clients = {
   kcat: () => kcat([]),
   'confluent-kafka': () => python([]),
   Java: () => java('Calls', []),
   'franz-go': () => franzGo([]),
 }
-for (const [name, install] of Object.entries(clients)) {
+const { values } = readOptions(
+  "Installs Kafka's clients for the tests. It needs kcat, Python with pip, a JDK 17 with Maven, and Go.",
+  { only: { type: 'string', default: Object.keys(clients).join(), help: 'clients to install, separated by commas' } },
+)
+for (const name of values.only.split(',')) {
+  if (!Object.hasOwn(clients, name)) refuse(`Unknown client '${name}'; --help lists them`)
   try {
-    install()
+    clients[name]()
     console.log(`${name}: ready`)
   } catch (error) {
     console.error(`${name}: ${error instanceof Error ? error.message : error}`)

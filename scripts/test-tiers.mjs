@@ -1,0 +1,81 @@
+// Assigns every test file to one tier: `quick` (`npm test`), `full` (the rest of `.ci/run`) or `deep` (`npm run test:deep`).
+//
+// An entry names a folder, or a file without its `.test.ts`. The longest entry that matches a file decides, and a file that none matches is
+// in the full tier. To move only some tests of a file to the deep tier, give them the option `{ tags: 'deep' }`.
+
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { root } from './prepare.mjs'
+
+/** @typedef {'quick' | 'full' | 'deep'} Tier */
+
+/** @param {string} folder @param {string} names separated by spaces @returns {string[]} */
+const below = (folder, names) => names.split(' ').map((name) => `${folder}/${name}`)
+
+const [ACTORS, CLUSTER, COMMAND, CORE, KAFKA, STORE] = ['actors', 'cluster', 'command', 'core', 'kafka', 'store'].map(
+  (name) => `packages/${name}/test`,
+)
+
+/** @type {Record<Tier, string[]>} */
+export const ENTRIES = {
+  // Smoke tests, the pure parts, and most simulations.
+  quick: [
+    ...below(CORE, 'cursor format log segment'),
+    ...below(ACTORS, 'kernel simulation testkit journal/simulation'),
+    ...below(`${ACTORS}/entities`, 'failing-alone own-offsets source-marks'),
+    ...below(CLUSTER, 'smoke balancing metadata raft replication world client applications/denials runbook/pages'),
+    ...below(`${CLUSTER}/security`, 'secret certificates own-certificates tls openssl-tls'),
+    ...below(STORE, 'protocol simulation s3/settings s3/check-store'),
+    ...below(KAFKA, 'groups wire/codec server/connections server/authentication'),
+    ...below('scripts/test', 'docs world-rules tiers'),
+  ],
+  // Exceptions from the folders of the other tiers.
+  full: [
+    `${ACTORS}/journal/simulation/reminders`,
+    ...below(`${CLUSTER}/world`, 'tier-backup tier-copies backup balancing many-clients securing'),
+    ...below(`${STORE}/simulation`, 'opening-crashes mirror'),
+  ],
+  deep: [
+    // These need a JVM or Go.
+    ...below(KAFKA, 'clients/clients compare wire/tables'),
+    ...below(`${CLUSTER}/nodes`, 'kafka-failover kafka-secured'),
+    // These need a build of the last release.
+    ...below(`${CLUSTER}/released`, 'upgrade wal'),
+    // Long procedures on real processes.
+    ...below(CLUSTER, 'runbook chaos'),
+    `${STORE}/chaos`,
+    'scripts/test/toolchains',
+  ],
+}
+
+export const DEEP_TAG = /\btags: .*'deep'/
+
+/** @param {string} folder @returns {string[]} */
+function testFilesIn(folder) {
+  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = `${folder}/${entry.name}`
+    if (entry.isDirectory()) return ['node_modules', 'dist'].includes(entry.name) ? [] : testFilesIn(path)
+    return path.endsWith('.test.ts') ? [path] : []
+  })
+}
+
+/** All test files, relative to the root. */
+export const testFiles = () => ['packages', 'examples', 'scripts', 'bench'].flatMap(testFilesIn)
+
+/** @param {string} entry @param {string} file */
+export const matches = (entry, file) => file === `${entry}.test.ts` || file.startsWith(`${entry}/`)
+
+/** @param {string} file @returns {string} */
+export function tierOf(file) {
+  const matching = Object.entries(ENTRIES).flatMap(([tier, entries]) =>
+    entries.filter((entry) => matches(entry, file)).map(({ length }) => ({ tier, length })),
+  )
+  return matching.sort((left, right) => right.length - left.length)[0]?.tier ?? 'full'
+}
+
+/** The files that a tier runs. The deep tier also runs, as a whole, each file that has tests tagged for it. @param {string} tier */
+export function filesOf(tier) {
+  /** @param {string} file */
+  const isTagged = (file) => tier === 'deep' && DEEP_TAG.test(readFileSync(join(root, file), 'utf8'))
+  return testFiles().filter((file) => tierOf(file) === tier || isTagged(file))
+}

@@ -1,0 +1,38 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import { expect, test } from 'vitest'
+import { packageFolders, root } from '../prepare.mjs'
+import { DEEP_TAG, ENTRIES, filesOf, matches, testFiles, tierOf } from '../test-tiers.mjs'
+
+const read = (file: string) => readFileSync(join(root, file), 'utf8')
+const sources = [...packageFolders().map((folder) => join(folder, 'test')), join(root, 'scripts/test')]
+  .flatMap((folder) => readdirSync(folder, { recursive: true, withFileTypes: true }))
+  .filter((entry) => /\.[cm]?[jt]s$/.test(entry.name))
+  .map((entry) => relative(root, join(entry.parentPath, entry.name)).replaceAll('\\', '/'))
+
+test('every file that is named like a test runs in a tier', () => {
+  const run = new Set(Object.keys(ENTRIES).flatMap(filesOf))
+  const named = [...sources.filter((file) => /\.(test|spec)\./.test(file)), ...testFiles()]
+  expect(named).toContain('scripts/test/tiers.test.ts')
+  expect(named.filter((file) => !run.has(file))).toEqual([])
+})
+
+test('every entry puts a file in its tier', () => {
+  const files = testFiles()
+  for (const [tier, entries] of Object.entries(ENTRIES))
+    expect(entries.filter((entry) => !files.some((file) => matches(entry, file) && tierOf(file) === tier))).toEqual([])
+})
+
+test('tags stand only in test files, where the deep tier looks for them', () => {
+  expect(sources.filter((file) => !file.endsWith('.test.ts') && DEEP_TAG.test(read(file)))).toEqual([])
+})
+
+test('tests that are skipped without the last release are in the deep tier, which builds it', () => {
+  const needy = testFiles().filter((file) => /env\['WALRUS_EARLIER_BUILD'\]/.test(read(file)))
+  expect(new Set(needy.map(tierOf))).toEqual(new Set(['deep']))
+})
+
+test('no test is skipped unconditionally, or hides the others of its file', () => {
+  const all = new Set([...sources, ...testFiles()])
+  expect([...all].filter((file) => /\b(it|test|describe)\.(skip|todo|only)\b/.test(read(file)))).toEqual([])
+})
