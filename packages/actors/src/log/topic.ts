@@ -39,7 +39,7 @@ import type { GroupClient } from './groups/group-client.js'
 import type { Batch } from './read/batch.js'
 import type { Gap } from './read/gap.js'
 import { type Positioned, readFromPositions } from './read/positions.js'
-import { highWatermark, type ReadAccess, readTopic } from './read/reader.js'
+import { highWatermark, leavable, type ReadAccess, readTopic } from './read/reader.js'
 import type {
   ListedSchedule,
   ListScheduledOptions,
@@ -212,7 +212,8 @@ export class Topic<Value = unknown> {
     this.#client.requireAccepting()
     const checked = checkReadOptions(options)
     const read = checked.positions === undefined ? readTopic : readFromPositions
-    return read<Value>(this.#client, this.#current, this.#access, checked)
+    if (!checked.follow) return read<Value>(this.#client, this.#current, this.#access, checked)
+    return leavable((leaving) => read<Value>(this.#client, this.#current, this.#access, { ...checked, leaving }))
   }
 
   /**

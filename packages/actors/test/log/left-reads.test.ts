@@ -1,6 +1,8 @@
+import { Readable } from 'node:stream'
 import { afterEach, expect, test, vi } from 'vitest'
 import type { LogRecord, Topic } from '#actors/index.js'
 import { WindowStore } from '#actors/log/pool/window-store.js'
+import { SharedWaits } from '#actors/runtime/lanes/shared-waits.js'
 import { Walrus } from '#actors/walrus/walrus.js'
 import { openLog } from './fixture.js'
 
@@ -56,3 +58,21 @@ test('scans reuse their memory, unless a result refers to it', async () => {
   expect(parts.map(({ isReused }) => isReused)).toEqual([false, true, false])
   expect(Buffer.from(parts[1].views.get('first')!).toString()).toBe('record 0')
 })
+
+test.each([{}, { positions: [] }])(
+  'destroying a stream ends a read that waits for records, with %j',
+  async (options) => {
+    const walrus = await openLog(undefined, {}, Walrus)
+    const topic = await walrus.topic<string>('t', { codec: 'utf8' })
+    const waits = vi.spyOn(SharedWaits.prototype, 'add')
+    for (const error of [undefined, new Error('the client has left')]) {
+      waits.mockClear()
+      const stream = Readable.from(topic.read({ ...options, follow: true })).resume()
+      await expect.poll(() => waits.mock.calls.length).toBeGreaterThan(0)
+      const closed = new Promise((resolve) => stream.on('error', () => {}).on('close', resolve))
+      stream.destroy(error)
+      await closed
+      expect(stream.errored).toBe(error ?? null)
+    }
+  },
+)

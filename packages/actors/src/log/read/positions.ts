@@ -8,10 +8,9 @@ import { commonEnd, type Epoch, type History, shown, systemErrorCode, WalrusErro
 import type { LogClient } from '../client/log-client.js'
 import { retryThroughOutage, unlessAbortedInOutage } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
-import type { FilledReadOptions } from '../shared/options.js'
 import type { Batch } from './batch.js'
 import type { Gap } from './gap.js'
-import { choosePartitions, type ReadAccess, readTopic } from './reader.js'
+import { choosePartitions, type ReadAccess, type ReaderOptions, readTopic } from './reader.js'
 
 /** A batch or a gap of a read with `positions`. */
 export type Positioned<Item> = Item & {
@@ -61,7 +60,7 @@ export function readFromPositions<Value>(
   client: LogClient,
   topic: TopicPlace,
   access: ReadAccess,
-  options: FilledReadOptions,
+  options: ReaderOptions,
 ): AsyncGenerator<Positioned<Batch<Value> | Gap>, void, undefined> {
   if (options.from !== 'start') throw refused('from cannot be combined with positions; leave one of them out')
   const positions = new Map<number, Position>()
@@ -85,7 +84,7 @@ async function* readChecked<Value>(
   client: LogClient,
   topic: TopicPlace,
   access: ReadAccess,
-  options: FilledReadOptions,
+  options: ReaderOptions,
   positions: Map<number, Position>,
 ): AsyncGenerator<Positioned<Batch<Value> | Gap>, void, undefined> {
   const { name, createdMs } = topic.config

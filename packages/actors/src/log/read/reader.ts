@@ -28,7 +28,31 @@ export interface ReadAccess {
 type Starts = ReadonlyMap<number, number>
 
 /** `onFill` is called after a partition's next batches have been read into memory, before the first of them is yielded. */
-type ReaderOptions = FilledReadOptions & { onFill?: (partition: number) => void }
+export type ReaderOptions = FilledReadOptions & { onFill?: (partition: number) => void; leaving?: Leaving }
+
+export interface Leaving {
+  isLeft: boolean
+  wake: () => void
+}
+
+/**
+ * Lets `return` and `throw` end a wait for new records. A generator queues them behind a pending `next`, so a stream that is destroyed
+ * would otherwise keep its read open until the next append.
+ */
+export function leavable<Item>(
+  read: (leaving: Leaving) => AsyncGenerator<Item, void, undefined>,
+): AsyncGenerator<Item, void, undefined> {
+  const leaving = { isLeft: false, wake: (): void => {} }
+  const items = read(leaving)
+  const afterLeaving =
+    <Argument, Step>(method: (argument: Argument) => Step) =>
+    (argument: Argument): Step => {
+      leaving.isLeft = true
+      leaving.wake()
+      return method.call(items, argument)
+    }
+  return Object.assign(items, { return: afterLeaving(items.return), throw: afterLeaving(items.throw) })
+}
 
 /** See `Topic.read`. */
 export function readTopic<Value>(
@@ -120,7 +144,7 @@ export function readStored<Value>(
   client: LogClient,
   topic: TopicPlace,
   access: ReadAccess,
-  options: FilledReadOptions,
+  options: ReaderOptions,
   starts?: Starts,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
   const places = choosePartitions(topic, options.partition)
@@ -153,7 +177,7 @@ async function* readPlaces<Value>(
   { client, topic, access, places: known, ends, starts, buffered }: ReadCall<Value>,
   options: ReaderOptions,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
-  const { signal, follow } = options
+  const { signal, follow, leaving } = options
   const { control } = client
   const { name } = topic.config
   // All partitions of a topic that is being deleted are marked at once.
@@ -201,6 +225,7 @@ async function* readPlaces<Value>(
   let current: PartitionReader<Value> | undefined
   buffered.take = () => (isReadable() ? current?.take() : undefined)
   let wait = follow ? new WatermarkWait(client, places, signal) : undefined
+  if (leaving !== undefined) leaving.wake = () => wait?.wake()
   try {
     for (;;) {
       // The wait below resolves on any change after this point.
@@ -251,7 +276,7 @@ async function* readPlaces<Value>(
         }
       }
       if (hasProgressed) continue
-      if (wait === undefined) return
+      if (wait === undefined || leaving?.isLeft) return
       // Prefetch only when reading a single partition. With many, most prefetches would find no records.
       if (readers.length === 1) readers[0].prefetch()
       await wait.wait()
