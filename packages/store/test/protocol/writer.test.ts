@@ -85,6 +85,25 @@ test('a writer keeps its lease during a long upload, and the uploaded data is no
   expect(await bench.read(stored(await bench.load(), '0.log'))).toEqual(content(500))
 })
 
+test('uploads are not collected while their commit is stalled', async () => {
+  const bench = new Bench()
+  const writer = await bench.writer({ tuning: SMALL })
+  // The stalled commit also blocks staging, so the manifest does not reference the uploads.
+  const held = bench.hold(({ key }) => key.startsWith('commits/'))
+  const committed = writer.commit(writing(fileOf('0.log', 500)))
+  const release = await held
+  const uploads = bench.bucket.keys('data/')
+  expect(uploads).toHaveLength(5)
+  // The collector must delete this orphan meanwhile, which shows that it has swept.
+  const orphan = uploads[0].replace('0.log', '9.log')
+  await bench.bucket.open().put(orphan, [content(1)], {})
+  await bench.time.pass(3 * GRACE_MS)
+  expect(bench.bucket.keys('data/')).toEqual(uploads)
+  release()
+  await committed
+  expect(await bench.read(stored(await bench.load(), '0.log'))).toEqual(content(500))
+})
+
 test('the uploads of a failed commit are reused by the next commit, or collected', async () => {
   const bench = new Bench()
   const writer = await bench.writer({ tuning: SMALL })

@@ -122,7 +122,14 @@ export const STORE_PROTOCOL_RULES = [
     '(«hasPaused» &&',
     'false',
   ),
-  byTest('writer', 'is not collected', 'pending uploads are not collected', 'collector', '«pending.has(key)»', 'false'),
+  byTest(
+    'writer',
+    'commit is stalled',
+    'pending uploads are not collected',
+    'collector',
+    '«pending.has(key)»',
+    'false',
+  ),
   byTest(
     'writer',
     'checkpoint that arrives late',
