@@ -80,7 +80,10 @@ export async function engine(entries, { jobs, only, quick }) {
     .map((file) => ({ file, title: '', env: USUAL }))
   const baselineOf = await runBaselines(all, Array(jobs).fill(tree))
   const tests = all.filter((test) => failureOf(baselineOf(test)) === undefined)
-  if (tests.length < all.length) process.exitCode = 1
+  for (const { file } of all.filter((test) => !tests.includes(test))) {
+    log('ERROR', 0, `${file} fails without a mutant. Replay it with: WALRUS_TEST_SEED=1 npm test -- ${file}`)
+    process.exitCode = 1
+  }
   const scalable = tests.filter(({ file }) => SCALABLE.test(readFileSync(join(tree, file), 'utf8')))
   const thoroughBaselines = new Map()
   /** @type {{ source: string, file: string }[]} */
