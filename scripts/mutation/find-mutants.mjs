@@ -141,6 +141,22 @@ function otherChecksOf(file, text, stale) {
 }
 
 /**
+ * The range of the part between « and », for each match of a quote. Line breaks, indentation and comments that begin a line are ignored.
+ *
+ * @param {string} text @param {string} quote @returns {[number, number][]}
+ */
+export function findQuote(text, quote) {
+  const code = text.replace(/^ *(\/\/.*|\/\*[\s\S]*?\*\/)/gm, (comment) => ' '.repeat(comment.length))
+  const [before, marked, after] = quote
+    .split(/[«»]/)
+    .map((part) => part.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&').replace(/\s+/g, '\\s+'))
+  return [...code.matchAll(new RegExp(`(${before})(${marked})${after}`, 'g'))].map((match) => {
+    const from = match.index + match[1].length
+    return [from, from + match[2].length]
+  })
+}
+
+/**
  * Finds the code that rules quote. A quote that does not match exactly once is reported in `stale`, or throws without that list.
  *
  * @param {string} folder @param {[string, string, string, string][]} rules @param {string[]} [stale] @returns {Mutant[]}
@@ -149,15 +165,14 @@ export const rulesOf = (folder, rules, stale) =>
   rules.flatMap(([rule, name, place, instead]) => {
     const file = posix.join(folder, `${name}.js`)
     const text = read(file)
-    const [before, ...rest] = text.split(place.replace(/[«»]/g, ''))
-    if (rest.length !== 1) {
-      const problem = `${builtFile(file)} ${text ? `has ${rest.length} matches of` : 'is missing, for'} ${JSON.stringify(place)}`
+    const matches = findQuote(text, place)
+    if (matches.length !== 1) {
+      const problem = `${builtFile(file)} ${text ? `has ${matches.length} matches of` : 'is missing, for'} ${JSON.stringify(place)}`
       if (stale === undefined) throw new Error(problem)
       stale.push(folder ? `${rule}: ${problem}` : problem)
       return []
     }
-    const from = before.length + place.indexOf('«')
-    const to = before.length + place.indexOf('»') - 1
+    const [[from, to]] = matches
     return { file, line: lineOf(text, from), what: `without "${rule}"`, from, to, kind: 'rule', instead }
   })
 

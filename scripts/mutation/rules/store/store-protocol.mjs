@@ -152,7 +152,7 @@ export const STORE_PROTOCOL_RULES = [
     'the lease ends',
     'a store outage does not count toward lease expiry',
     'follower',
-    'is back.\n            «this.#resetSilence()»',
+    '«this.#resetSilence()»; throw error',
     'undefined',
   ),
   byTest(
