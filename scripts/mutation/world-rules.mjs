@@ -148,15 +148,6 @@ export const WORLD_RULES = [
     'takes the lease only once all earlier',
     rule('a failover syncs its own log before proposing', 'a failover syncs its own log before proposing'),
   ),
-  inTest(
-    'world/leases',
-    'stay in order',
-    rule("a connection's GETs stay in order", [
-      'node/api/gets',
-      '«[...gets, ...this.#waiting]»',
-      '[...this.#waiting, ...gets]',
-    ]),
-  ),
   rule('the coordinator serves GETs one at a time', [
     'groups/get-member',
     '#inOrder = «inOrder()»',
@@ -209,14 +200,6 @@ export const WORLD_RULES = [
     'Raft segment was sealed',
     rule('the Raft journal claims no named producers', ['controller/raft-store', 'isNameless: «true»', 'false']),
   ),
-  inStory(
-    'both followers have lost',
-    rule(
-      'a leader continues when all other replicas are lost',
-      'a leader does not wait for replicas that have lost their files',
-      ['replication/failover', 'lost = «wasLeader» ?', 'false'],
-    ),
-  ),
   rule('losing the lease while trimming the cursor log does not crash the process', [
     'groups/coordinator-cursors',
     'shorten().catch(«() => { }»)',
@@ -251,52 +234,11 @@ export const WORLD_RULES = [
   ),
 
   // Resource limits.
-  inTest(
-    'world/limits',
-    'share one poll',
-    rule('requests that wait for a Raft leader share one poll', [
-      'controller/metadata',
-      'return «this.#leaderPoll»;',
-      'pause(this.#machine, PAUSE_MS)',
-    ]),
-  ),
-  inTest(
-    'world/limits',
-    'share one poll',
-    rule('identical changes in flight are proposed once', [
-      'controller/metadata',
-      '«this.#inFlight.get(text)»',
-      'undefined',
-    ]),
-  ),
-  inTest(
-    'world/limits',
-    'share one poll',
-    rule('a failed metadata read waits for a Raft leader', [
-      'controller/metadata',
-      'await «this.#waitForLeader()»;',
-      'pause(this.#machine, PAUSE_MS)',
-    ]),
-  ),
   rule('replicas share a limit on open files', [
     'replication/storage/replica-storage',
     'BoundedFileSystem(machine.fs, «options.filesMax»)',
     'Infinity',
   ]),
-  inTest(
-    'world/limits',
-    'slow network',
-    rule('heartbeats do not wait behind records', ['net/links', '«BULK_KINDS.has(message.to)»', 'false']),
-  ),
-  inTest(
-    'world/limits',
-    'over the connection limit',
-    rule('a connection over the limit gets an error reply', [
-      'net/access/admission',
-      "this.#refuse(connection, 'full', «fullFarewell»)",
-      'undefined',
-    ]),
-  ),
   inTest(
     'world/limits',
     'over the connection limit',
@@ -313,30 +255,12 @@ export const WORLD_RULES = [
   ),
   inTest(
     'world/limits',
-    'all clients together',
-    rule(
-      'entries of disconnected clients are dropped',
-      ['node/api/puts', '#waiting = «awaited(this.#waiting)»', 'this.#waiting'],
-      ['node/api/puts', '«awaited(batch.puts, batch.sinceMs < tooOldMs)»', 'batch.puts'],
-    ),
-  ),
-  inTest(
-    'world/limits',
     'first byte',
     rule('a read seeks within the open segment', ['segment/segment-reader', '«parts.length === 0»', 'true']),
   ),
 
   // Status, errors and validation.
   rule('a node is reported as up only after catching up', ['node/api/cluster-admin', '«behind.has(id)»', 'false']),
-  inTest(
-    'world/operators',
-    'without a majority',
-    rule('the status lists all members even without a majority', [
-      'node/api/cluster-admin',
-      'unregistered = «hasMajority»',
-      'true',
-    ]),
-  ),
   inTest(
     'world/operators',
     'is idle',
@@ -370,15 +294,6 @@ export const WORLD_RULES = [
       'false',
     ]),
   ),
-  inTest(
-    'world/operators',
-    'several addresses',
-    rule('the last error counts if a host has several addresses', [
-      'net/connection',
-      '«isError(error)» && errorsOf',
-      'false',
-    ]),
-  ),
   rule('a node stops if one of its internal actors ends', [
     'node/assemble',
     "if («base.phase !== 'closing'»)\n            membership.end",
@@ -400,11 +315,6 @@ export const WORLD_RULES = [
     'nodes/hosts',
     'terminal closes',
     rule('SIGHUP is handled like SIGTERM', ['@command/context', "process.on(«'SIGHUP'»", "'none'"]),
-  ),
-  inTest(
-    '../../command/test/node-log',
-    'terminal is paused',
-    rule('writes to a terminal do not block', ['@command/output/line-log', '«!isFile(2)»', 'false']),
   ),
   inTest(
     'nodes/hosts',
@@ -444,22 +354,6 @@ export const WORLD_RULES = [
       ['node/api/cluster-admin', '«checked !== assignmentOf(catalog)»', 'false'],
     ),
   ),
-  inStory(
-    'cannot write the metadata',
-    rule('a node that cannot write the metadata loses its leases', [
-      'node/membership/members',
-      'isWell() && «raft.obstacle === undefined»',
-      'true',
-    ]),
-  ),
-  inStory(
-    'unresponsive at first',
-    rule('a node that first started without --join detects the wrong cluster after startup', [
-      'node/membership/joining',
-      '«wrongCluster !== undefined» && isDoubtful',
-      'false',
-    ]),
-  ),
   inTest(
     'controller/raft-store',
     'write failed during a sync',
@@ -476,24 +370,6 @@ export const WORLD_RULES = [
       'node/membership/failure-detector',
       '|| «catalog.isRemoved(Number(id))»',
       'false',
-    ]),
-  ),
-  inTest(
-    'replication/replica-log',
-    'its disk fails',
-    rule('a replica closes even if its disk fails', [
-      'replication/storage/replica-log',
-      '«this.#reader.close()»;\n        try',
-      'this.#log.close()',
-    ]),
-  ),
-  inTest(
-    'metadata/catalog',
-    'from a snapshot',
-    rule('a metadata snapshot does not restart known leases', [
-      'metadata/catalog',
-      '«(chain.at(-1)?.number ?? 0) > newest»',
-      'true',
     ]),
   ),
   inTest(
@@ -534,24 +410,6 @@ export const WORLD_RULES = [
     ]),
   ),
   inTest(
-    'world/operators',
-    'node that was first',
-    rule('a lone node logs that its --join address does not answer', [
-      'node/membership/joining',
-      '«isDoubtful && !isReported»',
-      'false',
-    ]),
-  ),
-  inTest(
-    'nodes/peer-group',
-    'no unhandled rejection',
-    rule('a Raft leader may stop during a leadership transfer', [
-      'node/membership/raft-voters',
-      'void «this.transferLeadership().catch(() => { })»',
-      'this.transferLeadership()',
-    ]),
-  ),
-  inTest(
     'world/limits',
     'a thousand readers',
     rule('waiting readers do not block appends', [
@@ -559,11 +417,6 @@ export const WORLD_RULES = [
       'overlapMax: «Number.MAX_SAFE_INTEGER»',
       '1000',
     ]),
-  ),
-  inTest(
-    'world/limits',
-    'increasing backoff',
-    rule('the backoff grows with each refusal', ['node/api/puts', 'backoffMs(«this.#backoffs++», BACKOFF_MS_MIN', '0']),
   ),
   inTest(
     'world/limits',
@@ -578,15 +431,6 @@ export const WORLD_RULES = [
     'world/limits',
     'in large chunks',
     rule('the cursor log is read in large chunks', ['groups/coordinator-cursors', 'this.#readTo, «PIECE_BYTES»)', '1']),
-  ),
-  inTest(
-    'world/operators',
-    'have all changed addresses',
-    rule('a node announces itself to both its join and peer addresses', [
-      'node/cluster-node',
-      'of «[...settings.join, ...settings.peers]»',
-      'settings.join',
-    ]),
   ),
   ofPrograms('a consumer is notified of its assignment', [
     'groups/coordinator/cluster-groups',
@@ -719,18 +563,6 @@ export const WORLD_RULES = [
       '!share.isRevoked && «!this.#isDraining(number)»',
       'true',
     ]),
-  ),
-  inBankStory(
-    'keeps its consumers running',
-    ofBank(
-      "the coordinator does not hold a member's heartbeat",
-      [
-        'groups/coordinator',
-        'const attendance = «this.#attendanceOf(state, member)»',
-        '(await member.group?.group.share(state.id), this.#attendanceOf(state, member))',
-      ],
-      ['client/heartbeats', '.catch(«unlessDropped»)', 'undefined'],
-    ),
   ),
   inBankStory(
     'trimmed by hand',

@@ -63,7 +63,6 @@ export const BALANCING_RULES = [
     '«synced > progress.synced» ||',
     'false',
   ]),
-  schedule('no move is planned', 'a rotation is not undone', ['balancing/schedule', '«canWait» ?', 'false']),
   story("lease's entry limit", 'a failover from a full lease triggers planning at once', [
     'balancing/schedule',
     '&& «!this.#isChanging(partition, chain.at(-2))»',

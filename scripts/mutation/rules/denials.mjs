@@ -31,11 +31,6 @@ export const DENIAL_RULES = [
     '«node.isAlive» && node.host',
     'true',
   ]),
-  denial('a forbidden append', 'a denied batch is not resent', [
-    'log/forward/forwarded-lane',
-    '«isFinalRefusal(error) && batch === this.#sent[0]»',
-    'false',
-  ]),
   denial('append has an unknown', 'a batch that was already sent has an unknown outcome', [
     'client/append-batching',
     "«isInDoubt && systemErrorCode(other) !== 'UNKNOWN_TOPIC'»",

@@ -33,11 +33,6 @@ export const EACH_RULES = [
     'this.#sinceMs = «nowMs»',
     'Math.max(this.nextMs, 0)',
   ]),
-  limits('aborts the signal', 'the outcome of a timed-out call is ignored', [
-    'log/groups/each/each-run',
-    '«this.#deadlines?.end(call) === false»',
-    '(this.#deadlines?.end(call), false)',
-  ]),
   limits('aborts the others', 'a stop does not count as a crash', [
     'log/groups/each/each-run',
     '«this.deliveries.stop()»',

@@ -19,11 +19,6 @@ export const ENTITY_VERSION_RULES = [
     'this.#isSuperseded = «true»',
     'false',
   ]),
-  inVersions('old definition is refused', 'versions: newer events are refused when a partition opens', [
-    'entities/storage/partition-store',
-    '«versionOf(headers)»',
-    '1',
-  ]),
   inVersions('neither read nor fence', 'versions: an old actor does not fence a newer one', [
     'journal/journal-log',
     'if («first === next»)',

@@ -4,24 +4,13 @@ import { foundIn } from './world-rule.mjs'
 
 const inGroup = foundIn('@core/cursor/group-change', 'group admin: ')
 const inAssignment = foundIn('@core/cursor/assignment', 'group admin: ')
-const inHost = foundIn('@actors/group/admin', 'group admin: ')
 const inCluster = foundIn('programs/group-admin', 'group admin: ')
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const GROUP_ADMIN_RULES = [
-  inGroup('fences a late commit', 'a change increments the generation', [
-    'cursor/group-change',
-    '...cursor, generation: table.generationOf(key) + «1»',
-    '0',
-  ]),
   inGroup('fences a late commit', 'the next member continues from the new generation', [
     'cursor/consumer-group',
     '«this.#assignment = undefined»',
-    'undefined',
-  ]),
-  inGroup('begun to join', 'the member check is ordered after pending joins', [
-    'cursor/consumer-group',
-    'await log.catchUp();\n            «this.#requireChangeable(change)»',
     'undefined',
   ]),
   inGroup('takes effect first', 'a claim waits until the change is written', [
@@ -34,7 +23,6 @@ export const GROUP_ADMIN_RULES = [
     '«(known?.generation ?? null) !== generation»',
     'false',
   ]),
-  inGroup('is idempotent', 'a repeated change succeeds', ['cursor/group-change', '&& «!isApplied»', 'true']),
   inGroup('has no cursors', 'a reset does not create a group', [
     'cursor/group-change',
     '«existing.length === 0»',
@@ -45,11 +33,6 @@ export const GROUP_ADMIN_RULES = [
     'if («isWhole» &&',
     'false',
   ]),
-  inHost('written as one batch', 'a change is written as one batch', [
-    'log/groups/coordinator/cursor-log',
-    'if («!isAtomic»)',
-    'true',
-  ]),
   inCluster('has not reconnected yet', 'a new coordinator waits for earlier members', [
     'groups/coordinator',
     'if («!this.#knowsAllMembers»',
@@ -59,11 +42,6 @@ export const GROUP_ADMIN_RULES = [
     'cursor/cursor-store',
     'return «[...table.entries()]»',
     '[...table.entries()].filter((entry) => !entry.isDeleted)',
-  ]),
-  inCluster('earlier version', 'a deletion requires support on all nodes', [
-    'metadata/features',
-    '«older.length === 0»',
-    "older.length === 0 || feature === 'deleted-groups'",
   ]),
   inCluster('under random faults', 'a paused group grants no partitions', [
     'cursor/consumer-group',

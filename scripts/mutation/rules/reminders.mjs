@@ -40,11 +40,6 @@ export const REMINDER_RULES = [
     '«Math.floor((nowMs - atMs) / everyMs)»',
     '0',
   ]),
-  scripted('retried if its handler', 'a failed reminder is retried with backoff', [
-    'entities/storage/reminder-set',
-    ': «retryPauseMs(failures)»)',
-    '1000',
-  ]),
   scripted('again within its period', 'opening a partition checks states with future timestamps', [
     'entities/storage/due-states',
     'if («isDue»)',

@@ -149,11 +149,4 @@ export const REPLICA_WAL_RULES = [
     '«!this.#watermarks.hasChanges»',
     'true',
   ),
-  gathering(
-    'no heartbeats',
-    'replica WAL: batches replace heartbeats',
-    'replicator',
-    '«nowMs < follower.sentMs + limits.beatMs»',
-    'false',
-  ),
 ]

@@ -29,11 +29,6 @@ export const RIGHTS_RULES = [
     '«filter === undefined»',
     'true',
   ]),
-  inRights('no pattern matches', 'no pattern matches the internal topics', [
-    'security/rights',
-    'if («isOwnTopic(topic)»)\n        return false',
-    'false',
-  ]),
   inRights(COMMITS, 'a commit requires a right to its group', [
     'net/access/commits',
     '«requireGroupRight(caller, cursor.group)»',

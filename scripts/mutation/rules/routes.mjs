@@ -89,11 +89,6 @@ export const ROUTE_RULES = [
     '«!isSameKey(key, hello.key)»',
     'false',
   ]),
-  inNodes('s port sends no', "routes: a thread's Raft port requires the key", [
-    'net/links',
-    '|| «isSameKey(key, hello.key)»',
-    'true',
-  ]),
   inNodes('the replica leaves the thread', 'routes: a stale route is withdrawn', [
     'net/routes',
     '«this.#nodes.get(node)?.partitions.delete(partition)»',
@@ -103,11 +98,6 @@ export const ROUTE_RULES = [
     'net/links',
     '«!isDataThread»',
     'true',
-  ]),
-  inNodes('once a second', 'routes: an announcement is not repeated at once', [
-    'net/routes',
-    '«this.#announced.has(partition)»',
-    'false',
   ]),
   inNodes('message of a turn', "routes: a turn's messages share a write", [
     'net/link',

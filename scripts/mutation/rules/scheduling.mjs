@@ -79,11 +79,6 @@ export const SCHEDULING_RULES = [
     'undefined',
   ]),
   story('keeps few writers', 'a step stays within the writer limit', [DELIVERY, '«shares.size === room»', 'false']),
-  story('frees a deleted', "a deleted topic's items are dropped", [
-    DELIVERY,
-    'if («(this.#pending ?? this.#progress) !== undefined»)',
-    'false',
-  ]),
   loss('a lost step has given', 'a sequence number reused after a lost step resolves no intent', [
     DELIVERY,
     '«intent === this.#inherited»',

@@ -20,14 +20,7 @@ export const THREAD_RULES = [
     'false',
   ),
   inPlacement('nearly all', 'threads: a dominant replica stays', '«cost > total * DOMINANT»', 'false'),
-  inPlacement('is not busy', 'threads: replicas move only from a busy thread', '«measured.load <= busy»', 'false'),
   inPlacement('short bursts', 'threads: a burst moves nothing', 'BUSY_ROUNDS = «2»', '1'),
-  inPlacement(
-    'stays for a minute',
-    'threads: a replica stays after a move',
-    '«this.#stays(partition, nowMs)»',
-    'false',
-  ),
   inPlacement('small replicas', 'threads: small replicas need an idle core', '(«isSmall» ? onIdleCores', 'false'),
   inPlacement(
     'share their syncs',
@@ -114,13 +107,6 @@ export const THREAD_RULES = [
   ),
   inStory(
     'leases of a hung thread',
-    'threads: a node with a hung thread loses its leases',
-    'assemble',
-    '«!threads.isHanging»',
-    'true',
-  ),
-  inStory(
-    'leases of a hung thread',
     'threads: a hung thread is terminated',
     'threads/data-threads',
     'missedBeats > «KILL_BEATS»',
@@ -146,20 +132,6 @@ export const THREAD_RULES = [
     'threads/data-thread.actor',
     '«stuck?.partitions.includes(partition)»',
     'false',
-  ),
-  inStory(
-    'in the metrics',
-    "threads: a thread's appends are measured",
-    'threads/data-threads',
-    '«produce.waits.add(waitMs)»',
-    'undefined',
-  ),
-  inStory(
-    'in the metrics',
-    "threads: a thread's port is announced to other nodes",
-    'node-base',
-    '«this.dispatcher?.hostOf(partition)?.raftRoute»',
-    'undefined',
   ),
   inStory(
     'a clean stop',

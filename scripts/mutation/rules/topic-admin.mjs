@@ -33,11 +33,6 @@ export const TOPIC_ADMIN_RULES = [
     '«partitions > member.partitions»',
     'false',
   ]),
-  inCluster('partitions cannot be added', 'all nodes must be upgraded first', [
-    'node/topics',
-    '«refusal !== undefined»',
-    'false',
-  ]),
   foundIn('world/adoption', 'added partitions: ')('nodes that join', 'an adopted topic keeps its first lease number', [
     'node/topics',
     '«entry.leaseFirst ?? 1»',

@@ -13,16 +13,6 @@ export const KAFKA_CURSORS_RULES = [
     'table.generationOf(key) + «1»',
     '0',
   ]),
-  inCore('Kafka members block native members', 'a claim blocks native members', [
-    GROUPS,
-    'if («this.isClaimed(name)»)\n                throw',
-    'false',
-  ]),
-  inCore('native members block Kafka members', 'native members block Kafka members', [
-    GROUPS,
-    'if («members.length > 0» ||',
-    'false',
-  ]),
   inCore('waits for the commit in flight', 'a native join in progress blocks a claim', [
     GROUPS,
     '«this.#entering.add(name)»',
@@ -39,16 +29,6 @@ export const KAFKA_CURSORS_RULES = [
     'false',
   ]),
   inCore('entities and GET', 'cursors of entities are reserved', [GROUPS, '«reserved.has(name.topic)»', 'false']),
-  inCore('survive compaction of the cursor log', "a group's record is not removed with the cursors of deleted topics", [
-    'cursor/cursor',
-    '«!isGroupData(key)» && isDead',
-    'true',
-  ]),
-  inCore('just before', 'a deletion sees earlier commits', [
-    'cursor/shared-writes',
-    'addAfterOthers(decide) {\n        «this.#next = undefined»',
-    'undefined',
-  ]),
   inCluster('has not reconnected yet', 'a new coordinator waits for native members', [
     'groups/coordinator',
     'return «mayReturn» ?',

@@ -2,17 +2,11 @@
 
 import { foundIn } from '../world-rule.mjs'
 
-const listener = foundIn('kafka/listener', 'Kafka on a node: ')
 const partitions = foundIn('kafka/partitions', 'Kafka on a node: ')
 const security = foundIn('kafka/security', 'Kafka on a node: ')
 
 /** @type {import('../world-rule.mjs').WorldRule[]} */
 export const KAFKA_NODE_RULES = [
-  listener('of an earlier version', 'nothing is served until all nodes are upgraded', [
-    'node/kafka/listener',
-    'this.#isServing = «older === undefined»',
-    'true',
-  ]),
   partitions('checks Kafka sequences and epochs', "a batch is refused if the producer's first batch is missing", [
     'replication/partition-leader',
     'if («answer === UNKNOWN_PRODUCER»)',

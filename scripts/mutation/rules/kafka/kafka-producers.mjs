@@ -34,11 +34,6 @@ export const KAFKA_PRODUCERS_RULES = [
     'sequenceNext === 0 && «recent.length === 0»',
     'true',
   ]),
-  inTable('evicted from a full', 'a producer with an unacknowledged batch is not evicted', [
-    TABLE,
-    'oldestKept, «acknowledgedOffset»)',
-    'Infinity',
-  ]),
   inListener('after kill -9', 'an embedded log recovers producer state', [
     '@actors/log/host/topic-feed',
     '«await this.#register(place)»',

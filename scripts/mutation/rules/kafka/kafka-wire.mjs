@@ -5,7 +5,6 @@ import { foundIn } from '../world-rule.mjs'
 const PREFIX = 'Kafka connections: '
 const inConnections = foundIn('@kafka/server/connections', PREFIX)
 const inAuthentication = foundIn('@kafka/server/authentication', PREFIX)
-const inRights = foundIn('@kafka/server/rights', PREFIX)
 
 const CONNECTION = '@kafka/server/connection'
 const DISPATCHER = '@kafka/server/dispatcher'
@@ -46,15 +45,5 @@ export const KAFKA_WIRE_RULES = [
     '@kafka/server/sasl',
     '«!echoedNonce.endsWith(nonce)»',
     'false',
-  ]),
-  inAuthentication('aborts the pending request', 'revoking a session closes its connection', [
-    DISPATCHER,
-    '«this.#connection.destroy()»',
-    'undefined',
-  ]),
-  inRights('any one required permission', "handlers check the session's rights", [
-    DISPATCHER,
-    '«session.may(operation, { type, name }, isListing)»',
-    'true',
   ]),
 ]

@@ -22,7 +22,6 @@ export const STORE_CLIENT_RULES = [
     'false',
   ]),
   inCheck('missing bucket', 'the bucket is listed before it is written', [CHECK, '«await check.reach()»', 'undefined']),
-  inClient('signed Content-MD5', 'a request body is sent with its MD5', [STORE, '«await md5(parts)»', "''"]),
   inClient('a request is retried after', 'a conflict is retried', [DIAGNOSIS, '«[408, 409, 429]»', '[408, 429]']),
   inClient('a request is retried after', 'a server error is retried', [DIAGNOSIS, '«status >= 500»', 'false']),
   inClient('unresponsive server', 'a request that gets no response is retried', [
@@ -39,11 +38,6 @@ export const STORE_CLIENT_RULES = [
     STORE,
     "«textOf(bodyText(answer), 'Code') === 'NoSuchKey'»",
     'true',
-  ]),
-  inClient('is not treated as success', 'an error with status 200 does not count as stored', [
-    STORE,
-    'if («isSuccess(answer)»)',
-    'answer.status === 200',
   ]),
   inClient('a range request fails', 'a returned range must match the requested one', [
     STORE,

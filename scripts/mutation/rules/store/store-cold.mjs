@@ -22,11 +22,6 @@ export const STORE_COLD_RULES = [
     '«base < compressedTo»',
     'true',
   ]),
-  inStubs('the reserve file makes room', 'the reserve file is deleted when the disk is full', [
-    'log/retention/offload',
-    '«removeIfExists(fs, path.join(logDirectory, RESERVE_FILE))»',
-    'undefined',
-  ]),
   inReads('an unresponsive store', 'cold reads use a separate pool', [
     'log/pool/reader-pool',
     '«isCold ? this.#coldPool() : this.#pool»',

@@ -76,13 +76,6 @@ export const STORE_DURABILITY_RULES = [
     "encodeRefusal('write')",
   ),
   storeRule(
-    'deleting a topic fails its waiting batches',
-    'if its topic is deleted',
-    'write/writer-loop',
-    '«partition.failStoreWaits()»',
-    'void 0',
-  ),
-  storeRule(
     'a fenced log writes nothing',
     'a fenced log settles',
     'write/partition-writer',

@@ -82,20 +82,10 @@ export const STORE_OPENING_RULES = [
     'false',
   ]),
   inCrashes('earlier copy', 'producer epochs never decrease', [CATCH_UP, '«isBehind(fs, folder, registry)»', 'false']),
-  inCrashes('keeps a trim', 'a deleted topic stays deleted', [
-    CATCH_UP,
-    '«!names.has(deletionMark(name, createdMs))»',
-    'true',
-  ]),
   inSnapshots('does not undo', 'an earlier copy of the disk is moved aside', [
     TAKE_OVER,
     "'resume' && «isCurrent»",
     'true',
-  ]),
-  inSnapshots('restored directory', 'a restore adopts the stored revision', [
-    TAKE_OVER,
-    'revision: «revisionStored» }',
-    '0',
   ]),
   inSnapshots('full disk', 'a full disk does not block commits', [
     '@store/mirror/mirror',

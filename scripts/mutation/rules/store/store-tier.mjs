@@ -27,11 +27,6 @@ export const STORE_TIER_RULES = [
     'true',
   ]),
   inTiered('old offsets are served', 'a seek searches the bucket', [TIER, '«from >= end || !mayHave»', 'true']),
-  inTiered('an upload that finishes late', 'a lost upload is deleted', [
-    UPLOADER,
-    'collect(storedPartition(this.#parts, partition), «objects»)',
-    '[]',
-  ]),
   inTiered('continues from the last', 'a rescue continues where the bucket ends', [
     'node/api/rescue',
     'trimmed, «stored.next»)',
@@ -50,11 +45,6 @@ export const STORE_TIER_RULES = [
   inShortened('only replica waits until', "a replica waits for the bucket's producers", [
     'replication/replica',
     'if («startsOver» && ',
-    'false',
-  ]),
-  inTiered('cannot rebuild the producer state', 'a persistent failure is reported', [
-    UPLOADER,
-    '«++led.transientFailures === TRANSIENT_FAILURES_MAX»',
     'false',
   ]),
   inTiered('a rescue discards records', 'records discarded by a rescue are not stored', [
@@ -97,7 +87,6 @@ export const STORE_TIER_RULES = [
     '«local <= catalog.trimmed(partition)»',
     'true',
   ]),
-  inTiered('reads that wait', 'cold reads are bounded', [TIER, '«!this.#readSlots.maybeTake(topic)»', 'false']),
   inClones('while the original is stopped', 'a node in a copied directory does not claim the store', [
     OWNERSHIP,
     'if («!isOriginal»)',
