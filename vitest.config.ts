@@ -1,5 +1,6 @@
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { testLimitMs, USUAL_LIMIT_MS } from './scripts/test-limits.mjs'
 import { filesOf, testFiles } from './scripts/test-tiers.mjs'
 import { timesReporter } from './scripts/vitest-times.mjs'
 
@@ -36,9 +37,8 @@ export default defineConfig({
     // Each file keeps several threads busy but sometimes waits, and a third worker fills those gaps. More would only contend.
     maxWorkers: 3,
     sequence: { sequencer: LongFirst },
-    // This only catches hangs. On a shared machine, a test's duration means nothing.
-    testTimeout: process.env['WALRUS_EXHAUSTIVE'] ? 0 : 180_000,
-    hookTimeout: 60_000,
+    testTimeout: testLimitMs(process.env),
+    hookTimeout: USUAL_LIMIT_MS,
     expect: { poll: { timeout: 120_000 } },
     reporters: ['default', 'json', timesReporter(tier)],
     outputFile: { json: process.env['WALRUS_TEST_RESULTS'] ?? 'node_modules/.cache/vitest-results.json' },

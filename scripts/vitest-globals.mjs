@@ -1,7 +1,10 @@
-// Test files share processes, so a global that one file fails to restore would break a later file, depending on the order. This check fails
-// the offending file instead.
+// Runs before each test file. Files share processes, so a global that one file fails to restore would break a later file, depending on the
+// order. The check below fails the offending file instead.
 
 import { afterAll } from 'vitest'
+import { watchFile } from './vitest-hangs.mjs'
+
+watchFile()
 
 /** The globals that tests and simulations replace. @type {Record<string, [owner: object, keys: string[]]>} */
 const REPLACED = {

@@ -41,7 +41,7 @@ beforeAll(() => {
     mkdirSync(dirname(join(app, 'node_modules', name)), { recursive: true })
     symlinkSync(join(root, 'node_modules', name), join(app, 'node_modules', name), 'junction')
   }
-}, 180_000)
+})
 afterAll(() => rmSync(app, { recursive: true, force: true }))
 
 it.each(['dependencies', 'optionalDependencies'])(

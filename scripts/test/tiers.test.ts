@@ -36,3 +36,16 @@ test('no test is skipped unconditionally, or hides the others of its file', () =
   const all = new Set([...sources, ...testFiles()])
   expect([...all].filter((file) => /\b(it|test|describe)\.(skip|todo|only)\b/.test(read(file)))).toEqual([])
 })
+
+test('no test or hook turns its time limit off', () => {
+  const none = String.raw`(0|Infinity|Number\.POSITIVE_INFINITY)\b`
+  // In the options before a test's function, as the argument after it, or in a configuration.
+  const forms = [
+    String.raw`\btimeout: ${none}[^{}()]*\},\s*(async\b|\(|\w+,?\s*\))`,
+    String.raw`^(?<indent> *)(it|test|describe|(before|after)(All|Each))\b.*\n(\k<indent> .*\n|\n)*\k<indent>\}, ${none}\)`,
+    `(test|hook)Timeout: (.* )?${none}`,
+  ]
+  const unlimited = new RegExp(forms.join('|'), 'm')
+  const all = new Set([...sources, ...testFiles(), 'vitest.config.ts'])
+  expect([...all].filter((file) => unlimited.test(read(file)))).toEqual([])
+})

@@ -71,7 +71,7 @@ async function hotReload(project: Project, env?: object): Promise<void> {
   expect(server.output()).not.toMatch(/LOCKED|WALRUS_/)
 }
 
-describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', { timeout: 600_000 }, () => {
+describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', () => {
   test.each(majorsSupported)('the package works on Node %s', async (node) => {
     const project = await install('node', APP, TESTS, TYPESCRIPT)
     expect(await project.run('start', { node })).toBe(`${DONE}\n`)

@@ -116,7 +116,7 @@ async function runStory(seed: number): Promise<void> {
   expect(String(warn.mock.calls)).toContain("while only 'explode' was being handled")
 }
 
-test('only the messages that crash the process are refused', { timeout: 0 }, async () => {
+test('only the messages that crash the process are refused', async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 6, only: 'entities/crashes' }, runStory)
   expect(failed).toEqual([])
 })

@@ -23,9 +23,7 @@ interface Sent {
 }
 type Report = { sent: Sent[] } | { answered: Sent & { count: number } }
 
-test('after repeated kill -9, each acknowledged event is stored once, and a message with an id is handled once', {
-  timeout: 0,
-}, async () => {
+test('after repeated kill -9, each acknowledged event is stored once, and a message with an id is handled once', async () => {
   const random = randomOf('entities kill')
   const directory = temporaryDirectory()
   const acknowledged = new Map<string, number>()

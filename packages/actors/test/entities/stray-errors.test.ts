@@ -31,9 +31,7 @@ test("an uncaught error fails the entity that caused it, and does not affect ano
   await expect.poll(warnings, PATIENT).toMatch(/"one" .*a stray rejection\n.*"one" .*a stray exception/)
 })
 
-test('an entity type survives any number of thread exits, and only the record that causes them becomes a dead letter', {
-  timeout: 120_000,
-}, async () => {
+test('an entity type survives any number of thread exits, and only the record that causes them becomes a dead letter', async () => {
   const { walrus, entities, ask, warnings } = await setUp()
   const keys = Array.from({ length: 10 }, (_, index) => `key ${index}`)
   const producer = (await walrus.topic<string>('payments', { codec: 'json' })).producer()

@@ -24,7 +24,6 @@ const PLACEMENTS = { os: ['pinned', 'shared'], disk: ['shared', 'pinned'] } as c
 
 test.each(['os', 'disk'] as const)(
   'after repeated kill -9 (%s), every acknowledged event is stored once and in order',
-  { timeout: 0 },
   async (durability) => {
     const random = randomOf(`journal kill ${durability}`)
     const directory = temporaryDirectory()

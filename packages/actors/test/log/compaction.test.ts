@@ -2,6 +2,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { type Topic, type TopicOptions, Walrus } from '#actors/index.js'
+import { until } from '../../../core/test/support/waiting.js'
 import { newName, sharedLog } from '../shared-log.js'
 import { type CopiedRecord, expectRefusal, openLog, readAll, temporaryDirectory } from './fixture.js'
 import { expectMissedTombstone, expectOvertakenRebuild, readFrom } from './missed-tombstones.js'
@@ -11,10 +12,6 @@ const logOf = sharedLog()
 const COMPACT: TopicOptions = { codec: 'json', cleanup: 'compact', segmentEntries: 10, durability: 'disk' }
 
 /** Polls until the condition holds, because the reader pool works in the background. */
-async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5))
-}
-
 const short = (records: CopiedRecord<unknown>[]) => records.map(({ offset, key, value }) => `${offset}:${key}=${value}`)
 
 /** Creates a topic with 95 records over five keys. Offsets 0 to 89 are in sealed segments, and the rest are in the open one. */

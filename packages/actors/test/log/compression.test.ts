@@ -3,6 +3,7 @@ import path from 'node:path'
 import { isCompressed, NodeFileSystem, openSegmentFile, segmentFileName } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
 import type { Topic, TopicOptions, Walrus, WalrusEvent } from '#actors/index.js'
+import { until } from '../../../core/test/support/waiting.js'
 import { errorOf, expectRefusal, openLog, readAll, readValues, temporaryDirectory } from './fixture.js'
 
 const text = (n: number): string => `${n}:${'{"origin":"SFO","delay":12}'.repeat(20)}`
@@ -30,10 +31,6 @@ function compressedOf(directory: string): number[] {
 }
 
 /** Polls until the condition holds, because the reader pool works in the background. */
-async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5))
-}
-
 const ALL = [0, 10, 20, 30, 40, 50, 60, 70]
 
 describe('compression', () => {

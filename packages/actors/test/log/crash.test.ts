@@ -15,9 +15,7 @@ interface Acknowledged {
   index: number
 }
 
-test('after repeated kill -9 at random moments, every acknowledged record is stored once and in order', {
-  timeout: 0,
-}, async () => {
+test('after repeated kill -9 at random moments, every acknowledged record is stored once and in order', async () => {
   const random = randomOf('kill')
   const directory = temporaryDirectory()
   const acknowledged: Acknowledged[] = []

@@ -145,9 +145,7 @@ function leastAfter(intact: string, what: string): (name: string) => number {
 }
 
 describe(`${VARIANTS} damaged variants of a directory (WALRUS_TEST_SEED=${SEED})`, () => {
-  test('either open or fail with a typed error in each mode, and never return wrong records or lose any silently', {
-    timeout: 0,
-  }, async () => {
+  test('either open or fail with a typed error in each mode, and never return wrong records or lose any silently', async () => {
     const intact = await intactDirectory()
     const outcomes: Record<string, number> = {}
     for (let seed = SEED; seed < SEED + VARIANTS; seed++) {

@@ -50,4 +50,4 @@ test('repeated opening and closing leaks no memory, descriptors, listeners or th
     expect([part, after.threads]).toEqual([part, expect.toSatisfy((count) => count <= before.threads + 4)])
   }
   expect(messages.at(-1)).toMatchObject({ part: 'end' })
-}, 300_000)
+})

@@ -3,6 +3,7 @@ import path from 'node:path'
 import { segmentFileName } from '@walrus-log/core'
 import { describe, expect, test, vi } from 'vitest'
 import { type Topic, type TopicOptions, Walrus } from '#actors/index.js'
+import { until } from '../../../core/test/support/waiting.js'
 import { newName, sharedLog } from '../shared-log.js'
 import { Faults } from './faults.js'
 import { expectRefusal, openLog, readAll, readValues, runProcess, temporaryDirectory } from './fixture.js'
@@ -31,10 +32,6 @@ const segmentsOf = (walrus: Walrus, topic: Topic) =>
     .sort()
 
 /** Polls until the condition holds, because the work that follows a seal runs in the background. */
-async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5))
-}
-
 describe('retention', () => {
   test('deletes excess segments as new ones are sealed, and keeps at least the configured number of records', async () => {
     const directory = temporaryDirectory()

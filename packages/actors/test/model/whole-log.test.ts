@@ -106,7 +106,7 @@ const stories = fc.commands<object, WholeLog, false>(
   { maxCommands: 30, size: 'max' },
 )
 
-test(`a log with all its threads matches its model under random operations (${replay})`, { timeout: 0 }, async () => {
+test(`a log with all its threads matches its model under random operations (${replay})`, async () => {
   const { alive } = writerThreads()
   const property = fc.asyncProperty(stories, async (story) => {
     const log = new WholeLog(temporaryDirectory(), alive)

@@ -23,12 +23,12 @@ function worldWith(partitions = 1) {
 }
 
 describe('records with their own ids, and recurring records', () => {
-  test('follow the model despite faults, takeovers, clock jumps and damage', { timeout: 0 }, async () => {
+  test('follow the model despite faults, takeovers, clock jumps and damage', async () => {
     const story = (...[seed, counts]: ConstructorParameters<typeof JobsStory>) => new JobsStory(seed, counts).run()
     expect((await runSeeds({ from: 1, seeds: 16, only: ONLY }, story)).failed).toEqual([])
   })
 
-  test('neither repeat nor skip an occurrence after lost tails', { timeout: 0 }, async () => {
+  test('neither repeat nor skip an occurrence after lost tails', async () => {
     expect((await runSeeds({ from: 1, seeds: 16, only: ONLY }, runLossStory)).failed).toEqual([])
   })
 

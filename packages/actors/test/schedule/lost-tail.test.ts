@@ -66,9 +66,7 @@ async function runStory(seed: number): Promise<void> {
 }
 
 describe('a scheduler whose log has lost its tail', () => {
-  test('appends each record once despite lost tails, faults, takeovers and clock jumps', {
-    timeout: 0,
-  }, async () => {
+  test('appends each record once despite lost tails, faults, takeovers and clock jumps', async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 16, only: 'schedule/lost-tail' }, runStory)
     expect(failed).toEqual([])
   })

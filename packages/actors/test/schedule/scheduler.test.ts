@@ -85,9 +85,7 @@ async function runStory(seed: number): Promise<void> {
 }
 
 describe('the scheduler', () => {
-  test('appends each record once, in order and never early, despite faults, takeovers and clock jumps', {
-    timeout: 0,
-  }, async () => {
+  test('appends each record once, in order and never early, despite faults, takeovers and clock jumps', async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 12, only: 'schedule/scheduler' }, runStory)
     expect(failed).toEqual([])
   })

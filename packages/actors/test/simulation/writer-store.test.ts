@@ -23,9 +23,7 @@ describe("partitions with durability 'store', on a failing disk and a slow store
   })
   afterAll(() => restore())
 
-  it('expose and acknowledge only uploaded records, and never truncate a record that may have been uploaded', {
-    timeout: 0,
-  }, async () => {
+  it('expose and acknowledge only uploaded records, and never truncate a record that may have been uploaded', async () => {
     const usual = { from: 1, seeds: 20, only: 'writer-store' }
     const { failed } = await runSeeds(usual, (...story) => runWriterStory(SHAPE, ...story))
     expect(failed).toEqual([])

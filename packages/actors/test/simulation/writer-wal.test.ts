@@ -27,7 +27,7 @@ describe('partitions that share a write-ahead log, on a disk that fails, fills u
   })
   afterAll(() => restore())
 
-  it('store each acknowledged record once at its offset, whichever thread dies', { timeout: 0 }, async () => {
+  it('store each acknowledged record once at its offset, whichever thread dies', async () => {
     const usual = { from: 1, seeds: 15, only: 'writer-wal' }
     const { failed, counts } = await runSeeds(usual, (...story) => runWriterStory(SHAPE, ...story))
     expect(failed).toEqual([])

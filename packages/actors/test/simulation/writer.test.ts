@@ -19,7 +19,7 @@ describe("a partition's writer and its sync thread, on a disk that fails, fills 
   })
   afterAll(() => restore())
 
-  it('store each acknowledged record once at its offset, whichever thread dies', { timeout: 0 }, async () => {
+  it('store each acknowledged record once at its offset, whichever thread dies', async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 40, only: 'writer' }, (...story) =>
       runWriterStory(SHAPE, ...story),
     )

@@ -11,9 +11,7 @@ interface Followed {
   next: Record<number, number>
 }
 
-test('after repeated kill -9, a subscribed journaled actor has counted each record exactly once', {
-  timeout: 0,
-}, async () => {
+test('after repeated kill -9, a subscribed journaled actor has counted each record exactly once', async () => {
   const random = randomOf('subscription kill')
   const directory = temporaryDirectory()
   /** The number of records that the actor has reported as counted. */

@@ -91,4 +91,4 @@ test('while dozens of actors die at random, each message is handled once and in 
   expect(disordered).toBe(0)
   expect(deaths).toBeGreaterThan(20)
   expect(handled).toBeGreaterThan(0)
-}, 600_000)
+})

@@ -4,7 +4,7 @@ import { maybeSecured, runStory } from '../world/run-story.js'
 import { BankStory } from './bank-story.js'
 
 describe('a bank on a cluster, while its applications and the nodes fail', () => {
-  it('conserves money, and writes a receipt for each acknowledged transfer', { timeout: 0 }, async () => {
+  it('conserves money, and writes a receipt for each acknowledged transfer', async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 20, only: 'bank.test' }, async (seed, counts, trace) => {
       await runStory((say) => maybeSecured(seed, new BankStory(seed, say)), counts, trace)
     })

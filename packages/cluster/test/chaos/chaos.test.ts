@@ -3,7 +3,7 @@ import { randomOf, SEED } from '../../../core/test/support/random.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { Chaos } from './chaos.js'
 
-test('the bank loses no money while its processes are killed, paused and restarted', { timeout: 600_000 }, async () => {
+test('the bank loses no money while its processes are killed, paused and restarted', async () => {
   const signals: string[] = []
   const checked = await new Chaos(temporaryDirectory(), randomOf(SEED), (line) => signals.push(line)).run(15)
   expect(signals).not.toEqual([])

@@ -2,9 +2,7 @@ import { expect, test } from 'vitest'
 import { checkStories, linesOf } from './check-stories.js'
 import { HostStory } from './host-story.js'
 
-test('after takeovers, restores and power failures, no group skips a record and no scheduled record is lost or duplicated', {
-  timeout: 0,
-}, async () => {
+test('after takeovers, restores and power failures, no group skips a record and no scheduled record is lost or duplicated', async () => {
   await checkStories(HostStory, 'disasters/host', 12)
 })
 

@@ -278,9 +278,7 @@ class FuzzedNode {
 
 const messagesOf = (bytes: Buffer): NodeMessage[] => new MessageReader(false).add(bytes) as NodeMessage[]
 
-test('no input lets a client exceed its rights or causes an unexpected error, and the node keeps serving', {
-  timeout: 0,
-}, async () => {
+test('no input lets a client exceed its rights or causes an unexpected error, and the node keeps serving', async () => {
   const usual = { from: 1, seeds: SEEDS, only: 'fuzz/listeners' }
   const { failed, counts } = await runSeeds(usual, async (seed, counts, trace) => {
     const node = new FuzzedNode(seed, trace)

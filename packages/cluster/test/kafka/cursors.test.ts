@@ -20,9 +20,7 @@ import { KAFKA_PORT, kafkaScene } from './scene.js'
 
 const ACTIVE = { code: 'GROUP_ACTIVE' }
 
-test("native consumers and Kafka members resume from each other's commits under random faults", {
-  timeout: 0,
-}, async () => {
+test("native consumers and Kafka members resume from each other's commits under random faults", async () => {
   const { failed, counts } = await runSeeds(
     { from: 1, seeds: 4, only: 'kafka/cursors' },
     async (seed, counts, trace) => {

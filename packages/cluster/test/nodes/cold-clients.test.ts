@@ -7,7 +7,7 @@ import { testStore } from '../../../store/test/support/s3-server.js'
 import { appendNumbers, numbers, programUrl, sorted } from '../face/hosts.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
-test('a consumer group and a scan read records that exist only in the object store', { timeout: 120_000 }, async () => {
+test('a consumer group and a scan read records that exist only in the object store', async () => {
   const { options: store } = await testStore()
   const dataDir = temporaryDirectory()
   await using node = await Cluster.join({ dataDir, raftPort: 0, clientPort: 0, threads: 1, store, onLog() {} })

@@ -8,9 +8,7 @@ import { testStore } from '../../../store/test/support/s3-server.js'
 import { appendNumbers, numbers } from '../face/hosts.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
-test('a consumer backs off between reads that the store refuses, and misses no record', {
-  timeout: 120_000,
-}, async () => {
+test('a consumer backs off between reads that the store refuses, and misses no record', async () => {
   const { options } = await testStore()
   const proxy = await startFaultProxy(options.endpoint)
   onTestFinished(() => proxy.close())

@@ -15,6 +15,7 @@ import { makeToken } from '#cluster/security/token.js'
 import { tokenKeysOf } from '#cluster/security/token-entries.js'
 import { type CommandResult, type RunningCommand, startWalrus } from '../../../command/test/support/walrus-command.js'
 import { storedValues } from '../../../core/test/support/stored-values.js'
+import { waiting } from '../../../core/test/support/waiting.js'
 import { reservePort } from '../support/ports.js'
 import { type AtEnd, temporaryDirectory } from '../support/temporary.js'
 
@@ -56,7 +57,7 @@ export async function until<Result>(what: string, poll: () => Promise<Result | u
   let error: unknown
   for (;;) {
     try {
-      const result = await poll()
+      const result = await waiting(what, poll())
       if (result !== undefined && result !== false) return result
     } catch (caught) {
       error = caught
@@ -212,7 +213,7 @@ export class NodeProcesses {
   }
 
   async #ended(id: number): Promise<CommandResult> {
-    const result = await this.running.get(id)!.ended
+    const result = await waiting(`node ${id} has ended`, this.running.get(id)!.ended)
     this.running.delete(id)
     return result
   }

@@ -277,7 +277,7 @@ beforeAll(async () => {
   await until('all partitions have leaders', async () =>
     (await admin.status()).topics.every(({ partitions }) => partitions.every(({ next }) => next !== null)),
   )
-}, 180_000)
+})
 
 afterAll(async () => {
   for (const clean of cleanups) await clean()

@@ -11,9 +11,7 @@ import { appendNumbers, numbers, valuesOf } from '../face/hosts.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { NodeProcesses, until } from './node-processes.js'
 
-test('real nodes move segments to a real store, and a node that joins later serves those segments', {
-  timeout: 120_000,
-}, async () => {
+test('real nodes move segments to a real store, and a node that joins later serves those segments', async () => {
   const { options: store } = await testStore()
   const dataDir = temporaryDirectory()
   const join = async (options: JoinOptions) => {
@@ -61,9 +59,7 @@ test('a folder keeps its id while it is written to, and a copy at the same path 
   expect(touch()).not.toBe(id)
 })
 
-test("commands on a tiered node's folder mention its store, and a copy of the folder requires a takeover", {
-  timeout: 240_000,
-}, async () => {
+test("commands on a tiered node's folder mention its store, and a copy of the folder requires a takeover", async () => {
   const { options: store } = await testStore()
   const { accessKeyId, secretAccessKey } = store.credentials
   const keys = { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_REGION: store.region }

@@ -12,7 +12,7 @@ import { settingOf } from './programs.js'
 // Use virtual time, because `pauseGroup` uses the thread's own timers while it waits for the members.
 beforeEach(installVirtualTime)
 
-test('group resets, deletions and pauses are atomic and durable under random faults', { timeout: 0 }, async () => {
+test('group resets, deletions and pauses are atomic and durable under random faults', async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 10, only: 'group-admin' }, async (seed, counts, trace) => {
     const story = maybeSecured(seed, new WorldStory(seed, trace))
     let load: AdministeredGroup | undefined

@@ -28,9 +28,7 @@ function copyTo(disk: SimulatedDisk, from: string, to: string): void {
   disk.syncDirectory(path.dirname(to))
 }
 
-test("GET resumes from an earlier version's cursors, even if nodes lose power while migrating them", {
-  timeout: 0,
-}, async () => {
+test("GET resumes from an earlier version's cursors, even if nodes lose power while migrating them", async () => {
   const directory = temporaryDirectory()
   execFileSync('tar', ['-xzf', ARCHIVE, '-C', directory])
   const { read } = ReadApi.prototype

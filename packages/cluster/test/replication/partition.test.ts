@@ -11,14 +11,12 @@ import { randomOf } from '../../../core/test/support/random.js'
 import { PartitionStory } from './partition-story.js'
 
 describe('the replicas of a partition, with node crashes, disk faults and message loss', () => {
-  it('keep every acknowledged record exactly once at its offset, and accept more afterwards', {
-    timeout: 0,
-  }, async () => {
+  it('keep every acknowledged record exactly once at its offset, and accept more afterwards', async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 21, only: 'partition' }, storyOnce)
     expect(failed).toEqual([])
   })
 
-  it('keep every acknowledged record when each node has a write-ahead log', { timeout: 0 }, async () => {
+  it('keep every acknowledged record when each node has a write-ahead log', async () => {
     const usual = { from: 1, seeds: 14, only: 'partition' }
     const { failed, counts } = await runSeeds(usual, (seed, counts, trace) => storyOnce(seed, counts, trace, true))
     expect(failed).toEqual([])

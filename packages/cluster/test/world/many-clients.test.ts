@@ -15,4 +15,4 @@ test('as many clients as a port allows can start at once from one address withou
   )
   const outcomes = await world.settled('all have opened the topic', Promise.allSettled(opened))
   expect(outcomes.filter(({ status }) => status === 'rejected').length).toBe(0)
-}, 60_000)
+})

@@ -20,9 +20,7 @@ async function restart(world: World, node: WorldNode): Promise<void> {
   await world.pass(5000)
 }
 
-test('nodes that return with an older build, under faults, never serve without a feature in use', {
-  timeout: 0,
-}, async () => {
+test('nodes that return with an older build, under faults, never serve without a feature in use', async () => {
   const { failed, counts } = await runSeeds(
     { from: 1, seeds: 8, only: 'older-builds' },
     async (seed, counts, trace) => {

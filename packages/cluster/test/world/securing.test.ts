@@ -7,9 +7,7 @@ import { SecuringStory } from './securing-story.js'
 const SEEDS_FOR_ALL = 40
 const STEPS = ['(undone)', '(revoked)', '(secret changed)', '(text requests denied)', 'stale callers at thread ports']
 
-test('an operator can secure a running cluster, revoke tokens and rotate the secret under random faults', {
-  timeout: 0,
-}, async () => {
+test('an operator can secure a running cluster, revoke tokens and rotate the secret under random faults', async () => {
   const { failed, counts } = await runSeeds(
     { from: 1, seeds: 6, only: 'securing.test' },
     async (seed, counts, trace) => {

@@ -2,9 +2,7 @@ import { expect, test } from 'vitest'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { TopicAdminStory } from './topic-admin-story.js'
 
-test('a topic keeps its records through trims, compaction, deletion and recreation while nodes fail', {
-  timeout: 0,
-}, async () => {
+test('a topic keeps its records through trims, compaction, deletion and recreation while nodes fail', async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 6, only: 'topic-admin' }, async (seed, counts, trace) => {
     const story = new TopicAdminStory(seed, trace)
     try {

@@ -7,9 +7,7 @@ import { WorldStory } from './world-story.js'
 const SEEDS_FOR_WAL = 20
 
 describe('clusters with clients, under node, disk and network faults', () => {
-  it('keep acknowledged entries, deliver each entry to one client, and recover automatically', {
-    timeout: 0,
-  }, async () => {
+  it('keep acknowledged entries, deliver each entry to one client, and recover automatically', async () => {
     let sharedSyncs = 0
     const { failed, counts } = await runSeeds(
       { from: 1, seeds: 150, only: 'world.test' },

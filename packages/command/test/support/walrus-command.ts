@@ -9,6 +9,7 @@ import { runCommandLine } from '#command/command-line.js'
 import { Output } from '#command/output/output.js'
 import type { AtEnd } from '../../../cluster/test/support/temporary.js'
 import { storedValues } from '../../../core/test/support/stored-values.js'
+import { waiting } from '../../../core/test/support/waiting.js'
 
 export const commandFile = fileURLToPath(new URL('../../dist/main.js', import.meta.url))
 
@@ -71,7 +72,8 @@ export function startWalrus(commandArguments: string[], options: StartOptions = 
     async waitForStderr(text) {
       const has = () => (typeof text === 'string' ? output.stderr.includes(text) : text.test(output.stderr))
       while (!has()) {
-        const isEnd = await Promise.race([once(child.stderr, 'data').then(() => false), ended.then(() => true)])
+        const next = Promise.race([once(child.stderr, 'data').then(() => false), ended.then(() => true)])
+        const isEnd = await waiting(`process ${child.pid} prints ${text}`, next)
         if (isEnd && !has()) throw new Error(`the command ended without ${text}: ${output.stderr}`)
       }
     },
@@ -82,7 +84,7 @@ export function startWalrus(commandArguments: string[], options: StartOptions = 
 export async function walrusProcess(commandArguments: string[], input?: string | Uint8Array): Promise<CommandResult> {
   const { child, ended } = startWalrus(commandArguments)
   child.stdin!.end(input)
-  return ended
+  return waiting(`process ${child.pid} has ended`, ended)
 }
 
 /** Runs the command to completion. Unless it needs standard input, it runs in this process, which is five times faster. */
@@ -122,12 +124,13 @@ function setVariables(names: string[], values: NodeJS.ProcessEnv): void {
 
 async function runHere(commandArguments: string[], env: NodeJS.ProcessEnv = {}): Promise<CommandResult> {
   const [stdout, stderr] = [new TextStream(), new TextStream()]
-  const code = await runCommandLine([process.execPath, commandFile, ...commandArguments], {
+  const running = runCommandLine([process.execPath, commandFile, ...commandArguments], {
     stdout: new Output(stdout as unknown as NodeJS.WriteStream, {}),
     stderr: new Output(stderr as unknown as NodeJS.WriteStream, {}),
     env,
     interruptible: () => new AbortController().signal,
   })
+  const code = await waiting(`walrus ${commandArguments.join(' ')} has ended`, running)
   return { code, stdout: stdout.text, stderr: stderr.text }
 }
 

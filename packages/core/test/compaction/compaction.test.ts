@@ -472,7 +472,7 @@ describe('after a crash or a failure during compaction', () => {
       }
     }
     console.log(`${seeds} seeds from ${from}: ${JSON.stringify(counts)}`)
-  }, 600_000)
+  })
 
   /** Alternates fault-free appends with compaction, compression, crashes and power failures. */
   function story(seed: number, counts: { passes: number; deaths: number; failures: number }): void {

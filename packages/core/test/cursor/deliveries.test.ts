@@ -20,9 +20,7 @@ function deliveriesOf(count: number, rules: Partial<DeliveryRules>): RetrySchedu
 }
 
 describe('the retry scheduler', () => {
-  it('skips no record, preserves order and try counts, and stays within the redelivery bound, for any seed', {
-    timeout: 0,
-  }, async () => {
+  it('skips no record, preserves order and try counts, and stays within the redelivery bound, for any seed', async () => {
     const { failed, counts } = await runSeeds({ from: 1, seeds: SEEDS, only: 'deliveries' }, (seed, counts, trace) =>
       new DeliveryStory(seed, counts, trace).run(),
     )

@@ -1,8 +1,10 @@
+import { channel } from 'node:diagnostics_channel'
 import { writeSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import { FAULT_RATES } from '../model/run-model.js'
 import type { Random } from '../support/random.js'
 import type { SimulatedDisk } from '../support/simulated-disk.js'
+import { SEED_CHANNEL, type SeedProgress } from '../support/waiting.js'
 
 /** Totals over the stories of a range of seeds. */
 export interface TortureCounts {
@@ -19,6 +21,8 @@ const isTortureRun = process.env['WALRUS_TORTURE_SEEDS'] !== undefined
 const SEEDS_PER_REPORT = 2000
 /** `WALRUS_FIRST_FAILURE=1` stops at the first failing seed. */
 const FAILURES_MAX = process.env['WALRUS_FIRST_FAILURE'] === '1' ? 1 : 10
+
+const publish = (progress: SeedProgress): void => channel(SEED_CHANNEL).publish(progress)
 
 /**
  * Runs the story for each seed. A story throws if a guarantee is violated. Except under `npm run torture`, the fixed seeds in `usual` are
@@ -38,6 +42,8 @@ export async function runSeeds(
     if (isTortureRun && counts.seeds > 0 && counts.seeds % SEEDS_PER_REPORT === 0)
       print(`${counts.seeds} of ${seeds} seeds`)
     counts.seeds++
+    const name = `seed ${seed} (npm run torture -- --only ${usual.only} --seeds 1 --from ${seed})`
+    publish({ running: name })
     // Resources that a story closed, such as message ports, are freed only on the next turn of the event loop.
     await setImmediate()
     try {
@@ -47,10 +53,11 @@ export async function runSeeds(
       const { cause = error } = error as Error
       const what = isOne ? (cause as Error).stack : `${cause}`
       const context = cause === error ? '' : `\n${(error as Error).message}`
-      failed.push(`seed ${seed} (npm run torture -- --only ${usual.only} --seeds 1 --from ${seed}): ${what}${context}`)
+      failed.push(`${name}: ${what}${context}`)
       if (isTortureRun) print(failed.at(-1)!)
     }
   }
+  publish({ running: undefined })
   if (isTortureRun)
     for (const line of countsLines(counts, (performance.now() - start) / 1000)) writeSync(1, `${line}\n`)
   return { failed, counts }

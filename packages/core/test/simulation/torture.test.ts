@@ -9,7 +9,7 @@ import { randomAction, Story } from './story.js'
 const SEEDS = 30
 
 describe('a log under power failures, I/O errors, full disks and bit rot', () => {
-  it('keeps every guarantee in every recovery, for any seed', { timeout: 0 }, async () => {
+  it('keeps every guarantee in every recovery, for any seed', async () => {
     const { failed, counts } = await runSeeds(
       { from: 830_000_000, seeds: SEEDS, only: 'core' },
       (seed, counts, trace) => {
@@ -21,7 +21,7 @@ describe('a log under power failures, I/O errors, full disks and bit rot', () =>
     if (counts.seeds >= SEEDS) expect([...counts.faults.keys()]).toContain('page dropped')
   })
 
-  it('keeps them with extreme sizes, counts and timestamps', { timeout: 0 }, async () => {
+  it('keeps them with extreme sizes, counts and timestamps', async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 10, only: 'core' }, (seed, counts, trace) =>
       modelOnce(seed, counts, trace, true),
     )

@@ -4,7 +4,7 @@ import { walOnce } from './wal-story.js'
 
 const SEEDS = 40
 
-it('partitions that share a write-ahead log keep every guarantee, for any seed', { timeout: 0 }, async () => {
+it('partitions that share a write-ahead log keep every guarantee, for any seed', async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: SEEDS, only: 'simulation/wal' }, walOnce)
   expect(failed).toEqual([])
   if (counts.seeds < SEEDS) return

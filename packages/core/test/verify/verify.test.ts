@@ -81,7 +81,7 @@ describe('verify', () => {
       damaged.restore()
     }
     expect(findings(directory)).toEqual([])
-  }, 600_000)
+  })
 
   it('in repair mode moves corrupt files aside if the next open can rebuild them or does not need them', () => {
     const { directory, partition, file } = logOf()

@@ -20,7 +20,7 @@ beforeAll(async () => {
   const { address } = await embeddedHost(atEnd).server()
   ports.push(kafka.port, Number(address.split(':')[1]))
   for (const port of ports) await answersTo((broker) => broker.awaitStart(), port)
-}, 400_000)
+})
 
 async function answersTo(story: (broker: Broker) => Promise<void>, port: number): Promise<Map<string, string>> {
   const broker = new Broker(port)

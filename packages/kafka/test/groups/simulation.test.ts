@@ -2,9 +2,7 @@ import { expect, test } from 'vitest'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { GroupStory } from './group-story.js'
 
-test('even with injected faults, each partition has one owner, and only that owner can commit', {
-  timeout: 0,
-}, async () => {
+test('even with injected faults, each partition has one owner, and only that owner can commit', async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: 24, only: 'groups/simulation' }, async (seed, counts) => {
     const story = new GroupStory(seed)
     try {

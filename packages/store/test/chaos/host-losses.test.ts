@@ -6,7 +6,6 @@ import { runHostLosses } from './host-losses.js'
 
 test.for(['store', 'disk'] as const)(
   "the bank workload with durability '%s' keeps its invariants when its host and disk are lost",
-  { timeout: 600_000 },
   async (durability) => {
     const { options, env } = await testStore()
     const { url, ...access } = options

@@ -2,18 +2,14 @@ import { expect, test } from 'vitest'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { runStory, runVanishingStory } from '../mirror/story.js'
 
-test('every commit restores to a consistent cut that includes all data reported as stored', {
-  timeout: 3_600_000,
-}, async () => {
+test('every commit restores to a consistent cut that includes all data reported as stored', async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: 8, only: 'simulation/mirror' }, runStory)
   expect(failed).toEqual([])
   expect(counts.recoveries).toBeGreaterThan(counts.seeds * 3)
   expect(counts.faults.get('records lost with the power')).toBeGreaterThan(0)
 })
 
-test('after objects are lost, stored() resolves only once the bucket is restorable again', {
-  timeout: 3_600_000,
-}, async () => {
+test('after objects are lost, stored() resolves only once the bucket is restorable again', async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: 4, only: 'simulation/mirror' }, runVanishingStory)
   expect(failed).toEqual([])
   expect(counts.faults.get('object lost')).toBeGreaterThan(0)

@@ -2,9 +2,7 @@ import { expect, test } from 'vitest'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { ProtocolStory } from './protocol-story.js'
 
-test('hosts that crash, pause and take over from each other keep one history, and leave no orphans', {
-  timeout: 0,
-}, async () => {
+test('hosts that crash, pause and take over from each other keep one history, and leave no orphans', async () => {
   const { failed } = await runSeeds(
     { from: 1, seeds: 20, only: 'simulation/protocol' },
     async (seed, counts, trace) => {

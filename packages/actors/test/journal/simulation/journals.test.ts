@@ -15,7 +15,6 @@ const WORLDS: Record<string, (random: Random) => World> = {
 
 test.each(Object.keys(WORLDS))(
   '%s keep every acknowledged change and handle nothing twice under random faults',
-  { timeout: 0 },
   async (name) => {
     // Silence the warnings about injected append failures.
     const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})

@@ -5,7 +5,6 @@ import { ReminderStory } from './reminder-story.js'
 
 test.each(['on one host', 'in processes that share a log'])(
   'reminders and deletions take effect exactly once under random faults (%s)',
-  { timeout: 0 },
   async (where) => {
     // Silence the warnings about injected append and handler failures.
     const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})

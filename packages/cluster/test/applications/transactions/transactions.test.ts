@@ -4,7 +4,7 @@ import { maybeSecured, runStory } from '../../world/run-story.js'
 import { TransactionStory } from './transaction-story.js'
 
 describe('transactions and a stage on a cluster, while the applications and the nodes fail', () => {
-  it('keep their rules', { timeout: 0 }, async () => {
+  it('keep their rules', async () => {
     const usual = { from: 1, seeds: 12, only: 'applications/transactions' }
     const { failed } = await runSeeds(usual, async (seed, counts, trace) => {
       await runStory((say) => maybeSecured(seed, new TransactionStory(seed, say)), counts, trace)

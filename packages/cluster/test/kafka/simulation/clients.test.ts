@@ -3,9 +3,7 @@ import { runSeeds } from '../../../../core/test/simulation/run-seeds.js'
 import { runStory } from '../../world/run-story.js'
 import { KafkaStory } from './kafka-story.js'
 
-test('Kafka clients lose no acknowledged record, and their groups consume every record, under random faults', {
-  timeout: 0,
-}, async () => {
+test('Kafka clients lose no acknowledged record, and their groups consume every record, under random faults', async () => {
   const { failed, counts } = await runSeeds(
     { from: 1, seeds: 20, only: 'kafka/simulation' },
     async (seed, counts, trace) => {
@@ -18,7 +16,7 @@ test('Kafka clients lose no acknowledged record, and their groups consume every 
     expect(counts.faults.get(what), what).toBeGreaterThan(0)
 })
 
-test('groups skip no records while their committed records are trimmed', { timeout: 0 }, async () => {
+test('groups skip no records while their committed records are trimmed', async () => {
   const { failed, counts } = await runSeeds(
     { from: 1, seeds: 10, only: 'kafka/simulation' },
     async (seed, counts, trace) => {

@@ -3,9 +3,7 @@ import { runSeeds } from '../../../../core/test/simulation/run-seeds.js'
 import { runStory } from '../../world/run-story.js'
 import { KafkaTransactionsStory } from './kafka-story.js'
 
-test("Kafka's transactions are atomic, and a stage copies each record once, under random faults", {
-  timeout: 0,
-}, async () => {
+test("Kafka's transactions are atomic, and a stage copies each record once, under random faults", async () => {
   const { failed, counts } = await runSeeds(
     { from: 1, seeds: 5, only: 'kafka/simulation/transactions' },
     async (seed, counts, trace) => {

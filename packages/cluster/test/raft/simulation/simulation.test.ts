@@ -5,7 +5,7 @@ import { randomOf } from '../../../../core/test/support/random.js'
 import { SimulatedCluster } from './simulated-cluster.js'
 
 describe('Raft peers, while messages are lost, disks hang, and nodes crash, join and leave', () => {
-  it('preserve all safety properties, and recover on their own', { timeout: 0 }, async () => {
+  it('preserve all safety properties, and recover on their own', async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 40, only: 'raft' }, (seed, counts, trace) => {
       const cluster = new SimulatedCluster({ Raft, restore }, randomOf(seed), trace)
       try {

@@ -1,0 +1,31 @@
+// What the tests of this process are waiting for. scripts/vitest-hangs.mjs prints it when a test times out.
+
+/** Each error's message is the condition, and its stack is the call site. */
+export const pendingWaits = new Set<Error>()
+
+/** Lists `what` as a pending wait until the promise settles. */
+export async function waiting<Result>(what: string, promise: Promise<Result>): Promise<Result> {
+  const wait = new Error(what)
+  pendingWaits.add(wait)
+  try {
+    return await promise
+  } finally {
+    pendingWaits.delete(wait)
+  }
+}
+
+/** Polls until the condition is true. */
+export function until(condition: () => boolean | Promise<boolean>): Promise<void> {
+  const poll = async (): Promise<void> => {
+    while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5))
+  }
+  return waiting(String(condition), poll())
+}
+
+/** The diagnostics channel on which `runSeeds` publishes a `SeedProgress` before each seed, and after the last one. */
+export const SEED_CHANNEL = 'walrus:test:seed'
+
+export interface SeedProgress {
+  /** The seed that begins, with the command that replays it. */
+  running: string | undefined
+}
