@@ -15,5 +15,5 @@ const LIMIT_MS_MAX = 24 * 24 * 60 * MINUTE_MS
 export function testLimitMs(env) {
   const rounds = ROUNDS.reduce((sum, name) => sum + Number(env[name] ?? 0), 0)
   const baseMs = USUAL_LIMIT_MS * (env['WALRUS_EXHAUSTIVE'] === undefined ? 1 : EXHAUSTIVE_FACTOR)
-  return Math.min(baseMs + rounds * ROUND_MS, LIMIT_MS_MAX)
+  return Math.min(baseMs + rounds * ROUND_MS + Number(env['WALRUS_TORTURE_MS'] ?? 0), LIMIT_MS_MAX)
 }

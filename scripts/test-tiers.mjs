@@ -3,8 +3,8 @@
 // An entry names a folder, or a file without its `.test.ts`. The longest entry that matches a file decides, and a file that none matches is
 // in the full tier. To move only some tests of a file to the deep tier, give them the option `{ tags: 'deep' }`.
 
-import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { root } from './prepare.mjs'
 
 /** @typedef {'quick' | 'full' | 'deep'} Tier */
@@ -78,4 +78,15 @@ export function filesOf(tier) {
   /** @param {string} file */
   const isTagged = (file) => tier === 'deep' && DEEP_TAG.test(readFileSync(join(root, file), 'utf8'))
   return testFiles().filter((file) => tierOf(file) === tier || isTagged(file))
+}
+
+/** The test files that call `runSeeds`, directly or through a helper that they import. `npm run torture` runs them. */
+export function simulationFiles() {
+  /** @param {string} path */
+  const callsRunSeeds = (path) => existsSync(path) && /(?<!function )\brunSeeds\(/.test(readFileSync(path, 'utf8'))
+  return testFiles().filter((file) => {
+    const path = join(root, file)
+    const imports = [...readFileSync(path, 'utf8').matchAll(/ from '(\.[^']*)\.js'/g)]
+    return [path, ...imports.map(([, name]) => join(dirname(path), `${name}.ts`))].some(callsRunSeeds)
+  })
 }

@@ -2,9 +2,10 @@
 // If the main thread is stuck, the watchdog names the test and the seed. This module is loaded once per test process.
 
 import { subscribe } from 'node:diagnostics_channel'
-import { relative } from 'node:path'
+import { renameSync, writeFileSync } from 'node:fs'
+import { join, relative } from 'node:path'
 import { Worker } from 'node:worker_threads'
-import { afterAll, beforeEach, expect } from 'vitest'
+import { afterAll, beforeEach, expect, TestRunner } from 'vitest'
 import { pendingWaits, SEED_CHANNEL } from '../packages/core/test/support/waiting.ts'
 import { testLimitMs, USUAL_LIMIT_MS } from './test-limits.mjs'
 
@@ -41,6 +42,19 @@ subscribe(SEED_CHANNEL, (message) => {
   if (runningSeed === undefined) enter(place)
   else watchdog.postMessage({ what: `${place}, ${runningSeed}`, limitMs: SEED_LIMIT_MS })
 })
+
+// `npm run torture -- --minutes` reads each simulation's progress from a file, which outlasts a crash of this process.
+const progressFolder = process.env['WALRUS_TORTURE_PROGRESS']
+if (progressFolder !== undefined)
+  subscribe(SEED_CHANNEL, (progress) => {
+    const { id, file, fullTestName } = /** @type {RunnerTask} */ (TestRunner.getCurrentTest())
+    const path = join(progressFolder, id)
+    writeFileSync(
+      path,
+      JSON.stringify({ .../** @type {SeedProgress} */ (progress), file: file.name, title: fullTestName }),
+    )
+    renameSync(path, `${path}.json`)
+  })
 
 /** @param {ChildProcess} child */
 const isRunning = (child) => child.exitCode === null && child.signalCode === null

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { expect, test } from 'vitest'
 import { packageFolders, root } from '../prepare.mjs'
-import { DEEP_TAG, ENTRIES, filesOf, matches, testFiles, tierOf } from '../test-tiers.mjs'
+import { DEEP_TAG, ENTRIES, filesOf, matches, simulationFiles, testFiles, tierOf } from '../test-tiers.mjs'
 
 const read = (file: string) => readFileSync(join(root, file), 'utf8')
 const sources = [...packageFolders().map((folder) => join(folder, 'test')), join(root, 'scripts/test')]
@@ -48,4 +48,15 @@ test('no test or hook turns its time limit off', () => {
   const unlimited = new RegExp(forms.join('|'), 'm')
   const all = new Set([...sources, ...testFiles(), 'vitest.config.ts'])
   expect([...all].filter((file) => unlimited.test(read(file)))).toEqual([])
+})
+
+test('torture finds every simulation, and the command that replays a seed selects its file', () => {
+  const simulations = simulationFiles()
+  expect(simulations).toContain('packages/cluster/test/programs/limits.test.ts')
+  expect(simulations).toContain('packages/cluster/test/disasters/host.test.ts')
+  // Torture would miss a test that read these variables itself.
+  const readers = sources.filter((file) => /env\['WALRUS_TORTURE_(SEEDS|FROM)'\]/.test(read(file)))
+  expect(readers).toEqual(['packages/core/test/simulation/run-seeds.ts'])
+  for (const file of simulations)
+    for (const [, only] of read(file).matchAll(/\bseeds: \w+, only: '(.*?)'/g)) expect(file).toContain(only)
 })

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { below } from '../../../core/test/support/random.js'
 import { pretendWorkerThread } from '../support/interleave.js'
 import { REPLAYED, runWriterStory, type StoryShape } from './writer-story.js'
@@ -32,6 +32,6 @@ describe('partitions that share a write-ahead log, on a disk that fails, fills u
     const { failed, counts } = await runSeeds(usual, (...story) => runWriterStory(SHAPE, ...story))
     expect(failed).toEqual([])
     // A run with a single seed may never replay the write-ahead log.
-    if (counts.seeds >= usual.seeds) expect(counts.faults.get(REPLAYED)).toBeGreaterThan(counts.seeds / 2)
+    if (hasEnoughSeeds(counts, usual.seeds)) expect(counts.faults.get(REPLAYED)).toBeGreaterThan(counts.seeds / 2)
   })
 })

@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { runStory } from '../world/run-story.js'
 
 type StoryClass = new (seed: number, say: (line: string) => void) => ReturnType<Parameters<typeof runStory>[0]>
@@ -10,7 +10,7 @@ export async function checkStories(Story: StoryClass, only: string, seeds: numbe
     await runStory((say) => new Story(seed, say), counts, trace)
   })
   expect(failed).toEqual([])
-  if (counts.seeds < seeds) return
+  if (!hasEnoughSeeds(counts, seeds)) return
   for (const what of [
     '(stories that lost records)',
     '(stories with cold segments)',

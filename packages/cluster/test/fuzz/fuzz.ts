@@ -1,6 +1,6 @@
 import { inspect } from 'node:util'
 import { expect } from 'vitest'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { type Random, randomOf } from '../../../core/test/support/random.js'
 
 export interface Fuzzer<Input> {
@@ -34,5 +34,5 @@ export async function fuzz<Input>({ file, make, check, outcomes }: Fuzzer<Input>
     }
   })
   expect(failed).toEqual([])
-  if (counts.seeds >= SEEDS) expect([...counts.faults.keys()].sort()).toEqual([...outcomes].sort())
+  if (hasEnoughSeeds(counts, SEEDS)) expect([...counts.faults.keys()].sort()).toEqual([...outcomes].sort())
 }

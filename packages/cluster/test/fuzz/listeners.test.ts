@@ -11,7 +11,7 @@ import { batchOf } from '#cluster/replication/values.js'
 import { NO_RIGHTS } from '#cluster/security/rights.js'
 import { caKeyOf } from '#cluster/security/secret.js'
 import type { TlsClientSettings } from '#cluster/tls.js'
-import { runSeeds, type Trace } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds, type Trace } from '../../../core/test/simulation/run-seeds.js'
 import { below } from '../../../core/test/support/random.js'
 import { CURSOR, transactionTo } from '../security/callers.js'
 import { requireDeliveredOnce, requireKept } from '../world/checks.js'
@@ -287,5 +287,5 @@ test('no input lets a client exceed its rights or causes an unexpected error, an
     for (const outcome of node.outcomes) counts.faults.set(outcome, (counts.faults.get(outcome) ?? 0) + 1)
   })
   expect(failed).toEqual([])
-  if (counts.seeds >= SEEDS) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(OUTCOMES))
+  if (hasEnoughSeeds(counts, SEEDS)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(OUTCOMES))
 })

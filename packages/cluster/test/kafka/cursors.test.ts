@@ -8,7 +8,7 @@ import {
 } from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
 import { adopt } from '#cluster/node/membership/adoption.js'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { groupRequests, type Member, SESSION_MS } from '../../../kafka/test/offsets/requests.js'
 import { KafkaClient } from '../../../kafka/test/support/client.js'
 import { ConnectedProgram } from '../programs/connected-program.js'
@@ -37,7 +37,7 @@ test("native consumers and Kafka members resume from each other's commits under 
   )
   expect(failed).toEqual([])
   const both = ['kafka commit', 'native commit', 'native GROUP_ACTIVE', 'kafka INCONSISTENT_GROUP_PROTOCOL']
-  if (counts.seeds >= 4) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(both))
+  if (hasEnoughSeeds(counts, 4)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(both))
 })
 
 /** Three nodes, a topic with three records, and a cursor log. */

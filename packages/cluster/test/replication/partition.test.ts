@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import {
   chooseFaults,
   countFaults,
+  hasEnoughSeeds,
   runSeeds,
   type TortureCounts,
   type Trace,
@@ -20,7 +21,7 @@ describe('the replicas of a partition, with node crashes, disk faults and messag
     const usual = { from: 1, seeds: 14, only: 'partition' }
     const { failed, counts } = await runSeeds(usual, (seed, counts, trace) => storyOnce(seed, counts, trace, true))
     expect(failed).toEqual([])
-    if (counts.seeds >= usual.seeds) expect(counts.faults.get(SHARED_SYNCS)).toBeGreaterThan(counts.seeds)
+    if (hasEnoughSeeds(counts, usual.seeds)) expect(counts.faults.get(SHARED_SYNCS)).toBeGreaterThan(counts.seeds)
   })
 })
 

@@ -4,7 +4,7 @@ import { topicKey } from '#cluster/metadata/catalog.js'
 import { featuresOfGreeting } from '#cluster/metadata/features.js'
 import { useFeature } from '#cluster/node/features.js'
 import { readIdentity, writeIdentity } from '#cluster/node/membership/identity.js'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { OlderBuildStory, withOlderBuilds } from './older-build-story.js'
 import { quietCluster } from './quiet-cluster.js'
@@ -28,7 +28,7 @@ test('nodes that return with an older build, under faults, never serve without a
     },
   )
   expect(failed).toEqual([])
-  if (counts.seeds >= 8) expect(counts.faults.get('(older builds refused)')).toBeGreaterThan(0)
+  if (hasEnoughSeeds(counts, 8)) expect(counts.faults.get('(older builds refused)')).toBeGreaterThan(0)
 })
 
 test('an older node delays the first use of a feature, and is refused afterwards without holding anything up', () =>

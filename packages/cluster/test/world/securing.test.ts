@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { runStory } from './run-story.js'
 import { SecuringStory } from './securing-story.js'
 
@@ -15,5 +15,5 @@ test('an operator can secure a running cluster, revoke tokens and rotate the sec
     },
   )
   expect(failed).toEqual([])
-  if (counts.seeds >= SEEDS_FOR_ALL) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(STEPS))
+  if (hasEnoughSeeds(counts, SEEDS_FOR_ALL)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(STEPS))
 })

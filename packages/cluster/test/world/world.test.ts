@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { maybeSecured, runStory } from './run-story.js'
 import { WorldStory } from './world-story.js'
 
@@ -18,7 +18,7 @@ describe('clusters with clients, under node, disk and network faults', () => {
       },
     )
     expect(failed).toEqual([])
-    if (counts.seeds >= SEEDS_FOR_WAL) expect(sharedSyncs).toBeGreaterThan(counts.seeds)
+    if (hasEnoughSeeds(counts, SEEDS_FOR_WAL)) expect(sharedSyncs).toBeGreaterThan(counts.seeds)
   })
 })
 

@@ -11,6 +11,7 @@ import { loadIndex } from '#core/segment/seal.js'
 import { indexFileName, segmentBases, segmentFileName } from '#core/segment/segment-name.js'
 import { dumpSegment } from '#core/verify/dump.js'
 import { verifyPartition } from '#core/verify/verify-partition.js'
+import { runSeeds, type TortureCounts } from '../simulation/run-seeds.js'
 import { compressAll, compressedBases } from '../support/compressed.js'
 import { DamagedFile } from '../support/damage.js'
 import { appendKeyed, compact, type Keyed, KeyedReader, type KeyedRecord, readKeyed } from '../support/keyed.js'
@@ -459,23 +460,13 @@ describe('after a crash or a failure during compaction', () => {
     },
   )
 
-  it('the log matches the model in runs with random faults', () => {
-    const seeds = Number(process.env['WALRUS_TORTURE_SEEDS'] ?? 6)
-    const from = Number(process.env['WALRUS_TORTURE_FROM'] ?? 1)
-    const counts = { passes: 0, deaths: 0, failures: 0 }
-    for (let seed = from; seed < from + seeds; seed++) {
-      try {
-        story(seed, counts)
-      } catch (error) {
-        const replay = `WALRUS_TORTURE_SEEDS=1 WALRUS_TORTURE_FROM=${seed} npx vitest run packages/core/test/compaction`
-        throw new Error(`seed ${seed} (${replay}): ${(error as Error).message}`, { cause: error })
-      }
-    }
-    console.log(`${seeds} seeds from ${from}: ${JSON.stringify(counts)}`)
+  it('the log matches the model in runs with random faults', async () => {
+    const { failed } = await runSeeds({ from: 1, seeds: 6, only: 'core/test/compaction/compaction' }, story)
+    expect(failed).toEqual([])
   })
 
   /** Alternates fault-free appends with compaction, compression, crashes and power failures. */
-  function story(seed: number, counts: { passes: number; deaths: number; failures: number }): void {
+  function story(seed: number, counts: TortureCounts): void {
     const random = randomOf(seed)
     const disk = new SimulatedDisk(randomOf(seed ^ 0x5bd1_e995))
     const segmentEntries = 2 + below(random, 6)
@@ -506,15 +497,15 @@ describe('after a crash or a failure during compaction', () => {
       if (chance > 0.75) disk.callsLeft = below(random, 40)
       if (chance > 0.85) for (const fault of FAULTS) disk.rates.set(fault, random() * 0.05)
       try {
-        counts.passes++
+        counts.actions++
         compact(DIRECTORY, log, { fs: disk, nowMs, keysMax: 1 + below(random, 8) })
         if (random() < 0.5) compressAll(DIRECTORY, { fs: disk, compression: 'lz4' })
       } catch {
-        counts.failures++
+        counts.faults.set('pass failed', (counts.faults.get('pass failed') ?? 0) + 1)
       }
       disk.rates.clear()
       if (disk.isDead || random() < 0.3) {
-        counts.deaths++
+        counts.recoveries++
         log.abandon()
         if (random() < 0.5) disk.losePower(random)
         else disk.restart()

@@ -4,7 +4,7 @@ import { DRAIN_HALT_MS } from '#core/cursor/drain.js'
 import { type CursorMarks, cursorWithin, OPEN_RECORDS_MAX } from '#core/cursor/marks.js'
 import type { Delivery } from '#core/cursor/open-records.js'
 import { type DeliveryRules, RetryScheduler } from '#core/cursor/retry-scheduler.js'
-import { runSeeds } from '../simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../simulation/run-seeds.js'
 import { refusal } from '../support/partition.js'
 import { DeliveryStory } from './delivery-story.js'
 
@@ -27,7 +27,7 @@ describe('the retry scheduler', () => {
     expect(failed).toEqual([])
     const kinds = ['crash', 'partition moved', 'partition lost', 'partition full', 'commit late', 'dead letter']
     kinds.push('revocation cancelled', 'drain resumed', 'timeout', 'stop', 'ran alone', 'crash reported')
-    if (counts.seeds >= SEEDS) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(kinds))
+    if (hasEnoughSeeds(counts, SEEDS)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(kinds))
   })
 
   it.each([

@@ -17,12 +17,22 @@ export interface TortureCounts {
 export type Trace = (line: string) => void
 
 const isTortureRun = process.env['WALRUS_TORTURE_SEEDS'] !== undefined
+/** `npm run torture -- --minutes` gives each simulation a time instead of a number of seeds, and the whole run an end. */
+const isTimed = process.env['WALRUS_TORTURE_MS'] !== undefined
+const TIME_MS = Number(process.env['WALRUS_TORTURE_MS'])
+const END_MS = Number(process.env['WALRUS_TORTURE_END_MS'])
+/** The usual seeds are known to cover each case, even a rare one. Random seeds need a wide margin for that. */
+const RANDOM_SEEDS_FACTOR = 20
+/** Some simulations replace the global clocks. */
+const { now } = Date
 /** Long runs print their progress at this interval. */
 const SEEDS_PER_REPORT = 2000
 /** `WALRUS_FIRST_FAILURE=1` stops at the first failing seed. */
 const FAILURES_MAX = process.env['WALRUS_FIRST_FAILURE'] === '1' ? 1 : 10
 
-const publish = (progress: SeedProgress): void => channel(SEED_CHANNEL).publish(progress)
+/** Whether enough seeds ran to assert that each fault or outcome occurred, given that the first `seeds` usual ones are enough. */
+export const hasEnoughSeeds = (counts: TortureCounts, seeds: number): boolean =>
+  counts.seeds >= seeds * (isTimed ? RANDOM_SEEDS_FACTOR : 1)
 
 /**
  * Runs the story for each seed. A story throws if a guarantee is violated. Except under `npm run torture`, the fixed seeds in `usual` are
@@ -37,13 +47,21 @@ export async function runSeeds(
   const isOne = isTortureRun && seeds === 1
   const counts: TortureCounts = { seeds: 0, actions: 0, recoveries: 0, faults: new Map() }
   const failed: string[] = []
-  const start = performance.now()
-  for (let seed = from; seed < from + seeds && failed.length < FAILURES_MAX; seed++) {
+  const failedSeeds: number[] = []
+  const startMs = now()
+  const hasMore = (): boolean =>
+    isTimed ? counts.seeds === 0 || now() < Math.min(startMs + TIME_MS, END_MS) : counts.seeds < seeds
+  const publish = (running?: string): void => {
+    const seed = from + counts.seeds - 1
+    const progress: SeedProgress = { running, seed, seeds: counts.seeds, ms: now() - startMs, failed: failedSeeds }
+    channel(SEED_CHANNEL).publish(progress)
+  }
+  for (let seed = from; hasMore() && failed.length < FAILURES_MAX; seed++) {
     if (isTortureRun && counts.seeds > 0 && counts.seeds % SEEDS_PER_REPORT === 0)
       print(`${counts.seeds} of ${seeds} seeds`)
     counts.seeds++
     const name = `seed ${seed} (npm run torture -- --only ${usual.only} --seeds 1 --from ${seed})`
-    publish({ running: name })
+    publish(name)
     // Resources that a story closed, such as message ports, are freed only on the next turn of the event loop.
     await setImmediate()
     try {
@@ -54,12 +72,12 @@ export async function runSeeds(
       const what = isOne ? (cause as Error).stack : `${cause}`
       const context = cause === error ? '' : `\n${(error as Error).message}`
       failed.push(`${name}: ${what}${context}`)
-      if (isTortureRun) print(failed.at(-1)!)
+      failedSeeds.push(seed)
+      if (isTortureRun || isTimed) print(failed.at(-1)!)
     }
   }
-  publish({ running: undefined })
-  if (isTortureRun)
-    for (const line of countsLines(counts, (performance.now() - start) / 1000)) writeSync(1, `${line}\n`)
+  publish()
+  if (isTortureRun) for (const line of countsLines(counts, (now() - startMs) / 1000)) writeSync(1, `${line}\n`)
   return { failed, counts }
 }
 

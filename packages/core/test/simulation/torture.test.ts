@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { modelOnce } from '../model/run-model.js'
 import { below, randomOf } from '../support/random.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
-import { chooseFaults, countFaults, runSeeds, type TortureCounts, type Trace } from './run-seeds.js'
+import { chooseFaults, countFaults, hasEnoughSeeds, runSeeds, type TortureCounts, type Trace } from './run-seeds.js'
 import { randomAction, Story } from './story.js'
 
 /** Enough seeds for every fault to occur. */
@@ -18,7 +18,7 @@ describe('a log under power failures, I/O errors, full disks and bit rot', () =>
       },
     )
     expect(failed).toEqual([])
-    if (counts.seeds >= SEEDS) expect([...counts.faults.keys()]).toContain('page dropped')
+    if (hasEnoughSeeds(counts, SEEDS)) expect([...counts.faults.keys()]).toContain('page dropped')
   })
 
   it('keeps them with extreme sizes, counts and timestamps', async () => {

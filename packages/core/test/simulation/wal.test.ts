@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { runSeeds } from './run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from './run-seeds.js'
 import { walOnce } from './wal-story.js'
 
 const SEEDS = 40
@@ -7,6 +7,6 @@ const SEEDS = 40
 it('partitions that share a write-ahead log keep every guarantee, for any seed', async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: SEEDS, only: 'simulation/wal' }, walOnce)
   expect(failed).toEqual([])
-  if (counts.seeds < SEEDS) return
+  if (!hasEnoughSeeds(counts, SEEDS)) return
   expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(['page dropped', 'replay needed']))
 })

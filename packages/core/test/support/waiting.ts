@@ -28,4 +28,9 @@ export const SEED_CHANNEL = 'walrus:test:seed'
 export interface SeedProgress {
   /** The seed that begins, with the command that replays it. */
   running: string | undefined
+  seed: number
+  /** The number of seeds that have begun, and the time since the first. */
+  seeds: number
+  ms: number
+  failed: number[]
 }

@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 import { DEFAULT_LIMITS, type Security } from '#kafka/server/index.js'
 import { API_NAMES, type ApiName, ErrorCode, encodeRequest, type Handler, type Handlers } from '#kafka/wire/index.js'
 import { mutateBytes, split } from '../../../cluster/test/fuzz/mutate.js'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random, randomOf } from '../../../core/test/support/random.js'
 import { temporaryDirectory } from '../../../core/test/support/temporary.js'
 import { framed, Rig, settled } from '../server/rig.js'
@@ -90,7 +90,7 @@ it('connections that send corrupt data leak no resources, and other clients stil
     for (const reason of rig.reasons) counts.faults.set(reason, (counts.faults.get(reason) ?? 0) + 1)
   })
   expect(failed).toEqual([])
-  if (counts.seeds >= 60)
+  if (hasEnoughSeeds(counts, 60))
     expect([...counts.faults.keys()].sort()).toEqual([
       'credentials',
       'malformed',

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { GroupStory } from './group-story.js'
 
 test('even with injected faults, each partition has one owner, and only that owner can commit', async () => {
@@ -13,5 +13,5 @@ test('even with injected faults, each partition has one owner, and only that own
     }
   })
   expect(failed).toEqual([])
-  expect(counts.actions).toBeGreaterThan(0)
+  if (hasEnoughSeeds(counts, 1)) expect(counts.actions).toBeGreaterThan(0)
 })

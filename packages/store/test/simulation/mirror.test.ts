@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { runStory, runVanishingStory } from '../mirror/story.js'
 
 test('every commit restores to a consistent cut that includes all data reported as stored', async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: 8, only: 'simulation/mirror' }, runStory)
   expect(failed).toEqual([])
+  if (!hasEnoughSeeds(counts, 8)) return
   expect(counts.recoveries).toBeGreaterThan(counts.seeds * 3)
   expect(counts.faults.get('records lost with the power')).toBeGreaterThan(0)
 })
@@ -12,7 +13,7 @@ test('every commit restores to a consistent cut that includes all data reported 
 test('after objects are lost, stored() resolves only once the bucket is restorable again', async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: 4, only: 'simulation/mirror' }, runVanishingStory)
   expect(failed).toEqual([])
-  expect(counts.faults.get('object lost')).toBeGreaterThan(0)
+  if (hasEnoughSeeds(counts, 4)) expect(counts.faults.get('object lost')).toBeGreaterThan(0)
 })
 
 test.each([10, 38])(

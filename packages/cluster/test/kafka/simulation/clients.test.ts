@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { runSeeds } from '../../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../../core/test/simulation/run-seeds.js'
 import { runStory } from '../../world/run-story.js'
 import { KafkaStory } from './kafka-story.js'
 
@@ -11,7 +11,7 @@ test('Kafka clients lose no acknowledged record, and their groups consume every 
     },
   )
   expect(failed).toEqual([])
-  if (counts.seeds < 20) return
+  if (!hasEnoughSeeds(counts, 20)) return
   for (const what of ['(batches acknowledged in a retry)', '(epoch raised)', '(commits)'])
     expect(counts.faults.get(what), what).toBeGreaterThan(0)
 })
@@ -24,7 +24,7 @@ test('groups skip no records while their committed records are trimmed', async (
     },
   )
   expect(failed).toEqual([])
-  if (counts.seeds >= 10) expect(counts.faults.get('(trims)')).toBeGreaterThan(0)
+  if (hasEnoughSeeds(counts, 10)) expect(counts.faults.get('(trims)')).toBeGreaterThan(0)
 })
 
 test('the same seed produces the same trace', async () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { runSeeds } from '../../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../../core/test/simulation/run-seeds.js'
 import { runStory } from '../../world/run-story.js'
 import { KafkaTransactionsStory } from './kafka-story.js'
 
@@ -11,7 +11,7 @@ test("Kafka's transactions are atomic, and a stage copies each record once, unde
     },
   )
   expect(failed).toEqual([])
-  if (counts.seeds < 5) return
+  if (!hasEnoughSeeds(counts, 5)) return
   for (const outcome of ['committed', 'aborted'])
     for (const how of ['with', 'without'])
       expect(counts.faults.get(`(transactions ${outcome} ${how} KIP-890)`)).toBeGreaterThan(0)
