@@ -103,7 +103,10 @@ function packValue(value: unknown, name: string): Uint8Array {
   try {
     return pack(value, name)
   } catch (cause) {
-    throw cause instanceof WalrusError ? cause : invalidValue('msgpack', value, cause)
+    if (cause instanceof WalrusError) throw cause
+    if (name !== 'headers') throw invalidValue('msgpack', value, cause)
+    const message = `headers must be an object that msgpack can hold; got ${shown(value)}`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'headers', cause })
   }
 }
 
