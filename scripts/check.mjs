@@ -28,6 +28,9 @@ async function checkImports() {
 /** Checks that every mutant still matches the code. */
 const checkMutants = () => runNode(join(root, 'scripts/mutation/mutants.mjs'), ['--check'])
 
+/** Imported lazily, because API Extractor is available only after the install. */
+const apiReport = () => import('./api-report.mjs')
+
 /** @type {Record<string, (commandArguments: string[]) => Promise<number>>} */
 const checks = {
   lint: async (paths) => Math.max(await biome('lint', '--error-on-warnings', ...paths), await checkImports()),
@@ -44,10 +47,14 @@ const checks = {
       (await runNode(tsc, published))
     return status || runNode(oldest, published)
   },
-  // Checks the mutants, and the files that each package.json refers to.
+  // Checks the mutants, the files that each package.json refers to, and the report of the public API.
   rules: async () => {
     await build()
-    return (await checkMutants()) || publint()
+    return Math.max(await checkMutants(), await publint(), (await apiReport()).checkApiReport())
+  },
+  api: async () => {
+    await build()
+    return (await apiReport()).writeApiReport()
   },
 }
 
