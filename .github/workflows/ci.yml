@@ -10,30 +10,26 @@ permissions:
 
 jobs:
   check:
-    runs-on: ubuntu-latest
+    # This image has Chromium and Python.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
     strategy:
       fail-fast: false
       matrix:
         node: [20, 22, 24, 26]
     steps:
       - uses: actions/checkout@v5
-        with:
-          # The upgrade tests build the last release.
-          fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
           node-version: ${{ matrix.node }}
           # The scripts fetch the package manager that scripts/prepare.mjs pins.
           package-manager-cache: false
-      - run: sudo apt-get update && sudo apt-get install kcat
-      - run: .ci/run
-
-  toolchains:
-    runs-on: ubuntu-latest
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
+      # .ci/run installs SeaweedFS with micromamba.
+      - uses: mamba-org/setup-micromamba@v3
         with:
-          node-version: 20
-          package-manager-cache: false
-      - run: npm run test:toolchains
+          init-shell: none
+      # .ci/run installs system packages only as root.
+      - run: sudo apt-get update && sudo apt-get install -y kcat
+      # The tests of full and read-only disks are skipped unless they may mount in a user namespace.
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: .ci/run

@@ -1,0 +1,67 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  deep:
+    name: ${{ matrix.name }}
+    # This image has Chromium, Python and Maven.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 135
+    strategy:
+      fail-fast: false
+      matrix:
+        # Together, these jobs run every part that scripts/test-deep.mjs lists.
+        include:
+          - { name: tests-1, options: '--only tests --shard 1/2' }
+          - { name: tests-2, options: '--only tests --shard 2/2' }
+          - { name: toolchains, options: '--only toolchains' }
+          - { name: seeds, options: '--only seeds --minutes 60' }
+          - { name: faults, options: '--only faults,chaos,judge --minutes 30' }
+          - { name: mutants, options: '--only mutants --minutes 30' }
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The upgrade tests build the last release.
+          fetch-depth: 0
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+          # The scripts fetch the package manager that scripts/prepare.mjs pins.
+          package-manager-cache: false
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: packages/kafka/test/clients/go/go.mod
+          cache: false
+      # .ci/run installs SeaweedFS with micromamba.
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      # .ci/run installs system packages only as root.
+      - run: sudo apt-get update && sudo apt-get install -y kcat
+      # The tests of full and read-only disks are skipped unless they may mount in a user namespace.
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: .ci/run deep ${{ matrix.options }}
+        # Shorter than the job's limit, so that a run that hangs still has its files uploaded.
+        timeout-minutes: 120
+      # A seed does not replay the timing of real processes, so keep the data and logs that a failed run leaves.
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with:
+          name: ${{ matrix.name }}-attempt-${{ github.run_attempt }}
+          path: |
+            /tmp/walrus-*
+            !/tmp/walrus-earlier-*
+          include-hidden-files: true
+          if-no-files-found: ignore
+          retention-days: 14
