@@ -1,16 +1,15 @@
 // Runs the bank on three real nodes and three real applications, sends them random signals, and then checks the result with the oracle.
 
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { isDeepStrictEqual, promisify } from 'node:util'
+import { isDeepStrictEqual } from 'node:util'
 import { Cluster } from '#cluster/index.js'
 import { checkFinished, readBooks, unfinished } from '../bank/oracle.js'
 import { reservePort } from '../support/ports.js'
-import { Member } from './member.js'
+import { COMMAND, command, Member, until, untilReady, WAIT_MS_MAX } from './member.js'
 
 /** @type {import('../bank/bank.js').BankOptions} */
 const BANK = {
@@ -31,30 +30,8 @@ const CALM_MS_MAX = 8_000
 const DOWN_MS_MAX = 8_000
 /** The probability that a signal goes to all nodes, or all applications, at once. */
 const ALL_AT_ONCE = 0.08
-/** This timeout only guards against hangs. */
-const WAIT_MS_MAX = 150_000
 
-const COMMAND = fileURLToPath(new URL('../../../command/dist/main.js', import.meta.url))
 const APPLICATION = fileURLToPath(new URL('./application.js', import.meta.url))
-
-/** @param {string[]} words */
-const command = (...words) => promisify(execFile)(process.execPath, [COMMAND, ...words])
-
-/** @param {() => Promise<string | undefined> | string | undefined} missing describes the unmet condition, if any */
-async function until(missing) {
-  const endMs = performance.now() + WAIT_MS_MAX
-  for (let what = await missing(); what !== undefined; what = await missing()) {
-    if (performance.now() > endMs) throw new Error(`after ${WAIT_MS_MAX / 1000} s without a signal, ${what}`)
-    await pause(250)
-  }
-}
-
-/** @param {Member[]} members */
-const untilReady = (members) =>
-  until(() => {
-    const late = members.find(({ isReady, isDisturbed }) => !isReady || isDisturbed)
-    return late && `${late.name} is not ready`
-  })
 
 export class Chaos {
   #directory

@@ -1,7 +1,9 @@
-import { fork } from 'node:child_process'
+import { execFile, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 
 /** @typedef {'SIGKILL' | 'SIGSTOP' | 'SIGTERM'} Signal */
 /**
@@ -10,6 +12,7 @@ import { setTimeout as pause } from 'node:timers/promises'
  * @property {string} file
  * @property {(incarnation: number) => string[]} argumentsOf
  * @property {string} logFile
+ * @property {NodeJS.ProcessEnv} [env]
  * @property {(error: Error) => void} onFault
  * @property {(message: any) => void} [onMessage]
  */
@@ -18,6 +21,29 @@ import { setTimeout as pause } from 'node:timers/promises'
 export const EXIT_CUT_SHORT = 75
 /** In an outage, a graceful stop may wait through several timeouts, but it must finish. */
 const STOP_MS_MAX = 120_000
+/** This timeout only guards against hangs. */
+export const WAIT_MS_MAX = 150_000
+
+export const COMMAND = fileURLToPath(new URL('../../../command/dist/main.js', import.meta.url))
+
+/** @param {string[]} words */
+export const command = (...words) => promisify(execFile)(process.execPath, [COMMAND, ...words])
+
+/** @param {() => Promise<string | undefined> | string | undefined} missing describes the unmet condition, if any */
+export async function until(missing) {
+  const endMs = performance.now() + WAIT_MS_MAX
+  for (let what = await missing(); what !== undefined; what = await missing()) {
+    if (performance.now() > endMs) throw new Error(`after ${WAIT_MS_MAX / 1000} s without a signal, ${what}`)
+    await pause(250)
+  }
+}
+
+/** @param {Member[]} members */
+export const untilReady = (members) =>
+  until(() => {
+    const late = members.find(({ isReady, isDisturbed }) => !isReady || isDisturbed)
+    return late && `${late.name} is not ready`
+  })
 
 /** The process of a node or an application, which is restarted after each signal. Any other exit is a fault. */
 export class Member {
@@ -40,9 +66,9 @@ export class Member {
 
   start() {
     if (this.#isKilled) return
-    const { file, argumentsOf, logFile, onFault, onMessage } = this.#options
+    const { file, argumentsOf, logFile, env, onFault, onMessage } = this.#options
     const log = openSync(logFile, 'a')
-    const child = fork(file, argumentsOf(++this.#incarnation), { stdio: ['ignore', 'pipe', log, 'ipc'] })
+    const child = fork(file, argumentsOf(++this.#incarnation), { env, stdio: ['ignore', 'pipe', log, 'ipc'] })
     closeSync(log)
     this.#child = child
     this.#isEnding = false
