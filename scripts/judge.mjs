@@ -1,0 +1,58 @@
+// Judges a cluster from outside, by what its applications saw during crashes and network partitions (packages/cluster/test/judge).
+// Exits with 1 if the run fails, and with 2 if it has no verdict.
+
+import { randomInt } from 'node:crypto'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { FAULT_NAMES, scheduleOf } from '../packages/cluster/test/judge/faults.js'
+import { NoVerdict } from '../packages/cluster/test/judge/verdict.js'
+import { EXIT_INTERRUPTED } from './child.mjs'
+import { readOptions, refuse } from './options.mjs'
+import { prepare } from './prepare.mjs'
+
+const { values } = readOptions(
+  'Runs three nodes and three applications on loopback, kills, freezes and partitions them, and checks the history of their calls. Needs Linux and Go.',
+  {
+    seconds: { type: 'number', default: '60', help: 'how long to keep starting faults' },
+    seed: { type: 'number', default: String(randomInt(1, 1e9)), help: 'determines the faults, but not process timing' },
+    faults: { type: 'string', help: `only these faults, separated by commas: ${FAULT_NAMES.join(', ')}` },
+  },
+)
+const names = values.faults?.split(',') ?? FAULT_NAMES
+for (const name of names) if (!FAULT_NAMES.includes(name)) refuse(`Unknown fault '${name}'; --help lists the faults`)
+if (process.platform !== 'linux') refuse('The judge needs Linux, where every address of 127.0.0.0/8 is local')
+await prepare()
+
+// The nodes and applications would inherit a developer's secret, token or store.
+for (const name of Object.keys(process.env)) if (/^(AWS|WALRUS)_/.test(name)) delete process.env[name]
+const { seededRandom } = await import('../packages/actors/dist/testkit/random.js')
+const { Judge } = await import('../packages/cluster/test/judge/judge.js')
+
+const directory = mkdtempSync(join(tmpdir(), 'walrus-judge-'))
+/** @param {string} line */
+const say = (line) => process.stderr.write(`${line}\n`)
+const faults = values.faults === undefined ? '' : ` --faults ${values.faults}`
+const replay = `npm run judge -- --seconds ${values.seconds} --seed ${values.seed}${faults}\nData and logs: ${directory}`
+
+/** @param {unknown} error @returns {never} */
+function fail(error) {
+  console.error(error instanceof NoVerdict ? 'No verdict:' : 'Failed:', error)
+  say(`Replay the faults with: ${replay}`)
+  process.exit(error instanceof NoVerdict ? 2 : 1)
+}
+
+const judge = new Judge(directory, say)
+process.on('exit', () => judge.kill())
+process.on('uncaughtException', fail)
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(EXIT_INTERRUPTED))
+
+say(replay)
+const checked = await judge
+  .run(scheduleOf(seededRandom(Number(values.seed)), names), Number(values.seconds))
+  .catch(fail)
+process.stdout.write(`Passed:\n${checked.map((line) => `  ${line}\n`).join('')}`)
+// A node that was just killed may still be completing a write.
+rmSync(directory, { recursive: true, maxRetries: 10 })
+// The judge's own client would keep redialling the nodes.
+process.exit(0)
