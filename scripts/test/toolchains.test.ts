@@ -1,4 +1,4 @@
-// Exercises an append, a group and an entity under real toolchains. The full tier runs the quick ones; `npm run test:toolchains` runs all.
+// Exercises an append, a group and an entity under real toolchains. Without `WALRUS_TOOLCHAINS`, only the quick ones run; `npm run test:toolchains` runs all.
 
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
