@@ -253,7 +253,7 @@ test('headers round-trip unchanged', async () => {
     { batch: true },
   ])
   expect(read.every(({ key }, index) => key === (index < 5 ? 'k' : null))).toBe(true)
-  for (const headers of ['x', 1, ['a'], { toJSON: 1 }]) {
+  for (const headers of ['x', 1, ['a'], { constructor: 1, toJSON: 1 }]) {
     await expectRefusal(producer.append('v', { headers: headers as never }), 'INVALID_ARGUMENT', { field: 'headers' })
   }
 })
