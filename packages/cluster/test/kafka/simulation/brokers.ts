@@ -57,6 +57,8 @@ export class Brokers {
   controllerId = -1
   disconnects = 0
   readonly #addresses = new Map<number, string>()
+  /** The brokers that could not be reached since their address was last learned. */
+  readonly #silent = new Set<number | string>()
   readonly #connections = new Map<string, Connection>()
   readonly #mechanism: 'plain' | 256 | 512
   #refreshing: Promise<void> | undefined
@@ -104,6 +106,7 @@ export class Brokers {
 
   learn(id: number, host: string): void {
     this.#addresses.set(id, host)
+    this.#silent.delete(id)
   }
 
   /** Records a partition's leader. A leader from an earlier epoch is ignored. */
@@ -128,7 +131,7 @@ export class Brokers {
     if (address === undefined) return undefined
     const connection = this.#connection(`${lane} ${to}`, address)
     const client = await connection.client
-    if (client === undefined) return undefined
+    if (client === undefined) return void this.#silent.add(to)
     const timer = this.program.machine.after(timeoutMs, connection.close)
     return client
       .send(name, request, version)
@@ -136,11 +139,11 @@ export class Brokers {
       .finally(() => timer.cancel())
   }
 
-  /** A random known broker or bootstrap address. Pass `isSeed` after a failure, because a known broker may have moved. */
+  /** A random reachable broker or bootstrap address. Pass `isSeed` after a failure, because a known broker may have moved. */
   any(isSeed = false): number | string {
     const { random, nodes } = this.setting.world
     const seeds = nodes.filter(({ isAstray }) => !isAstray).map(({ host }) => addressOf(host))
-    const known = [...this.#addresses.keys()]
+    const known = [...this.#addresses.keys()].filter((id) => !this.#silent.has(id))
     return oneOf<number | string>(random, !isSeed && known.length > 0 && random() < 0.5 ? known : seeds)
   }
 
@@ -236,3 +239,5 @@ export const LEADER_ERRORS = [
   'KAFKA_STORAGE_ERROR',
   'UNKNOWN_TOPIC_OR_PARTITION',
 ] as const satisfies readonly ErrorName[]
+
+export const RETRIABLE_FOR_ADMIN = ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT', 'KAFKA_STORAGE_ERROR'] as const

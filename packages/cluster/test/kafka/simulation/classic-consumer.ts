@@ -39,8 +39,9 @@ export class ClassicConsumer extends KafkaConsumer {
     return this.#mustJoin ? 0 : Math.max(this.#heartbeatMs - brokers.nowMs, 0)
   }
 
-  get #member(): { groupId: string; memberId: string; generationId: number } {
-    return { groupId: this.ledger.name, memberId: this.memberId, generationId: this.generation }
+  get #member(): { groupId: string; memberId: string; generationId: number; groupInstanceId: string | null } {
+    const groupInstanceId = this.instance?.id ?? null
+    return { groupId: this.ledger.name, memberId: this.memberId, generationId: this.generation, groupInstanceId }
   }
 
   async #heartbeat(): Promise<void> {
@@ -54,15 +55,15 @@ export class ClassicConsumer extends KafkaConsumer {
   }
 
   #isLost(result: string): boolean {
-    if (!LOST.some((name) => name === result)) return false
+    if (![...LOST, 'FENCED_INSTANCE_ID'].includes(result)) return false
     this.owned.clear()
     this.generation = -1
-    if (result === 'UNKNOWN_MEMBER_ID') this.memberId = ''
+    if (result !== 'ILLEGAL_GENERATION') this.memberId = ''
     return true
   }
 
   async #join(): Promise<void> {
-    const { brokers } = this
+    const { brokers, instance } = this
     this.#mustJoin = true
     await this.revoke([...this.owned.keys()])
     const protocol = { protocolType: 'consumer', protocolName: 'roundrobin' }
@@ -79,11 +80,15 @@ export class ClassicConsumer extends KafkaConsumer {
       ['MEMBER_ID_REQUIRED', 'UNKNOWN_MEMBER_ID', 'REBALANCE_IN_PROGRESS', 'COORDINATOR_LOAD_IN_PROGRESS'],
       REBALANCE_MS + 5000,
     )
+    if (instance !== undefined && result === 'NO_ANSWER' && this.memberId === '') instance.claims++
     if (result === 'NONE' || result === 'MEMBER_ID_REQUIRED') this.memberId = joined.memberId
     if (this.#isLost(result) || result !== 'NONE') return
     this.generation = joined.generationId
     const partitions = [...brokers.leaders.keys()]
     this.#assigned = joined.leader === this.memberId ? partitions.length : undefined
+    // A static leader that has restarted keeps its predecessor's assignments.
+    if (joined.skipAssignment) this.#assigned = instance?.assigned ?? 0
+    else if (instance !== undefined) instance.assigned = this.#assigned
     const assignments = joined.members.map(({ memberId }, index, { length }) => ({
       memberId,
       assignment: assignmentOf(partitions.filter((partition) => (partition + this.generation) % length === index)),
@@ -104,8 +109,11 @@ export class ClassicConsumer extends KafkaConsumer {
   }
 
   protected async leave(): Promise<void> {
-    if (this.memberId === '') return
-    const request = { groupId: this.ledger.name, members: [{ memberId: this.memberId }] }
+    if (this.memberId === '' || this.isRestarting) return
+    const request = {
+      groupId: this.ledger.name,
+      members: [{ memberId: this.memberId, groupInstanceId: this.#member.groupInstanceId }],
+    }
     await this.ask('LeaveGroup', request, codeOf, ['UNKNOWN_MEMBER_ID', 'COORDINATOR_LOAD_IN_PROGRESS'])
   }
 }

@@ -12,7 +12,13 @@ test('Kafka clients lose no acknowledged record, and their groups consume every 
   )
   expect(failed).toEqual([])
   if (!hasEnoughSeeds(counts, 20)) return
-  for (const what of ['(batches acknowledged in a retry)', '(epoch raised)', '(commits)'])
+  for (const what of [
+    '(batches acknowledged in a retry)',
+    '(epoch raised)',
+    '(commits)',
+    '(topics recreated)',
+    '(partitions of restarted static members)',
+  ])
     expect(counts.faults.get(what), what).toBeGreaterThan(0)
 })
 

@@ -24,10 +24,23 @@ interface Owned extends Ownership {
   isRevoking: boolean
 }
 
+/** The `group.instance.id` of a static member, which a process shares with its successors. */
+export interface Instance {
+  readonly id: string
+  /** Counts its processes, and their first joins that got no response. Each may take the id from another. */
+  claims: number
+  /** If it leads a classic group, the number of partitions that it last assigned. */
+  assigned?: number | undefined
+}
+
+/** These errors end a Java consumer. Its supervisor then restarts it. */
+const REPLACED = ['FENCED_INSTANCE_ID', 'UNRELEASED_INSTANCE_ID'] as const
+
 /** The logic shared by both Java consumer protocols: find the coordinator, resume, fetch and commit. */
 export abstract class KafkaConsumer {
   readonly brokers: Brokers
   readonly ledger: GroupLedger
+  readonly instance: Instance | undefined
   /** The partitions that this member owns. */
   readonly owned = new Map<number, Owned>()
   /** If set, the member copies its inputs, and commits its offsets in the same transaction. */
@@ -39,12 +52,15 @@ export abstract class KafkaConsumer {
   readonly #bytesMax: number
   #coordinator: number | undefined
   #failures = 0
+  protected isRestarting = false
   #isClosing = false
   #wake = (): void => {}
 
-  constructor(brokers: Brokers, ledger: GroupLedger) {
+  constructor(brokers: Brokers, ledger: GroupLedger, instance?: Instance) {
     this.brokers = brokers
     this.ledger = ledger
+    this.instance = instance
+    if (instance !== undefined) instance.claims++
     this.#bytesMax = brokers.setting.world.random() < 0.5 ? 1 : 1024 * 1024
   }
 
@@ -79,7 +95,9 @@ export abstract class KafkaConsumer {
     this.#wake()
   }
 
-  close(): void {
+  /** A static member that restarts leaves its partitions to its successor. */
+  close(isRestarting = false): void {
+    this.isRestarting = isRestarting && this.instance !== undefined
     this.#isClosing = true
     this.wake()
   }
@@ -101,10 +119,15 @@ export abstract class KafkaConsumer {
     if (this.#failures > 0) await brokers.backOff(this.#failures - 1)
     this.#coordinator ??= await this.#findCoordinator()
     const response = await brokers.call(this.#coordinator, name, request, { lane: 'coordinator', timeoutMs })
-    const result = brokers.checkResult(name, response && codeOf(response), [...COORDINATOR_ERRORS, ...harmless])
+    const replaced = (this.instance?.claims ?? 0) > 1 ? REPLACED : []
+    const result = brokers.checkResult(name, response && codeOf(response), [
+      ...COORDINATOR_ERRORS,
+      ...replaced,
+      ...harmless,
+    ])
     const isGone = ['NO_ANSWER', 'REQUEST_TIMED_OUT', ...COORDINATOR_ERRORS].includes(result)
     if (isGone) this.#coordinator = undefined
-    this.#failures = isGone || result === 'COORDINATOR_LOAD_IN_PROGRESS' ? this.#failures + 1 : 0
+    this.#failures = isGone || ['COORDINATOR_LOAD_IN_PROGRESS', ...REPLACED].includes(result) ? this.#failures + 1 : 0
     return [result, response!]
   }
 
@@ -128,6 +151,7 @@ export abstract class KafkaConsumer {
       const owned = { ...ownership, recordEpoch: -1, validatedEpoch: -1, isRevoking: false }
       this.owned.set(partition, owned)
       this.ledger.assigned(owned)
+      if ((this.instance?.claims ?? 0) > 1) this.brokers.setting.count('(partitions of restarted static members)')
     }
   }
 
@@ -188,7 +212,7 @@ export abstract class KafkaConsumer {
     const member = { groupId: this.ledger.name, memberId: this.memberId, generationIdOrMemberEpoch: this.generation }
     const [result, response] = await this.ask(
       'OffsetCommit',
-      { ...member, topics: [{ name: TOPIC, partitions }] },
+      { ...member, groupInstanceId: this.instance?.id ?? null, topics: [{ name: TOPIC, partitions }] },
       ({ topics }) => topics[0].partitions.find(({ errorCode }) => errorCode !== 0)?.errorCode ?? 0,
       ['COORDINATOR_LOAD_IN_PROGRESS', 'REQUEST_TIMED_OUT', 'UNKNOWN_TOPIC_OR_PARTITION', ...this.commitErrors],
     )

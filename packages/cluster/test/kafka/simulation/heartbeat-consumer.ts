@@ -4,6 +4,7 @@ import { KafkaConsumer } from './consumer.js'
 const REBALANCE_MS = 15_000
 const JOINING = 0
 const LEAVING = -1
+const RESTARTING = -2
 const FENCED = ['FENCED_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID'] as const
 
 /** A member that uses the KIP-848 protocol. Like the Java client, it sends only changed fields, and all fields after a failure. */
@@ -35,6 +36,7 @@ export class HeartbeatConsumer extends KafkaConsumer {
       {
         groupId: this.ledger.name,
         ...this.identity,
+        instanceId: this.instance?.id ?? null,
         ...(this.#reported === undefined && { rebalanceTimeoutMs: REBALANCE_MS, subscribedTopicNames: [TOPIC] }),
         ...(this.#reported !== String(partitions) && { topicPartitions }),
       },
@@ -42,7 +44,7 @@ export class HeartbeatConsumer extends KafkaConsumer {
       [...FENCED, 'COORDINATOR_LOAD_IN_PROGRESS'],
     )
     this.#reported = result === 'NONE' ? String(partitions) : undefined
-    if (FENCED.some((name) => name === result)) {
+    if ([...FENCED, 'FENCED_INSTANCE_ID'].includes(result)) {
       this.owned.clear()
       this.generation = JOINING
     }
@@ -59,7 +61,8 @@ export class HeartbeatConsumer extends KafkaConsumer {
   }
 
   protected async leave(): Promise<void> {
-    const request = { groupId: this.ledger.name, memberId: this.memberId, memberEpoch: LEAVING }
+    const [instanceId, memberEpoch] = [this.instance?.id ?? null, this.isRestarting ? RESTARTING : LEAVING]
+    const request = { groupId: this.ledger.name, memberId: this.memberId, instanceId, memberEpoch }
     const harmless = [...FENCED, 'COORDINATOR_LOAD_IN_PROGRESS', 'GROUP_ID_NOT_FOUND'] as const
     await this.ask('ConsumerGroupHeartbeat', request, ({ errorCode }) => errorCode, harmless)
   }

@@ -1,4 +1,5 @@
 import { systemErrorCode } from '@walrus-log/core'
+import { APPEND_MS } from '#cluster/node/kafka/ordered-appends.js'
 import { caKeyOf } from '#cluster/security/secret.js'
 import { below } from '../../../../core/test/support/random.js'
 import { ConnectedProgram, type Topic } from '../../programs/connected-program.js'
@@ -8,12 +9,13 @@ import { maybeSecured } from '../../world/run-story.js'
 import { newToken } from '../../world/tokens.js'
 import type { World } from '../../world/world.js'
 import { type Load, WorldStory } from '../../world/world-story.js'
-import { Brokers, KAFKA_PORT, LEADER_ERRORS, type Setting, TOPIC } from './brokers.js'
+import { Brokers, KAFKA_PORT, LEADER_ERRORS, RETRIABLE_FOR_ADMIN, type Setting, TOPIC } from './brokers.js'
 import { ClassicConsumer } from './classic-consumer.js'
-import type { KafkaConsumer } from './consumer.js'
+import type { Instance, KafkaConsumer } from './consumer.js'
 import { HeartbeatConsumer } from './heartbeat-consumer.js'
 import { GroupLedger, RecordLedger, type Values } from './ledger.js'
 import { KafkaProducer } from './producer.js'
+import { CHURNED, TopicChurn } from './topic-churn.js'
 import { TransactionLedger } from './transaction-ledger.js'
 import { TransactionalProducer } from './transactional-producer.js'
 
@@ -24,7 +26,8 @@ const BUSY_MS = 4000
 const BUSY_UNTIL_MS = 30_000
 /** How long groups may wait for the sessions of dead members to expire. */
 const SESSIONS_END_MS = 45_000
-const RETRIABLE_FOR_ADMIN = ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT', 'KAFKA_STORAGE_ERROR'] as const
+/** Longer than a leader waits for its followers before it gives up on an append. */
+const DEAF_MS = APPEND_MS + 2000
 /** Errors that guarantee that a native append was not stored. */
 const NOT_STORED_CODES = ['NO_QUORUM', 'NOT_CONNECTED']
 
@@ -61,12 +64,12 @@ interface Group {
   /** Whether its members copy records in transactions. */
   isStage?: boolean
   ledger: GroupLedger
-  kind: new (brokers: Brokers, ledger: GroupLedger) => KafkaConsumer
+  kind: new (brokers: Brokers, ledger: GroupLedger, instance?: Instance) => KafkaConsumer
   members: Set<KafkaConsumer>
 }
 
 /**
- * The clients of one topic: Kafka producers with and without idempotence, a group for each Kafka protocol, an admin client, and a native
+ * The clients of one topic: Kafka producers with and without idempotence, a group for each Kafka protocol with some static members, an admin client, one that deletes and recreates other topics, and a native
  * producer and consumer. They are killed, closed and disconnected while faults hit the nodes. The invariants are in `ledger.ts`. A client
  * also fails the story on any error code that is fatal to the Java client.
  */
@@ -97,6 +100,7 @@ class KafkaClients implements Load {
   #readyMs: number | undefined
   #partitions = PARTITIONS
   #isProducing = true
+  #deafUntilMs = 0
 
   constructor(world: World, count: Setting['count'], options: StoryOptions) {
     const requestMs = oneOf(world.random, [2000, 8000, 30_000])
@@ -115,7 +119,8 @@ class KafkaClients implements Load {
   }
 
   get isBusy(): boolean {
-    return this.#world.clock.nowMs() < Math.min((this.#readyMs ?? BUSY_UNTIL_MS) + BUSY_MS, BUSY_UNTIL_MS)
+    const untilMs = Math.min((this.#readyMs ?? BUSY_UNTIL_MS) + BUSY_MS, BUSY_UNTIL_MS)
+    return this.#world.clock.nowMs() < Math.max(untilMs, this.#deafUntilMs)
   }
 
   #spawn(work: Promise<unknown>): void {
@@ -137,12 +142,23 @@ class KafkaClients implements Load {
     if (!this.#setting.hasTransactions) this.#startProducer(random() < 0.5)
     else for (const id of ['first', 'second']) this.#startTransactional(id)
     for (const group of this.#groups) for (let count = below(random, 2); count >= 0; count--) this.#join(group)
-    await Promise.all([this.#watchEnds(), this.#runNative(), this.#setting.hasTrims && this.#runTrims()])
+    await Promise.all([
+      this.#watchEnds(),
+      this.#runNative(),
+      this.#setting.hasTrims && this.#runTrims(),
+      random() < 0.3 && this.#runChurn(),
+    ])
+  }
+
+  async #runChurn(): Promise<void> {
+    const brokers = this.#newClient()
+    for (const churn = new TopicChurn(brokers); this.#isProducing; await this.#rest(brokers, 2000)) await churn.round()
   }
 
   async #createToken(secret: string): Promise<void> {
     const world = this.#world
-    const rights = { admin: [TOPIC], produce: [TOPIC], consume: [TOPIC], group: ['*'] }
+    const topics = [TOPIC, ...CHURNED]
+    const rights = { admin: topics, produce: topics, consume: topics, group: ['*'] }
     for (let attempt = 0; this.#setting.login === undefined; await this.#admin.pause(200)) {
       const user = `clients-${attempt++}`
       const { token, request } = newToken(world, secret, user, rights)
@@ -293,9 +309,11 @@ class KafkaClients implements Load {
     this.#startTransactional(producer.id)
   }
 
-  #join(group: Group): void {
+  #join(group: Group, inherited?: Instance): void {
     const brokers = this.#newClient()
-    const consumer = new group.kind(brokers, group.ledger)
+    const isStatic = !group.isStage && this.#world.random() < 0.4
+    const instance = inherited ?? (isStatic ? { id: `instance-${brokers.program.host}`, claims: 0 } : undefined)
+    const consumer = new group.kind(brokers, group.ledger, instance)
     if (group.isStage)
       consumer.transactions = new TransactionalProducer(brokers, this.#transactions, `stage-${brokers.program.host}`)
     group.members.add(consumer)
@@ -345,6 +363,7 @@ class KafkaClients implements Load {
     for (const one of consumers) one.brokers.program.machine.after(random() * 60, () => one.wake())
     if (this.#partitions === PARTITIONS && random() < 0.05) this.#spawn(this.#addPartition())
     if (this.#setting.hasTransactions && random() < 0.2) this.#replaceTransactional()
+    if (this.#deafUntilMs === 0 && random() < 0.05) this.#deafenLeader()
     const chance = random()
     if (chance < 0.1) this.#replaceProducer()
     else if (chance < 0.4) this.#changeMembers(oneOf(random, this.#groups))
@@ -368,24 +387,44 @@ class KafkaClients implements Load {
     const fate = oneOf(random, ['stays', 'closes', 'closes', random() < 0.3 ? 'is killed' : 'stays'] as const)
     this.#world.say(`EVENT: a member joins group ${group.ledger.name}, and client ${program.host} ${fate}`)
     if (fate !== 'stays') group.members.delete(member)
-    if (fate === 'closes') program.machine.after(random() * 40, () => member.close())
+    if (fate === 'closes') program.machine.after(random() * 40, () => member.close(true))
     if (fate === 'is killed') member.brokers.kill()
-    this.#join(group)
+    this.#join(group, fate === 'stays' ? undefined : member.instance)
   }
 
   /** Cuts a client's links to some nodes, usually so that its requests arrive but the responses do not. */
   #cut({ program: { host } }: Brokers): void {
-    const { random, net, nodes, clock } = this.#world
+    const { random, nodes } = this.#world
     this.#world.say(`EVENT: client ${host} is cut off from some nodes`)
     const ways = nodes
       .filter(() => random() < 0.7)
       .map((node) => (random() < 0.7 ? `${node.host}>${host}` : `${host}>${node.host}`))
+    this.#cutFor(ways, random() * 12_000)
+  }
+
+  /** A leader still replicates but hears no follower, so it cannot know that its successor has kept the batches. */
+  #deafenLeader(): void {
+    const { nodes, clock } = this.#world
+    const producers = [...this.#producers].filter(({ brokers }) => brokers.leaders.length > 0)
+    const leader = nodes.find(({ id }) => id === producers.at(-1)?.brokers.leaders[0].id)
+    if (leader === undefined || nodes.length === 1) return
+    this.#world.say(`EVENT: node ${leader.id}, which leads partition 0, hears no other node`)
+    this.#deafUntilMs = clock.nowMs() + DEAF_MS
+    this.#cutFor(
+      nodes.filter((node) => node !== leader).map(({ host }) => `${host}>${leader.host}`),
+      DEAF_MS,
+    )
+    for (const producer of producers) producer.brokers.program.machine.soon(() => producer.send(0, 1))
+  }
+
+  #cutFor(ways: readonly string[], ms: number): void {
+    const { net, clock } = this.#world
     const heal = (): void => {
       for (const way of ways) net.cut.delete(way)
     }
     for (const way of ways) net.cut.add(way)
     this.#heals.push(heal)
-    clock.after(random() * 12_000, heal)
+    clock.after(ms, heal)
   }
 
   #findNodes(): void {

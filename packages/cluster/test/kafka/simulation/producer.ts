@@ -40,6 +40,8 @@ class Queue {
   /** The producer has abandoned a batch that has a sequence, and does not know whether the broker stored it. */
   isUnresolved = false
   needsEpoch = false
+  /** The first sequence of an invalid batch in this epoch. No later batch of the epoch may be stored. */
+  gap: { epoch: number; sequence: number } | undefined
   isBackingOff = false
   inFlight = 0
 }
@@ -191,6 +193,8 @@ export class KafkaProducer {
     if (batch.sequence === undefined) {
       batch.sequence = queue.sequenceNext
       queue.sequenceNext += records.length
+      if (batch.isInvalid && queue.gap?.epoch !== queue.epoch)
+        queue.gap = { epoch: queue.epoch, sequence: batch.sequence }
     }
     const { sequence } = batch
     brokers.say(`sends ${values} for partition ${index} to ${leader}, as ${sequence} of epoch ${queue.epoch}`)
@@ -207,6 +211,8 @@ export class KafkaProducer {
     this.brokers.setting.count(batch.isUncertain ? '(batches acknowledged in a retry)' : '(batches acknowledged)')
     if (batch.isInvalid || (offset < 0 && sequence !== undefined))
       throw new Error(`${values} ${batch.isInvalid ? 'with an invalid value ' : ''}are acknowledged at ${offset}`)
+    if (queue.gap?.epoch === queue.epoch && sequence! > queue.gap.sequence)
+      throw new Error(`${values} are acknowledged as sequence ${sequence}, although ${queue.gap.sequence} was refused`)
     for (const [index, sent] of batch.sent.entries())
       Object.assign(sent, { outcome: 'acknowledged', offset: offset < 0 ? undefined : offset + index })
     if (sequence !== undefined)
