@@ -58,7 +58,7 @@ export class Pruner implements Part {
     // Each member writes its register once a minute, which shows that it has seen the earlier deletions.
     const seen = Math.min(settled, minOf([...catalog.nodes.keys()].map((id) => registers.versionOf(nodeKey(id)))))
     const names = nameTraces(registers, catalog, seen)
-    const keys = [...(names.length >= NAME_TRACES_MIN ? names : []), ...tokenTraces(registers, settled)]
+    const keys = [...(names.length >= this.#sooner(NAME_TRACES_MIN) ? names : []), ...tokenTraces(registers, settled)]
     const marks = new Map<string, [string, unknown]>()
     for (const [partition, chain] of catalog.chains) {
       const { drop, base } = pruneChain(partition, chain, catalog.trimmed(partition))

@@ -19,6 +19,8 @@ import { addressOf, CLIENT_PORT, World, type WorldNode } from './world.js'
 
 const TOPIC = 'prices'
 const KEYS = 12
+/** A name is pruned once every node has rewritten its register, which it does each minute. */
+const PRUNING_MS = 90_000
 const SMALL = { codec: 'utf8', segmentEntries: 8 } as const
 const SETTINGS: TopicRequest[] = [
   { retention: {} },
@@ -60,7 +62,7 @@ export class TopicAdminStory {
     // Nodes keep their addresses, because the client could not find the cluster if all of them changed.
     this.world.move = () => {}
     this.world.ways.leaseEntriesMax = oneOf(this.world.random, [20, 1000])
-    this.world.ways.entriesMax = oneOf(this.world.random, [5, 100_000])
+    this.world.ways.entriesMax = oneOf(this.world.random, [3, 100_000])
   }
 
   run(): Promise<void> {
@@ -82,7 +84,7 @@ export class TopicAdminStory {
     const activeFaults = new Set<() => void>()
     for (let count = 0; count < 14; count++) {
       if (random() < 0.3) this.#disturb(activeFaults)
-      await world.settled('the client has its answer', this.#act(), 120_000)
+      await world.settled('the client has its answer', this.#act(), 120_000 + PRUNING_MS)
       await world.pass(random() * oneOf(random, [0, 300, 1500]))
     }
     for (const endFault of activeFaults) endFault()
@@ -200,9 +202,20 @@ export class TopicAdminStory {
       if (systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
     }
     await this.#retry((cluster) => cluster.deleteTopic(TOPIC)).catch(unknown)
+    if (this.world.ways.entriesMax < 100 && this.world.random() < 0.3) await this.#awaitPruning()
     await this.#create()
     const trimmed = this.#retry((cluster) => cluster.trim(place, 5))
     await trimmed.then(() => Promise.reject(new Error('a deleted topic was trimmed')), unknown)
+  }
+
+  /** Leaves the name unused until a node has forgotten it. A node that stays down prevents that. */
+  async #awaitPruning(): Promise<void> {
+    const isPruned = (): boolean =>
+      this.world.serving.some(
+        ({ node }) => !node!.parts.catalog.deleted.has(TOPIC) && node!.parts.catalog.pruned.forgotten !== undefined,
+      )
+    for (let ms = 0; ms < PRUNING_MS && !isPruned(); ms += 500) await pause(this.#machine, 500)
+    if (isPruned()) this.counts.set('(names pruned)', (this.counts.get('(names pruned)') ?? 0) + 1)
   }
 
   async #read(): Promise<void> {
