@@ -18,23 +18,19 @@ const [ACTORS, CLUSTER, COMMAND, CORE, KAFKA, STORE] = ['actors', 'cluster', 'co
 
 /** @type {Record<Tier, string[]>} */
 export const ENTRIES = {
-  // Smoke tests, the pure parts, and most simulations.
+  // Smoke tests, the pure parts, and the main simulations.
   quick: [
     ...below(CORE, 'cursor format log segment'),
     ...below(ACTORS, 'kernel simulation testkit journal/simulation'),
     ...below(`${ACTORS}/entities`, 'failing-alone own-offsets source-marks'),
-    ...below(CLUSTER, 'smoke balancing metadata raft replication world client applications/denials runbook/pages'),
+    ...below(CLUSTER, 'smoke metadata raft replication client world/world runbook/pages'),
     ...below(`${CLUSTER}/security`, 'secret certificates own-certificates tls openssl-tls'),
     ...below(STORE, 'protocol simulation s3/settings s3/check-store'),
     ...below(KAFKA, 'groups wire/codec server/connections server/authentication'),
     ...below('scripts/test', 'docs world-rules tiers'),
   ],
   // Exceptions from the folders of the other tiers.
-  full: [
-    `${ACTORS}/journal/simulation/reminders`,
-    ...below(`${CLUSTER}/world`, 'tier-backup tier-copies backup balancing many-clients securing'),
-    ...below(`${STORE}/simulation`, 'opening-crashes mirror'),
-  ],
+  full: [...below('examples', 'bank-account cluster kafka leaderboard object-store')],
   deep: [
     // These need a JVM or Go.
     ...below(KAFKA, 'clients/clients compare wire/tables'),
@@ -42,9 +38,34 @@ export const ENTRIES = {
     // These need a build of the last release.
     ...below(`${CLUSTER}/released`, 'upgrade wal'),
     // Long procedures on real processes.
-    ...below(CLUSTER, 'runbook chaos'),
-    `${STORE}/chaos`,
+    ...below(CLUSTER, 'runbook chaos controller/running'),
+    ...below(`${CLUSTER}/nodes`, 'backup clients cold-clients cold-refused excluded-nodes failing-leader health hosts'),
+    ...below(`${CLUSTER}/nodes`, 'killed-nodes lost-files rights securing shortened store-tier waiting'),
+    ...below(STORE, 'chaos host/durability host/failures host/transactions'),
+    `${COMMAND}/soak`,
     'scripts/test/toolchains',
+    'examples',
+    'bench/test',
+    // Slow simulations and searches.
+    ...below(CORE, 'backup/backup-power backup/staged-backup simulation/exhaustive simulation/stories'),
+    ...below(ACTORS, 'journal/simulation/reminders memory/lane-slot-interleaving memory/sync-words-interleaving'),
+    ...below(CLUSTER, 'disasters fuzz kafka/cursors kafka/simulation operations/pruning'),
+    ...below(`${CLUSTER}/applications`, 'bank local-records scheduling stories transactions'),
+    ...below(`${CLUSTER}/programs`, 'programs group-admin moving-partitions'),
+    ...below(`${CLUSTER}/world`, 'backup balancing hand-trimmed limits many-clients outage securing threads'),
+    ...below(`${CLUSTER}/world`, 'tier tier-backup tier-copies tiered'),
+    ...below(`${STORE}/simulation`, 'opening-crashes mirror'),
+    // Further kills and faults of features that the full tier already runs on real files, threads and processes.
+    ...below(`${ACTORS}/log`, 'close damaged-companions failing-disk large-batch leaks missing-folders shared-syncs'),
+    ...below(`${ACTORS}/log`, 'shortened writer-death writer-death-mixed'),
+    ...below(`${ACTORS}/group`, 'compaction each-crash faults threads trimmed'),
+    ...below(`${ACTORS}/entities`, 'kill repairs stray-errors'),
+    ...below(`${ACTORS}/transaction`, 'crashes faults uses'),
+    ...below(ACTORS, 'journal/kill transport/kill system/ends system/environment system/modules'),
+    ...below(KAFKA, 'embedded/listener embedded/partitions embedded/refusals embedded/shortened offsets'),
+    ...below(COMMAND, 'forget gzip ingest interrupt node-log object-store on-call order other-tools'),
+    ...below(COMMAND, 'resume rotated secured'),
+    'packages/console/test/secured',
   ],
 }
 

@@ -4,7 +4,7 @@ import { commandTests } from './command.js'
 import { deliveryTests } from './deliveries.js'
 import { groupAdminTests, groupCommandTests } from './group-admin.js'
 import { groupTests } from './groups.js'
-import { clusterHost, logHost, securedHost } from './hosts.js'
+import { clusterHost, type Host, logHost, securedHost } from './hosts.js'
 import { joinedTests } from './joined.js'
 import { outageTests } from './outage.js'
 import { pauseTests } from './pauses.js'
@@ -22,7 +22,7 @@ import { tracingTests } from './tracing.js'
 const cluster = clusterHost()
 const secured = securedHost()
 
-describe.each([logHost(), secured, cluster])('with a $kind', (host) => {
+function sharedTests(host: Host): void {
   recordTests(host)
   retentionTests(host)
   groupTests(host)
@@ -34,7 +34,10 @@ describe.each([logHost(), secured, cluster])('with a $kind', (host) => {
   tracingTests(host)
   describe('scheduled records', () => schedulingTests(host))
   describe('topic administration', () => topicAdminTests(host))
-})
+}
+
+describe.each([logHost(), cluster])('with a $kind', sharedTests)
+describe.each([secured])('with a $kind', { tags: 'deep' }, sharedTests)
 
 describe('credentials', () => securedTests(secured))
 describe('cluster clients', () => programTests(cluster))

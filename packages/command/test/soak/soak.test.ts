@@ -27,30 +27,26 @@ async function countsOf(deployment: Deployment) {
 test.each([
   ['one host', 0],
   ['a node and its client', 1],
-])(
-  'what a request handler does leaves nothing behind on %s',
-  async (_, nodes) => {
-    const deployment = new Deployment(temporaryDirectory())
-    onTestFinished(() => deployment.stop())
-    await deployment.start({ nodes, paddingBytes: 0, durability: 'os' })
-    const runRound = async () => {
-      for (const name of OPERATIONS) await deployment.call('repeat', { name, times: TIMES, parallel: 4 })
-      return countsOf(deployment)
+])('what a request handler does leaves nothing behind on %s', async (_, nodes) => {
+  const deployment = new Deployment(temporaryDirectory())
+  onTestFinished(() => deployment.stop())
+  await deployment.start({ nodes, paddingBytes: 0, durability: 'os' })
+  const runRound = async () => {
+    for (const name of OPERATIONS) await deployment.call('repeat', { name, times: TIMES, parallel: 4 })
+    return countsOf(deployment)
+  }
+  let before = await runRound()
+  expect(before.get('application: entries')).toBeGreaterThan(0)
+  // A count has levelled off once a round adds less than one for every second operation.
+  const growing = new Map([...before].map(([name, count]) => [name, [count]]))
+  for (let round = 1; round < ROUNDS_MAX && growing.size > 0; round++) {
+    const after = await runRound()
+    for (const [name, history] of growing) {
+      const count = after.get(name) ?? 0
+      if (count - (before.get(name) ?? 0) < TIMES / 2) growing.delete(name)
+      else history.push(count)
     }
-    let before = await runRound()
-    expect(before.get('application: entries')).toBeGreaterThan(0)
-    // A count has levelled off once a round adds less than one for every second operation.
-    const growing = new Map([...before].map(([name, count]) => [name, [count]]))
-    for (let round = 1; round < ROUNDS_MAX && growing.size > 0; round++) {
-      const after = await runRound()
-      for (const [name, history] of growing) {
-        const count = after.get(name) ?? 0
-        if (count - (before.get(name) ?? 0) < TIMES / 2) growing.delete(name)
-        else history.push(count)
-      }
-      before = after
-    }
-    expect(Object.fromEntries(growing)).toEqual({})
-  },
-  600_000,
-)
+    before = after
+  }
+  expect(Object.fromEntries(growing)).toEqual({})
+})
