@@ -2,7 +2,7 @@ name: Nightly
 
 on:
   schedule:
-    - cron: '17 2 * * *'
+    - cron: "17 2 * * *"
   workflow_dispatch:
 
 permissions:
@@ -19,12 +19,12 @@ jobs:
       matrix:
         # Together, these jobs run every part that scripts/test-deep.mjs lists.
         include:
-          - { name: tests-1, options: '--only tests --shard 1/2' }
-          - { name: tests-2, options: '--only tests --shard 2/2' }
-          - { name: toolchains, options: '--only toolchains' }
-          - { name: seeds, options: '--only seeds --minutes 60' }
-          - { name: faults, options: '--only faults,chaos,judge --minutes 30' }
-          - { name: mutants, options: '--only mutants --minutes 30' }
+          - { name: tests-1, options: "--only tests --shard 1/2" }
+          - { name: tests-2, options: "--only tests --shard 2/2" }
+          - { name: toolchains, options: "--only toolchains" }
+          - { name: seeds, options: "--only seeds --minutes 60" }
+          - { name: faults, options: "--only faults,chaos,judge --minutes 30" }
+          - { name: mutants, options: "--only mutants --minutes 30" }
     steps:
       - uses: actions/checkout@v5
         with:
