@@ -1,7 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { type Topic, Walrus } from '@walrus-log/actors'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { RecordSender } from '#ingest/produce/record-sender.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 
@@ -20,17 +20,16 @@ const PLACE = { stream: 0, partition: 0, producerId: 'source' }
 
 it('a sender of non-resumable input stops sending when the disk is full', async () => {
   const { topic, fillDisk } = await openFullOnce()
+  const producers = vi.spyOn(topic, 'producer')
   const sender = await RecordSender.open(topic, [{ stream: 0, partition: 0, producerId: undefined }])
+  const send = () => sender.trySend(0, 0, Buffer.from('line'), undefined, 0)
   fillDisk()
-  let number = 0
-  const sending = async () => {
-    for (; number < 100_000; number++) {
-      const value = Buffer.from(String(number).padEnd(1000))
-      while (sender.trySend(0, 0, value, undefined, 0) === 'full') await sender.ready()
-    }
-  }
-  await expect(sending()).rejects.toMatchObject({ code: 'DISK_FULL' })
-  expect(number).toBeLessThan(50_000)
+  while (send() === 'full') await sender.ready()
+  await expect.poll(() => producers.mock.results[0].value.hasRefusal).toBe(true)
+  // The disk has space again.
+  expect(send()).toBe('full')
+  await expect(sender.ready()).rejects.toMatchObject({ code: 'DISK_FULL' })
+  expect(await topic.read().next()).toMatchObject({ done: true })
 })
 
 it('a sender appends nothing after a write fails on a full disk, so that a later run can resume from that record', async () => {
