@@ -30,7 +30,11 @@ export const ENTRIES = {
     ...below('scripts/test', 'docs world-rules tiers'),
   ],
   // Exceptions from the folders of the other tiers.
-  full: [...below('examples', 'bank-account cluster kafka leaderboard object-store')],
+  full: [
+    ...below(`${ACTORS}/simulation`, 'writer-store writer-wal'),
+    `${CLUSTER}/replication/partition`,
+    ...below('examples', 'bank-account cluster kafka leaderboard object-store'),
+  ],
   deep: [
     // These need a JVM or Go.
     ...below(KAFKA, 'clients/clients compare wire/tables'),

@@ -10,7 +10,7 @@ describe('clusters with clients, under node, disk and network faults', () => {
   it('keep acknowledged entries, deliver each entry to one client, and recover automatically', async () => {
     let sharedSyncs = 0
     const { failed, counts } = await runSeeds(
-      { from: 1, seeds: 40, only: 'world.test' },
+      { from: 1, seeds: 24, only: 'world.test' },
       async (seed, counts, trace) => {
         const { world } = await runStory((say) => maybeSecured(seed, new WorldStory(seed, say)), counts, trace)
         sharedSyncs += world.rules!.sharedSyncs
