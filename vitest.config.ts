@@ -39,7 +39,7 @@ export default defineConfig({
     sequence: { sequencer: LongFirst },
     testTimeout: testLimitMs(process.env),
     hookTimeout: USUAL_LIMIT_MS,
-    expect: { poll: { timeout: 120_000 } },
+    expect: { poll: { timeout: USUAL_LIMIT_MS / 3 } },
     reporters: ['default', 'json', timesReporter(tier)],
     outputFile: { json: process.env['WALRUS_TEST_RESULTS'] ?? 'node_modules/.cache/vitest-results.json' },
     // Test the published code: Node itself loads the built files once per process, in both tests and workers.
