@@ -3,6 +3,7 @@
 import { foundIn } from '../world-rule.mjs'
 
 const partitions = foundIn('kafka/partitions', 'Kafka on a node: ')
+const stories = foundIn('kafka/simulation/stories', 'Kafka on a node: ')
 const security = foundIn('kafka/security', 'Kafka on a node: ')
 
 /** @type {import('../world-rule.mjs').WorldRule[]} */
@@ -16,6 +17,11 @@ export const KAFKA_NODE_RULES = [
     'node/kafka/ordered-appends',
     '«offset === offsets[index - 1] + recordCounts[index - 1]»',
     'true',
+  ]),
+  stories('hears no follower', 'an append that timed out is not reported as refused', [
+    'node/kafka/ordered-appends',
+    "new BackendError(«'unknown-outcome'»",
+    "'not-leader'",
   ]),
   partitions('a full lease is not rotated', 'leases with Kafka writes do not rotate', [
     'replication/partition-leader',
