@@ -5,12 +5,14 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { readOptions, refuse } from './options.mjs'
 import { cacheDirectory, commandFile, prepare, readJson, root } from './prepare.mjs'
+import { ENTRIES } from './test-tiers.mjs'
 import { fetchNode, majorsSupported } from './tools/fetch-node.mjs'
 
 const { values, positionals } = readOptions(
   'Runs the tests on each supported major version of Node.',
   {
     only: { type: 'string', default: majorsSupported.join(), help: 'major versions to test, separated by commas' },
+    tier: { type: 'string', help: 'run only this tier: quick, full or deep' },
     update: { type: 'boolean', help: 'download the latest release of each version again' },
   },
   'arguments for Vitest, such as file names',
@@ -20,6 +22,9 @@ for (const major of majors) {
   if (majorsSupported.includes(major)) continue
   refuse(`Node ${major} is not one of ${majorsSupported.join(', ')}`)
 }
+if (values.tier !== undefined && !Object.hasOwn(ENTRIES, values.tier))
+  refuse(`--tier must be one of ${Object.keys(ENTRIES).join(', ')}; got '${values.tier}'`)
+if (values.tier !== undefined && values.tier !== 'deep') positionals.push('--tags-filter=!deep')
 
 /** @param {string} major */
 function testOn(major) {
@@ -36,6 +41,7 @@ function testOn(major) {
       ...process.env,
       // Tests that spawn plain `node` must get this version too.
       PATH: `${dirname(file)}${delimiter}${process.env['PATH'] ?? ''}`,
+      WALRUS_TEST_TIER: values.tier,
       WALRUS_TEST_RESULTS: resultsFile,
     },
   })
